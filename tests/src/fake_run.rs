@@ -34,6 +34,7 @@ impl FakeRun {
         log.add(
             0.0,
             EventKind::RunStarted {
+                description: None,
                 test: None,
                 format: FORMAT,
                 run,

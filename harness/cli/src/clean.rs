@@ -8,6 +8,7 @@ use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_runner::run::retention;
 use quorate_runner::run::retention::Retention;
+use quorate_runner::run::standing::Standing;
 use quorate_runner::run::store::{Folder, Owner, StoreError};
 use tokio_util::sync::CancellationToken;
 
@@ -23,7 +24,7 @@ pub(crate) struct Args {
     /// Remove the machines of these runs, even if they were kept
     #[arg(value_name = "RUN")]
     runs: Vec<String>,
-    /// Remove the machines of all runs, including those of --keep and --reuse
+    /// Remove the machines of all runs, including those of `quorate up` and of tests
     #[arg(long, conflicts_with = "runs")]
     kept: bool,
     /// Delete the reports and logs of runs older than this, such as 30d
@@ -55,6 +56,12 @@ pub(crate) async fn run(args: Args) -> Exit {
         match remove_machines(&args, folder, &mut out).await {
             Ok(removed) => is_clean &= !removed,
             Err(error) => (is_clean, code) = (false, fail(error)),
+        }
+    }
+    if let Some(standing) = Standing::find()?.filter(|_| args.runs.is_empty()) {
+        match standing.clean_up().await {
+            Ok(notes) => notes.iter().for_each(|note| _ = writeln!(out, "{note}")),
+            Err(error) => code = fail(error.to_string()),
         }
     }
     if is_clean {
@@ -96,7 +103,7 @@ async fn remove_machines(
     let remove = match folder.owner()? {
         Owner::Nothing => false,
         Owner::Orphaned => true,
-        Owner::Kept | Owner::Left => named || args.kept,
+        Owner::Up | Owner::Left => named || args.kept,
         // The removal below fails, and its error says why.
         Owner::Alive | Owner::Elsewhere if named => true,
         Owner::Alive => false,

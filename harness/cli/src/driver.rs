@@ -1,5 +1,5 @@
-//! What `quorate run` and `quorate explore` share: their options, and taking the runs of a series
-//! one after the other.
+//! Takes the runs of a command one after the other. Also has the options that `quorate run` and
+//! `quorate explore` share.
 
 use std::error::Error;
 use std::io::Write;
@@ -7,26 +7,24 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use ipnet::Ipv4Net;
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::Scenario;
 use quorate_machines::process::Signals;
 use quorate_model::event::Verdict;
 use quorate_model::output;
-use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_reports::report::terminal::Mode;
-use quorate_reports::series::{Partition, Plan, Task};
-use quorate_runner::run::{Cluster, Ending, Options, Session};
+use quorate_reports::series::{Goal, Partition, Plan, Task};
+use quorate_runner::run::store::Folder;
+use quorate_runner::run::{Options, Session};
 use quorate_runner::series;
 use quorate_runner::series::Series;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::software::SoftwareArgs;
-use crate::{Exit, retention};
+use crate::cluster::{BuildArgs, CLUSTER};
+use crate::{Exit, caretaker, retention};
 
-pub(super) const CLUSTER: &str = "Cluster";
 pub(super) const SERIES: &str = "Several runs";
 const OUTPUT: &str = "Output";
 
@@ -45,22 +43,8 @@ pub(super) struct Args {
     /// Options for creating machines are then ignored.
     #[arg(long, value_name = "FILE", conflicts_with = "topology", help_heading = CLUSTER)]
     pub(super) cluster: Option<PathBuf>,
-    /// Create the machines with this provider: docker, libvirt or virtualbox
-    ///
-    /// Default: the first one that works on this host.
-    #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", value_parser = crate::provider, help_heading = CLUSTER)]
-    pub(super) provider: Option<String>,
-    /// Use this network for the machines, such as 172.27.12.0/24
-    ///
-    /// It replaces the network in the topology and must have the same size.
-    #[arg(long, env = "QUORATE_NETWORK", value_name = "CIDR", value_parser = crate::network, help_heading = CLUSTER)]
-    network: Option<Ipv4Net>,
-    /// Start virtual machines from this Vagrant box, instead of building one
-    #[arg(long = "box", env = "QUORATE_BOX", value_name = "BOX", help_heading = CLUSTER, hide_short_help = true)]
-    vm_box: Option<String>,
-
-    #[command(flatten, next_help_heading = "Software")]
-    pub(super) software: SoftwareArgs,
+    #[command(flatten)]
+    pub(super) build: BuildArgs,
 
     /// Print only the verdict
     #[arg(long, short, conflicts_with_all = ["verbose", "json"], help_heading = OUTPUT)]
@@ -97,60 +81,17 @@ impl Args {
         LoadOptions {
             cluster: self.cluster.clone(),
             topology: topology.map(Path::to_owned),
-            ..self.software.load_options(self.network)
+            ..self.build.load_options()
         }
-    }
-
-    /// The options that influence how a cluster is built, to repeat a run.
-    pub(super) fn written(&self, load: &LoadOptions) -> Result<Vec<String>, Problem> {
-        let options = [
-            (
-                "--topology",
-                load.topology.as_ref().map(|it| it.display().to_string()),
-            ),
-            ("--provider", self.provider.clone()),
-            ("--network", self.network.map(|network| network.to_string())),
-            (
-                "--from",
-                load.upgraded_from.as_ref().map(ToString::to_string),
-            ),
-            ("--box", self.vm_box.clone()),
-        ];
-        let overrides = load
-            .overrides
-            .iter()
-            .map(|it| ("--set", Some(it.to_string())));
-        let options = options
-            .into_iter()
-            .chain(overrides)
-            .chain(self.software.written()?);
-        Ok(options
-            .filter_map(|(name, value)| Some([name.to_owned(), value?]))
-            .flatten()
-            .collect())
-    }
-
-    /// The options of a run. `ending` is what happens to a cluster that Quorate builds.
-    pub(super) fn options(&self, load: &LoadOptions, ending: Ending) -> Result<Options, Problem> {
-        Ok(Options {
-            provider: self.provider.clone(),
-            vm_box: self.vm_box.clone(),
-            sources: self.software.sources()?,
-            ending: if self.cluster.is_some() {
-                Ending::Restore
-            } else {
-                ending
-            },
-            as_written: self.written(load)?,
-            ..Options::default()
-        })
     }
 
     /// Cleans up before a series is resumed. Until then, machines of the user's may be off.
     pub(super) async fn clean_up(&self) -> Result<(), Box<dyn Error>> {
         if self.resume {
-            series::clean_up().await?;
+            // The cluster of a killed run may belong to a run of an earlier command.
+            series::clean_up(|it| !it.is_test()).await?;
         }
+        clean_up_after_consoles().await;
         Ok(())
     }
 
@@ -174,32 +115,14 @@ impl Args {
         mut series: Series,
         prepare: impl Fn(&Task) -> Result<(Scenario, Options), Box<dyn Error>>,
     ) -> Exit {
-        let interrupt = Interrupt::default();
-        let listener = tokio::spawn(interrupt.clone().listen(Signals::listen()?));
-        let mut cluster = None;
-        let mut stays = false;
-        let open = |task: &Task| {
-            let (scenario, options) = prepare(task)?;
-            stays = options.reuse;
-            let ending = options.ending;
-            let session = Session::open(scenario, options, interrupt.cancel.child_token())?;
-            let current = Some((session.recorder.clone(), ending));
-            interrupt.current.send_replace(current);
-            Ok(session)
-        };
-        let result = series
-            .run(open, &mut cluster, self.mode(), &interrupt.cancel)
-            .await;
-        interrupt.current.send_replace(None);
-        let released = release(cluster, stays).await;
-        listener.abort();
+        let result = take_runs(&mut series, prepare, self.mode()).await;
         let reported = series.report(self.mode(), self.summary.as_deref(), self.junit.as_deref());
         if let Err(error) = self.retention.apply() {
             let _ = writeln!(output::stderr(), "warning: cannot delete old runs: {error}");
         }
-        result.and(released)?;
+        let is_interrupted = result?;
         let conclusion = reported.map_err(|error| format!("cannot write the report: {error}"))?;
-        if interrupt.cancel.is_cancelled() && series.folder().is_some() {
+        if is_interrupted && series.folder().is_some() {
             let _ = writeln!(
                 output::stderr(),
                 "interrupted: to go on, repeat the command with --resume"
@@ -210,54 +133,84 @@ impl Args {
     }
 }
 
-/// Removes the cluster that the last run has left, unless it `stays` for the next command.
-async fn release(cluster: Option<Cluster>, stays: bool) -> Result<(), Box<dyn Error>> {
-    let Some(cluster) = cluster else {
-        return Ok(());
-    };
-    if !stays {
-        return Ok(cluster.remove().await?);
+/// Reverts the faults of a console that was killed. If that fails, the command can still go on.
+pub(super) async fn clean_up_after_consoles() {
+    if let Err(error) = series::clean_up(Folder::is_by_hand).await {
+        let _ = writeln!(output::stderr(), "warning: {error}");
     }
-    let run = cluster.run().to_owned();
-    cluster.leave()?;
-    let _ = writeln!(
-        output::stderr(),
-        "the cluster keeps running for the next `quorate run --reuse`; `quorate clean {run}` removes it"
-    );
-    Ok(())
+}
+
+/// Takes a single run, and returns its exit code.
+pub(super) async fn run_once(scenario: &Scenario, options: &Options) -> Exit {
+    let mut series = Series::start(Plan::new(Goal::List(vec![scenario.name.clone()])), None)?;
+    take_runs(
+        &mut series,
+        |_| Ok((scenario.clone(), options.clone())),
+        Mode::Normal,
+    )
+    .await?;
+    Ok(series.report(Mode::Normal, None, None)?.exit_code().into())
+}
+
+/// Takes the runs of a series. Returns whether the user has interrupted them.
+async fn take_runs(
+    series: &mut Series,
+    prepare: impl Fn(&Task) -> Result<(Scenario, Options), Box<dyn Error>>,
+    mode: Mode,
+) -> Result<bool, Box<dyn Error>> {
+    let interrupt = Interrupt::default();
+    let listener = tokio::spawn(interrupt.clone().listen(Signals::listen()?));
+    let mut cluster = None;
+    let open = |task: &Task| {
+        let (scenario, options) = prepare(task)?;
+        let console = scenario
+            .steps_from
+            .has_console()
+            .then(quorate_console::here);
+        let session = Session::open(scenario, options, interrupt.cancel.child_token())?;
+        interrupt
+            .current
+            .send_replace(Some(session.recorder.clone()));
+        Ok(session.with_console(console))
+    };
+    let result = series
+        .run(open, &mut cluster, mode, &interrupt.cancel)
+        .await;
+    interrupt.current.send_replace(None);
+    let removed = match cluster {
+        Some(cluster) => cluster.remove().await,
+        None => Ok(()),
+    };
+    listener.abort();
+    caretaker::start();
+    result?;
+    removed?;
+    Ok(interrupt.cancel.is_cancelled())
 }
 
 /// Stops the runs when the user asks for it.
 #[derive(Clone, Default)]
 struct Interrupt {
     cancel: CancellationToken,
-    /// The recorder of the current run, whose terminal shows the messages, and its ending.
-    current: Arc<watch::Sender<Option<(Recorder, Ending)>>>,
+    /// The recorder of the current run, whose terminal shows the messages.
+    current: Arc<watch::Sender<Option<Recorder>>>,
 }
 
 impl Interrupt {
     /// Cancels the runs at the first signal, and ends the process at the third.
     async fn listen(self, mut signals: Signals) {
         signals.next().await;
-        let ending = self.current.borrow().as_ref().map(|(_, ending)| *ending);
-        let (doing, rest) = match ending.unwrap_or_default() {
-            Ending::Restore => ("restoring the cluster", "leave that to `quorate clean`"),
-            Ending::Keep => ("reverting the faults", "stop at once"),
-            Ending::Remove | Ending::Leave => {
-                ("removing the machines", "leave them to `quorate clean`")
-            }
-        };
-        self.notice(&format!("interrupted: collecting the evidence and {doing}"));
+        self.notice("interrupted: collecting the evidence and cleaning up");
         self.cancel.cancel();
         signals.next().await;
-        self.notice(&format!("still {doing}; press Ctrl-C again to {rest}"));
+        self.notice("still cleaning up; press Ctrl-C again to leave that to `quorate clean`");
         signals.next().await;
         std::process::exit(i32::from(Verdict::Interrupted.exit_code()));
     }
 
     fn notice(&self, message: &str) {
         match &*self.current.borrow() {
-            Some((recorder, _)) => recorder.notice(message),
+            Some(recorder) => recorder.notice(message),
             None => drop(writeln!(output::stderr(), "{message}")),
         }
     }

@@ -17,7 +17,8 @@ use quorate_runner::support::unsupported;
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
 
-use crate::driver::{CLUSTER, SERIES};
+use crate::cluster::CLUSTER;
+use crate::driver::SERIES;
 use crate::{Exit, driver, print_problems};
 
 /// The scenario for users who name none, without its topology.
@@ -64,7 +65,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let load = common.load_options(args.topology.as_deref());
     let base = base(args.scenario.as_deref(), &load)?;
     common.clean_up().await?;
-    let mut options = common.written(&load)?;
+    let mut options = common.build.written(&load)?;
     if let Some(cluster) = &common.cluster {
         options.extend(["--cluster".to_owned(), cluster.display().to_string()]);
     }
@@ -103,7 +104,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         let file = folder.join(schedule.name() + ".yaml");
         let scenario = search.load(schedule, &file)?;
         std::fs::write(file, quorate_model::secret::mask(&scenario.text))?;
-        Ok((scenario, common.options(&search.load, ending)?))
+        Ok((scenario, common.build.options(&search.load, ending)?))
     };
     common.drive(series, prepare).await
 }

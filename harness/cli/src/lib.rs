@@ -25,9 +25,13 @@ use tracing_subscriber::EnvFilter;
 
 mod attach;
 mod baseline;
+mod caretaker;
 mod clean;
+mod cluster;
 mod compare;
+mod console;
 mod doctor;
+mod down;
 mod driver;
 mod explore;
 mod fetch;
@@ -43,10 +47,10 @@ mod run;
 mod runs;
 mod scenarios;
 mod schema;
-mod serve;
 mod setup;
 mod software;
 mod ssh;
+mod up;
 mod validate;
 mod which;
 
@@ -67,7 +71,11 @@ enum Command {
     Run(Box<run::Args>),
     Explore(Box<explore::Args>),
     Ssh(ssh::Args),
-    Serve(serve::Args),
+    Up(up::Args),
+    Console(console::Args),
+    Down(down::Args),
+    #[command(hide = true)]
+    Caretaker,
     Runs(runs::Args),
     Report(report::Args),
     Logs(logs::Args),
@@ -122,7 +130,10 @@ pub fn main() -> ExitCode {
         Command::Run(args) => block_on(run::run(*args)),
         Command::Explore(args) => block_on(explore::run(*args)),
         Command::Ssh(args) => ssh::run(&args),
-        Command::Serve(args) => block_on(serve::run(args)),
+        Command::Up(args) => block_on(up::run(args)),
+        Command::Console(args) => block_on(console::run(args)),
+        Command::Down(_) => block_on(down::run()),
+        Command::Caretaker => block_on(caretaker::run()),
         Command::Runs(args) => runs::run(&args),
         Command::Report(args) => report::run(&args),
         Command::Logs(args) => logs::run(&args),

@@ -39,7 +39,11 @@ pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
     let mut scenarios: Vec<_> = work.runs.iter().map(|(scenario, _)| scenario).collect();
     scenarios.dedup_by(|a, b| Rc::ptr_eq(a, b));
     for (index, scenario) in scenarios.into_iter().enumerate() {
-        let outline = outline(Scenario::clone(scenario), args.common.provider.as_deref()).await?;
+        let outline = outline(
+            Scenario::clone(scenario),
+            args.common.build.provider.as_deref(),
+        )
+        .await?;
         match &work.plan.goal {
             _ if args.common.json => crate::print(&outline, true),
             Goal::Variants(it) => crate::print_text(&format!("{}: {outline}\n", it.names[index])),

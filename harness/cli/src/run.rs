@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_cluster::topology::{LoadOptions, Override};
 use quorate_engine::plan;
-use quorate_engine::scenario::{Scenario, Shipped};
+use quorate_engine::scenario::{Scenario, Shipped, StepSource};
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
 use quorate_model::{KubernetesVersion, output};
@@ -20,7 +20,8 @@ use quorate_runner::support::unsupported;
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
 
-use crate::driver::{CLUSTER, SERIES};
+use crate::cluster::CLUSTER;
+use crate::driver::SERIES;
 use crate::{Exit, driver, print_problems};
 
 /// How long variants are compared if the user does not say.
@@ -28,14 +29,14 @@ const COMPARISON: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Run scenarios on a real cluster
 ///
-/// Quorate builds a cluster, runs the steps of the scenario, and removes the cluster again. With
-/// `--cluster`, it uses your own cluster instead, and never removes its machines. Several scenarios
+/// Quorate builds a cluster, runs the steps of the scenario, and removes the cluster again. It
+/// uses the cluster of `quorate up` instead if that fits, or your own with `--cluster`. Several scenarios
 /// share a cluster if they need the same one. Several runs end with one page for all of them.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
   quorate run kill-master2                                     # cut the power to a master
-  quorate run --keep kill-master2                              # keep the machines, to look around
+  quorate run --console my-test.yaml                           # stop at a failure, to look around
   quorate run -n 10 kill-master2                               # how often does it fail?
   quorate run --suite --topology topology.yaml                 # what should I fix first?
   quorate run stop-etcd --vary load-balancer.check=tcp,readyz  # which is better?
@@ -53,6 +54,11 @@ pub(crate) struct Args {
     /// Run the suite: one scenario for each common failure, in about half an hour
     #[arg(long)]
     suite: bool,
+    /// If the run fails, open the console while its faults are still active
+    ///
+    /// There you can correct the file and take the step again. The run stays failed.
+    #[arg(long, conflicts_with_all = ["suite", "count", "baseline", "json", "quiet"])]
+    console: bool,
     /// Repeat the random choices of an earlier run: its report shows the seed
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
@@ -81,16 +87,7 @@ pub(crate) struct Args {
     /// Change a value of the topology, such as load-balancer.check=readyz
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "cluster", help_heading = CLUSTER)]
     set: Vec<Override>,
-    /// Keep the machines after the run, until `quorate clean RUN` removes them
-    #[arg(long, conflicts_with_all = ["count", "fresh", "cluster"], help_heading = CLUSTER)]
-    keep: bool,
-    /// Use the cluster that the last run with --reuse left running, and leave it running again
-    ///
-    /// Quorate builds a new cluster if there is none, or if it is unhealthy or differs from what
-    /// the scenario needs. `quorate clean RUN` removes it.
-    #[arg(long, conflicts_with_all = ["keep", "fresh", "cluster"], help_heading = CLUSTER)]
-    reuse: bool,
-    /// Build a new cluster for every run (the default when there is only one scenario)
+    /// Build a new cluster for every run, even if one is up
     #[arg(long, conflicts_with = "cluster", help_heading = CLUSTER)]
     fresh: bool,
 
@@ -144,7 +141,7 @@ impl Args {
             let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
             return Err(Problem::new("which scenario?", fix));
         }
-        let version = &mut self.common.software.kubernetes_version;
+        let version = &mut self.common.build.software.kubernetes_version;
         *version = self.to.take().or(version.take());
         Ok(())
     }
@@ -203,9 +200,8 @@ impl Args {
 
     fn options(&self, load: &LoadOptions, ending: Ending) -> Result<Options, Problem> {
         Ok(Options {
-            reuse: self.reuse,
             seed: self.seed,
-            ..self.common.options(load, ending)?
+            ..self.common.build.options(load, ending)?
         })
     }
 }
@@ -269,20 +265,23 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
         return Err(Problem::new("`--for` only limits a comparison of variants", fix).into());
     }
     let (files, skipped) = fitting(args, options).await?;
-    let Some(scenarios) = load_all(files.iter().map(|file| (file, options))) else {
+    let Some(mut scenarios) = load_all(files.iter().map(|file| (file, options))) else {
         return Ok(None);
     };
-    if scenarios.len() > 1 && (args.keep || args.baseline.is_some()) {
+    if scenarios.len() > 1 && (args.console || args.baseline.is_some()) {
         return Err(Problem::new(
-            "`--keep` and `--baseline` work with one scenario only",
+            "`--console` and `--baseline` work with one scenario only",
             "name one scenario",
         )
         .into());
     }
+    if args.console {
+        scenarios[0].steps_from = StepSource::FileThenConsole;
+    }
     let reference = Reference::read(&scenarios[0], args.baseline.as_deref())?;
     let count = match args.count {
         Some(count) => count,
-        None if args.keep => 1,
+
         None => reference.default_count()?,
     };
     let partition = args.common.partition.unwrap_or_default();
@@ -300,22 +299,28 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
     let plan = Plan {
         goal: Goal::List(own.iter().map(|it| it.name.clone()).collect()),
         partition,
-        options: args.common.written(options)?,
+        options: args.common.build.written(options)?,
         fingerprint: Plan::fingerprint(scenarios.iter().map(Rc::as_ref)),
         skipped,
     };
-    let share = args.reuse || scenarios.len() > 1 && !args.fresh;
+    let share = scenarios.len() > 1 && !args.fresh;
     let mut runs = Vec::new();
     for (index, scenario) in own.iter().enumerate() {
         let next = own.get(index + 1);
-        let ending = if args.keep {
-            Ending::Keep
-        } else if share && next.map_or(args.reuse, |next| can_share_cluster(scenario, next)) {
+        let ending = if share && next.is_some_and(|next| can_share_cluster(scenario, next)) {
             Ending::Leave
         } else {
             Ending::Remove
         };
-        runs.push((Rc::clone(scenario), args.options(options, ending)?));
+        // A baseline is about new clusters.
+        let uses_standing = !args.fresh && args.baseline.is_none();
+        runs.push((
+            Rc::clone(scenario),
+            Options {
+                uses_standing,
+                ..args.options(options, ending)?
+            },
+        ));
     }
     Ok(Some(Work {
         plan,
@@ -327,18 +332,20 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
 
 /// One scenario on each variant in turn, every time on a new cluster.
 fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Work>, Box<dyn Error>> {
-    let is_plain = !args.keep && !args.reuse && args.baseline.is_none();
+    let is_plain = !args.console && args.baseline.is_none();
     let ([file], true) = (&args.scenarios[..], is_plain) else {
         return Err(Problem::new(
             "variants are compared with one scenario, on new clusters",
-            "name one scenario, and leave out `--keep`, `--reuse` and `--baseline`",
+            "name one scenario, and leave out `--console` and `--baseline`",
         )
         .into());
     };
     let Some(scenarios) = load_all(variants.iter().map(|it| (file, &it.load))) else {
         return Ok(None);
     };
-    let written = variants.iter().map(|it| args.common.written(&it.load));
+    let written = variants
+        .iter()
+        .map(|it| args.common.build.written(&it.load));
     let plan = Plan {
         goal: Goal::Variants(Variants {
             scenario: scenarios[0].name.clone(),

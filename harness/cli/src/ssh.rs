@@ -6,7 +6,7 @@ use quorate_runner::run::store::{Folder, Owner};
 
 use crate::Exit;
 
-/// Open a shell on a machine of a run
+/// Open a shell on a machine
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Machine, such as master1
@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Args) -> Exit {
         .ok_or_else(|| {
             Problem::new(
                 "there are no machines to log in to",
-                "`quorate run --keep SCENARIO` keeps those of a run; `quorate runs --machines` lists them",
+                "build a cluster with `quorate up`",
             )
         })?;
     let config = folder

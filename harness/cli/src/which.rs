@@ -50,7 +50,13 @@ pub(super) fn baseline<'a>(
     let mut summaries = Vec::new();
     for run in runs {
         let summary = Summary::of(&log::read(&find(run)?.join(EVENTS))?.events);
-        if summary.verdict != Verdict::Passed {
+        if summary.run.by_hand {
+            let _ = writeln!(
+                output::stderr(),
+                "ignoring run {}, whose steps were taken by hand",
+                summary.run.id
+            );
+        } else if summary.verdict != Verdict::Passed {
             let run = &summary.run.id;
             let verdict = summary.verdict;
             let _ = writeln!(

@@ -191,6 +191,9 @@ impl Engine<'_> {
     /// Fails if the breach of an invariant ends the steps. A known failure does that only on a
     /// cluster of the user's, which must not get worse.
     pub(super) fn no_breach(&self, history: &History) -> Result<()> {
+        if self.is_by_hand.get() {
+            return Ok(());
+        }
         self.note_breaches(history);
         let is_attached = self.scenario.topology.attachment().is_some();
         let mut fatal = self

@@ -6,7 +6,8 @@
 //! `monitor` follows the events, and a `tracker` says what they mean for one check. `gate` proves
 //! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
 //! `demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
-//! for with a `request`. `verdict` ends the run.
+//! for with a `request`, and [`console`] those that a person types.
+//! `verdict` ends the run.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -16,6 +17,7 @@
 )]
 
 mod choice;
+pub mod console;
 mod demand;
 pub mod failure;
 mod gate;
@@ -39,7 +41,7 @@ use failure::{Failure, Result, broken, end, unseen};
 use invariants::Watched;
 pub use monitor::Monitor;
 use monitor::Tracked;
-use quorate_model::event::{EventKind, Marked, Phase};
+use quorate_model::event::{EventKind, Marked, NO_LINE, Phase};
 use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
@@ -56,7 +58,8 @@ use tokio_util::sync::CancellationToken;
 use tracker::{Breach, Tracker};
 pub use world::{Inspection, World};
 
-use crate::scenario::{Action, Scenario, Step};
+use crate::console::Console;
+use crate::scenario::{Action, Scenario, Step, StepSource};
 
 /// How long a step whose time is up waits for requests that are under way.
 const PENDING_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -68,6 +71,17 @@ pub struct Engine<'a> {
     monitor: &'a Monitor,
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
+    /// Stops the check or the command that is under way. `cancel` cancels it too.
+    stop: RefCell<CancellationToken>,
+    console: Option<&'a dyn Console>,
+    /// Whether a person takes the steps. A violated invariant does not stop them.
+    is_by_hand: Cell<bool>,
+    /// Whether the invariants are no longer watched.
+    is_closed: Cell<bool>,
+    /// How many steps have been recorded.
+    planned: Cell<usize>,
+    /// The index of the latest step of the file that has begun.
+    position: Cell<Option<usize>>,
     /// The seed of random choices.
     seed: u64,
     invariants: Vec<Watched<'a>>,
@@ -90,7 +104,7 @@ pub struct Engine<'a> {
 struct Heading {
     /// Its index, from 0.
     index: usize,
-    /// Its line, from 1.
+    /// Its line, from 1, or [`NO_LINE`].
     line: u32,
     title: String,
     is_known_to_fail: bool,
@@ -98,6 +112,9 @@ struct Heading {
 
 impl fmt::Display for Heading {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.line == NO_LINE {
+            return write!(f, "step {} ({})", self.index + 1, self.title);
+        }
         write!(
             f,
             "step {} (line {}, {})",
@@ -111,13 +128,7 @@ impl fmt::Display for Heading {
 /// Records the steps and the invariants of a scenario, so that reports also list those that were
 /// not reached.
 pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
-    // A Rust test records its steps when it takes them.
-    let steps = if scenario.test.is_some() {
-        &[]
-    } else {
-        scenario.steps.as_slice()
-    };
-    for (index, step) in steps.iter().enumerate() {
+    for (index, step) in scenario.planned_steps().iter().enumerate() {
         recorder.record(EventKind::StepPlanned {
             step: index,
             title: step.to_string(),
@@ -158,6 +169,12 @@ impl<'a> Engine<'a> {
             monitor,
             recorder,
             cancel,
+            stop: RefCell::new(cancel.clone()),
+            console: None,
+            is_by_hand: Cell::default(),
+            is_closed: Cell::default(),
+            planned: Cell::new(scenario.planned_steps().len()),
+            position: Cell::default(),
             seed,
             invariants: scenario.always.iter().map(Watched::new).collect(),
             steps_began: Cell::default(),
@@ -167,6 +184,12 @@ impl<'a> Engine<'a> {
             ready_servers: RefCell::default(),
             settling: RwLock::default(),
         }
+    }
+
+    /// Gives it the console for a scenario whose steps may come from there.
+    #[must_use]
+    pub fn with_console(self, console: Option<&'a dyn Console>) -> Self {
+        Self { console, ..self }
     }
 
     /// Waits until the cluster is healthy, before the first step.
@@ -212,9 +235,27 @@ impl<'a> Engine<'a> {
         };
         let judged = async {
             let closing = Box::pin(self.test_during(&checks, watched)).await;
-            self.judge(closing).await
+            if self.has_unexpected_failure(&closing.ended) {
+                self.stop_at(&closing.ended).await;
+            }
+            let verdict = self.judge(closing).await;
+            // Some failures, such as lost writes, show only now.
+            if !self.scenario.has_known_failure() {
+                self.stop_at(&verdict).await;
+            }
+            verdict
         };
         self.monitor.follow(judged).await
+    }
+
+    /// Opens the console if the run has failed and the user has asked for that, but only once.
+    async fn stop_at(&self, ended: &Result<()>) {
+        if let (Some(console), Err(failure)) = (self.console, ended)
+            && !self.is_by_hand.get()
+            && !self.cancel.is_cancelled()
+        {
+            Box::pin(console::after_failure(self, console, failure)).await;
+        }
     }
 
     /// Starts the clients of invariants, and those whose connection must be open before a fault.
@@ -228,9 +269,13 @@ impl<'a> Engine<'a> {
             .try_for_each(|app| self.world.use_app(app))
     }
 
-    /// Takes the steps of a scenario file. They were recorded and checked before the run.
+    /// Takes the steps of a scenario file, or those that are typed instead.
     pub async fn take_all(&self) -> Result<()> {
-        for (index, step) in self.scenario.steps.iter().enumerate() {
+        if let (Some(console), StepSource::Console) = (self.console, self.scenario.steps_from) {
+            return Box::pin(console::instead_of_steps(self, console)).await;
+        }
+        for (index, step) in self.scenario.planned_steps().iter().enumerate() {
+            self.position.set(Some(index));
             let heading = Heading {
                 index,
                 line: step.line(),
@@ -241,6 +286,30 @@ impl<'a> Engine<'a> {
                 .await?;
         }
         Ok(())
+    }
+
+    /// Records a step that has arrived during the run.
+    fn plan_step(
+        &self,
+        title: String,
+        line: u32,
+        expects: Option<String>,
+        known_failure: Option<&str>,
+    ) -> Heading {
+        let index = self.planned.replace(self.planned.get() + 1);
+        self.recorder.record(EventKind::StepPlanned {
+            step: index,
+            title: title.clone(),
+            line,
+            expects,
+        });
+        record_known_failure(Marked::Step(index), known_failure, self.recorder);
+        Heading {
+            index,
+            line,
+            title,
+            is_known_to_fail: known_failure.is_some(),
+        }
     }
 
     /// Does some work as a step of the run: it has a span, and its failure names it.
@@ -282,7 +351,7 @@ impl<'a> Engine<'a> {
 
     /// Returns the machines of the step's fault, if it is one.
     async fn step(&self, index: usize, step: &Step, span: &Span) -> Result<Vec<MachineName>> {
-        if step.fault().is_some() || step.upgrade().is_some() {
+        if (step.fault().is_some() || step.upgrade().is_some()) && !self.is_closed.get() {
             self.await_start_up().await?;
         }
         for app in step.check().into_iter().flat_map(|check| check.spec().apps) {
@@ -494,9 +563,10 @@ impl<'a> Engine<'a> {
 
     /// Waits until the run is interrupted, or an invariant is breached.
     async fn aborted(&self) -> Failure {
+        let stop = self.stop.borrow().clone();
         tokio::select! {
             biased;
-            () = self.cancel.cancelled() => Failure::Interrupted,
+            () = stop.cancelled() => Failure::Interrupted,
             failure = self.breach() => failure,
         }
     }
@@ -540,7 +610,7 @@ impl<'a> Engine<'a> {
         procedure: &Procedure,
         on: Option<&[MachineName]>,
     ) -> Result<()> {
-        let stop = self.cancel.child_token();
+        let stop = self.stop.borrow().child_token();
         let mut work = pin!(self.world.run(step, procedure, on, &stop));
         let ended = tokio::select! {
             ended = &mut work => ended,

@@ -10,35 +10,30 @@ use std::panic::Location;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use quorate_model::event::{EventKind, Marked, Verdict};
+use quorate_model::Target;
+use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{MachineName, Target};
 use quorate_syntax::Scope;
 use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use crate::failure::{Failure, Result, broken};
 use crate::request::{Line, OwnStep, Taken, TestRequest};
-use crate::scenario::{Action, RustTest, Step, Written, place};
-use crate::{Engine, Heading, plan, record_known_failure};
+use crate::scenario::{Action, Step, Written, next_step, place};
+use crate::{Engine, Heading, plan};
 
 /// The title of the step that stands for the code between the steps of a test.
 const OWN_CODE: &str = "the test's own code";
 
 /// Serves the requests of a Rust test.
-pub struct Server<'a, S> {
+pub struct Server<'a> {
     engine: &'a Engine<'a>,
-    /// Fails if the cluster does not support a step.
-    supports: S,
-    /// The line on which the test begins.
-    first_line: u32,
     /// What the next step can refer to.
     scope: RefCell<Scope>,
-    /// How many steps have begun.
-    count: Cell<usize>,
+
     /// The faults and procedures so far by their index, with the machines that were chosen.
     changes: RefCell<BTreeMap<usize, Step>>,
     /// Held while a fault is injected or reverted, or a procedure runs.
@@ -51,15 +46,12 @@ pub struct Server<'a, S> {
     has_failed_itself: Cell<bool>,
 }
 
-impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
-    /// A server that takes the steps of `test` with this engine.
-    pub fn new(engine: &'a Engine<'a>, test: RustTest, supports: S) -> Self {
+impl<'a> Server<'a> {
+    /// A server that takes the steps of a test with this engine.
+    pub fn new(engine: &'a Engine<'a>) -> Self {
         Self {
             engine,
-            supports,
-            first_line: test.line,
-            scope: RefCell::new(test.scope),
-            count: Cell::default(),
+            scope: RefCell::new(engine.scenario.scope.clone()),
             changes: RefCell::default(),
             changing: Mutex::default(),
             stop: CancellationToken::new(),
@@ -146,58 +138,32 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
         let (line, elsewhere) = if self.engine.scenario.path.as_os_str() == at.file.as_str() {
             (at.number, String::new())
         } else {
-            (self.first_line, format!(" at {}:{}", at.file, at.number))
+            (
+                self.engine.scenario.written.place.line_number(),
+                format!(" at {}:{}", at.file, at.number),
+            )
         };
-        let heading = Heading {
-            index: self.count.replace(self.count.get() + 1),
+        self.engine.plan_step(
+            format!("{title}{elsewhere}"),
             line,
-            title: format!("{title}{elsewhere}"),
-            is_known_to_fail: known_failure.is_some(),
-        };
-        self.engine.recorder.record(EventKind::StepPlanned {
-            step: heading.index,
-            title: heading.title.clone(),
-            line,
-            expects: expects.map(|expects| expects + &elsewhere),
-        });
-        record_known_failure(
-            Marked::Step(heading.index),
+            expects.map(|expects| expects + &elsewhere),
             known_failure,
-            self.engine.recorder,
-        );
-        heading
+        )
     }
 
     async fn take(&self, written: &Written) -> Result<Taken> {
-        let step = self.read(written)?;
+        let read = next_step(
+            &written.node(),
+            &mut self.scope.borrow_mut(),
+            &self.engine.monitor.history(),
+        );
+        let (step, _) = read.map_err(|problems| broken(problems.brief()))?;
         match step.action {
             Action::Expect { .. } | Action::Hold { .. } => {
                 self.unless_stopped(self.run(&step, written.at)).await
             }
             Action::Fault(_) | Action::Run(_) => self.change(step, written.at).await,
         }
-    }
-
-    /// Reads a step. `chosen` and the names of choices mean the machines that they mean now,
-    /// whatever other steps choose while this one runs.
-    fn read(&self, written: &Written) -> Result<Step> {
-        let history = self.engine.monitor.history();
-        let latest = [(None, history.chosen(None))]
-            .into_iter()
-            .filter(|(_, it)| !it.is_empty());
-        let named = history
-            .named_choices
-            .iter()
-            .map(|(name, machines)| (Some(name.clone()), machines.as_slice()));
-        let mut scope = self.scope.borrow_mut();
-        for (name, machines) in latest.chain(named) {
-            scope
-                .chosen
-                .insert(name, machines.iter().cloned().map(MachineName).collect());
-        }
-        written
-            .step(&mut scope)
-            .map_err(|problems| broken(problems.brief()))
     }
 
     /// Takes a step, unless it could not be the next one in a scenario file.
@@ -211,7 +177,7 @@ impl<'a, S: AsyncFn(&Step) -> Result<()>> Server<'a, S> {
         let work = async |span: &Span| {
             let topology = &self.engine.scenario.topology;
             plan::check_next(topology, self.changes.borrow().values(), step).map_err(broken)?;
-            (self.supports)(step).await?;
+            self.engine.world.admit(step).await?;
             self.engine.step(heading.index, step, span).await
         };
         let machines = self.engine.as_step(&heading, work).await?;

@@ -37,7 +37,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// The state of a run when it has stopped waiting for evidence.
 pub(super) struct Closing {
     /// How the steps have ended.
-    ended: Result<()>,
+    pub(super) ended: Result<()>,
     window: Window,
     /// For each invariant, the evidence that was still missing.
     missing: Vec<Option<Doubt>>,
@@ -104,6 +104,7 @@ impl Engine<'_> {
         ended = ended.and(waited.map_or(Err(Failure::Interrupted), |it| it.unwrap_or(Ok(()))));
         let history = self.monitor.judged();
         self.recorder.record(EventKind::Measured(window));
+        self.is_closed.set(true);
         let all = self.invariants.iter();
         Closing {
             ended,
@@ -128,7 +129,7 @@ impl Engine<'_> {
         unexpected.find_map(Watched::failure)
     }
 
-    fn has_unexpected_failure(&self, ended: &Result<()>) -> bool {
+    pub(super) fn has_unexpected_failure(&self, ended: &Result<()>) -> bool {
         match ended {
             Ok(()) => false,
             Err(Failure::Violated(_)) => self.unexpected_breach().is_some(),

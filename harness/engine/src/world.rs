@@ -4,6 +4,7 @@
 use async_trait::async_trait;
 use quorate_model::history::History;
 use quorate_model::{App, Doubt, MachineName, Selector, Verb};
+use quorate_observe::client::ClientSpec;
 use quorate_observe::probe::locate::{Holder, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::Ended;
@@ -11,6 +12,7 @@ use quorate_steps::procedure::Procedure;
 use tokio_util::sync::CancellationToken;
 
 use crate::failure::Result;
+use crate::scenario::Step;
 
 /// A cluster with its observers, which record what they see as events. So do faults and procedures.
 #[async_trait(?Send)]
@@ -20,6 +22,12 @@ pub trait World {
 
     /// Starts the client of an application, unless it runs already.
     fn use_app(&self, app: &App) -> Result<()>;
+
+    /// Starts clients that the scenario does not have, and waits until each has written.
+    async fn add_clients(&self, clients: &[ClientSpec]) -> Result<()>;
+
+    /// Accepts a step that arrives during the run. Fails if the cluster does not support it.
+    async fn admit(&self, step: &Step) -> Result<()>;
 
     /// Injects a fault or starts machines, and proves that.
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()>;

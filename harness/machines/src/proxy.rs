@@ -13,7 +13,7 @@ const VARIABLES: [&str; 6] = [
 ];
 
 /// The names of those that are set, with commas between them. `sudo` would drop them.
-pub(crate) fn variables() -> String {
+pub fn variables() -> String {
     let set = VARIABLES
         .into_iter()
         .filter(|it| std::env::var_os(it).is_some());

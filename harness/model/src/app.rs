@@ -101,7 +101,7 @@ impl App {
 
     /// The machine that sends the requests, or whose pod does, from the text that identifies an application in
     /// events.
-    pub(crate) fn sender(text: &str) -> Option<&str> {
+    pub fn sender(text: &str) -> Option<&str> {
         text.rsplit_once(" from a pod on ")
             .or_else(|| text.rsplit_once(" through the balancer on "))
             .or_else(|| text.strip_prefix("the client of ")?.rsplit_once(" on "))

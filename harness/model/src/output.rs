@@ -6,8 +6,17 @@
 
 use std::fmt;
 use std::io::{Result, Write};
+use std::sync::{Mutex, PoisonError};
 
 use crate::secret;
+
+/// Gets the text for standard error instead.
+pub type Diversion = Box<dyn Fn(&str) + Send>;
+
+static DIVERSION: Mutex<Option<Diversion>> = Mutex::new(None);
+
+/// Standard error, unless it is diverted.
+pub struct Stderr(anstream::Stderr);
 
 /// Removes secrets, control characters and escape sequences from everything that is written, except colors.
 pub struct Safe<W>(pub W);
@@ -20,8 +29,27 @@ pub fn stdout() -> Safe<anstream::Stdout> {
 
 /// Standard error, with colors if the terminal supports them.
 #[expect(clippy::disallowed_methods, reason = "wrapped in `Safe`")]
-pub fn stderr() -> Safe<anstream::Stderr> {
-    Safe(anstream::stderr())
+pub fn stderr() -> Safe<Stderr> {
+    Safe(Stderr(anstream::stderr()))
+}
+
+/// Diverts standard error while the console has the screen. `None` ends that.
+pub fn divert_stderr(to: Option<Diversion>) {
+    *DIVERSION.lock().unwrap_or_else(PoisonError::into_inner) = to;
+}
+
+impl Write for Stderr {
+    fn write(&mut self, bytes: &[u8]) -> Result<usize> {
+        match &*DIVERSION.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(diversion) => diversion(&String::from_utf8_lossy(bytes)),
+            None => self.0.write_all(bytes)?,
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.0.flush()
+    }
 }
 
 /// An error message without the number that the standard library adds: `No such file or directory

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use quorate_cluster::topology::LoadOptions;
 use quorate_machines::artifact::Sources;
+use quorate_model::problem::Problem;
 use quorate_model::slowness;
 use quorate_runner::run::retention::Retention;
 use quorate_runner::run::{Options, retention};
@@ -17,8 +18,6 @@ use crate::error::{Error, Result};
 pub(crate) struct Environment {
     pub(crate) load: LoadOptions,
     pub(crate) options: Options,
-    /// Whether the last test leaves its cluster for the next command.
-    pub(crate) keeps_cluster: bool,
     /// The folder for a Markdown summary of each test.
     pub(crate) summaries: Option<PathBuf>,
     pub(crate) retention: Retention,
@@ -27,6 +26,12 @@ pub(crate) struct Environment {
 impl Environment {
     pub(crate) fn read() -> Result<Self> {
         slowness::check().map_err(Error::broken)?;
+        if variable::<String>("QUORATE_REUSE")?.is_some() {
+            return Err(Error::broken(Problem::new(
+                "QUORATE_REUSE no longer exists",
+                "unset it, and run `quorate up TOPOLOGY` before the tests",
+            )));
+        }
         let load = LoadOptions {
             network: variable("QUORATE_NETWORK")?,
             kubernetes_version: variable("QUORATE_KUBERNETES_VERSION")?,
@@ -48,7 +53,7 @@ impl Environment {
         Ok(Self {
             load,
             options,
-            keeps_cluster: parsed_or("QUORATE_REUSE", "0", switch)?,
+
             summaries: variable("QUORATE_SUMMARIES")?,
             retention,
         })
@@ -81,13 +86,5 @@ fn parsed_or<T, E: Display>(
     match parsed(name, parse)? {
         Some(value) => Ok(value),
         None => parse(default).map_err(Error::broken),
-    }
-}
-
-fn switch(text: &str) -> Result<bool, &'static str> {
-    match text {
-        "1" | "true" => Ok(true),
-        "0" | "false" => Ok(false),
-        _ => Err("write `1` or `0`"),
     }
 }

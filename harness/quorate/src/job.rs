@@ -127,6 +127,9 @@ impl Job {
         {
             say(&format!("warning: {}", error.reason()));
         }
+        if let Err(error) = series::clean_up(Folder::is_by_hand).await {
+            say(&format!("warning: {error}"));
+        }
         if self.ending() == Ending::Remove {
             clean_up(
                 Owner::Left,
@@ -135,8 +138,7 @@ impl Job {
             .await?;
         }
         let ended = self.run_series(cancel).await;
-        let is_needed =
-            self.environment.keeps_cluster || turn.is_awaited().map_err(Error::broken)?;
+        let is_needed = turn.is_awaited().map_err(Error::broken)?;
         let removed = if is_needed {
             Ok(())
         } else {
@@ -188,7 +190,7 @@ impl Job {
         let mut options = self.environment.options.clone();
         options.test = Some(self.name.clone());
         options.ending = self.ending();
-        options.reuse = options.ending == Ending::Leave;
+        options.uses_standing = options.ending == Ending::Leave;
         let session = Session::open(self.scenario.clone(), options, cancel.child_token());
         Ok(session?.linked_to(self.link.take()))
     }

@@ -38,10 +38,9 @@
 //!   which takes about two minutes. The next ones reuse it if they name the same topology.
 //! - When a test ends and no other test is waiting, it removes the cluster. The next test is
 //!   already waiting unless you run tests with one thread.
-//! - With `QUORATE_REUSE=1`, the cluster stays for your next `cargo nextest run`, until you run the
-//!   tests without that variable, or `quorate clean --kept`.
 //! - A cluster that has failed a check or an invariant, or whose test was interrupted, is removed.
 //!   If only your own code has failed, the next test gets it.
+//! - After `quorate up TOPOLOGY`, all tests with that topology use its cluster, and none removes it.
 //! - After `kill -9`, the next test or `quorate clean` cleans up.
 //! - [Your own cluster](Test::on_cluster) is never removed. Quorate reverts its faults there.
 //!
@@ -49,7 +48,6 @@
 //!
 //! | Variable | Meaning |
 //! |---|---|
-//! | `QUORATE_REUSE` | `1` keeps the cluster after the last test |
 //! | `QUORATE_CLUSTER` | the file of your own cluster, to run all tests there |
 //! | `QUORATE_SEED` | repeats the random choices of an earlier run |
 //! | `QUORATE_SUMMARIES` | a folder for a Markdown summary of each test |

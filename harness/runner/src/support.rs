@@ -167,7 +167,7 @@ async fn missing(
 ) -> Result<Problems> {
     // A Rust test may create its workloads itself. So may the workload of the scenario. The run
     // then checks the names at its end.
-    let workloads = if scenario.test.is_some() || !scenario.workload.parts.is_empty() {
+    let workloads = if scenario.planned_steps().is_empty() || !scenario.workload.parts.is_empty() {
         Vec::new()
     } else {
         workloads(scenario)

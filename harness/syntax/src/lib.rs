@@ -16,6 +16,7 @@ pub mod command;
 pub mod diagnostic;
 pub mod duration;
 pub mod file;
+pub mod flow;
 pub mod known_failure;
 pub mod name;
 pub mod rate;

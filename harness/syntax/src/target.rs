@@ -35,7 +35,7 @@ pub struct Scope {
     /// The names that steps give to choices with `as`.
     pub choices: Vec<(String, Place)>,
     /// The machines of choices that were made already, by their name. `None` is the latest one.
-    /// Only a Rust test reads steps that late.
+    /// Only Rust tests and the console read steps that late.
     pub chosen: BTreeMap<Option<String>, Vec<MachineName>>,
 }
 
@@ -148,11 +148,14 @@ impl Scope {
 /// The kinds of objects that `worker-of` can name.
 const OWNERS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 /// The latest choice.
-const CHOSEN: &str = "chosen";
+pub const CHOSEN: &str = "chosen";
 const EXCEPT: &str = " except ";
 
+/// The usual names of the groups.
+pub const GROUPS: [&str; 5] = ["masters", "workers", "nodes", "etcd", "machines"];
+
 /// The roles of the machines in a group.
-fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
+pub fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
     Some(match word {
         "masters" | "all-masters" | "control-plane" => &[Role::Master],
         "workers" => &[Role::Worker],
@@ -382,6 +385,12 @@ pub fn choices(steps: &Node) -> Vec<(String, Place)> {
         },
         Value::Null => Vec::new(),
     }
+}
+
+/// The kind of choice that a target makes, if it makes one, and the name that it gives to it.
+pub fn choice_in(text: &str) -> Option<(Part, Option<&str>)> {
+    let (choice, name) = with_name(text);
+    Some((part(choice)?.0, name))
 }
 
 /// Whether a text is a choice, and not a command that happens to have the word `except`.

@@ -314,7 +314,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was() {
     assert!(
         interrupted
             .output
-            .contains("collecting the evidence and restoring the cluster"),
+            .contains("collecting the evidence and cleaning up"),
         "{}",
         interrupted.output
     );

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use quorate_cluster::topology::LoadOptions;
 use quorate_model::Topology;
+use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_steps::fault;
 use quorate_steps::fault::Fault;
@@ -76,6 +77,19 @@ pub(crate) fn check_next<'a>(
     for step in earlier {
         walk.step(step)?;
     }
+    check_after(walk, topology, next)
+}
+
+/// Why a step cannot work on the cluster as it is now.
+pub(crate) fn check_now(
+    topology: &Topology,
+    history: &History,
+    next: &Step,
+) -> Result<(), Problem> {
+    check_after(Walk::after(topology, history), topology, next)
+}
+
+fn check_after(mut walk: Walk<'_>, topology: &Topology, next: &Step) -> Result<(), Problem> {
     walk.step(next)?;
     let impossible = next
         .fault()

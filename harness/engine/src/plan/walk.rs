@@ -5,6 +5,8 @@ use std::cell::OnceCell;
 use std::fmt;
 
 use quorate_cluster::balancer::Balancer;
+use quorate_model::event::NO_LINE;
+use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_model::{Except, MachineName, Of, Part, Peers, Role, Service, Target, Topology, Verb};
@@ -115,6 +117,22 @@ impl<'a> Walk<'a> {
             balance: OnceCell::new(),
             warnings: Problems::default(),
         }
+    }
+
+    /// Begins in the middle of a run. Its faults have no lines, and any command may have run.
+    pub(super) fn after(topology: &'a Topology, history: &History) -> Self {
+        let mut walk = Self {
+            any_snapshot: true,
+            ..Self::new(topology)
+        };
+        for fault in history.injected() {
+            let machine = Subject::Machine(MachineName(fault.machine.clone()));
+            if fault.over.is_none() {
+                walk.active.add(machine.clone(), &fault.verb);
+            }
+            walk.injected.push(((machine, fault.verb.clone()), NO_LINE));
+        }
+        walk
     }
 
     /// Checks the next step and updates the active faults.
@@ -704,9 +722,8 @@ impl<'a> Walk<'a> {
                 .unwrap_or_default();
             let step = fault::describe(verb, subject);
             let name = other.1.as_str();
-            let line = self.line(other);
-            let problem =
-                format!("cannot `{step}` while `{name}{what}` is active there, since line {line}");
+            let since = self.since(other);
+            let problem = format!("cannot `{step}` while `{name}{what}` is active there{since}");
             return invalid(problem, self.revert_first(&[other]));
         }
         if verb.reverts()
@@ -733,7 +750,10 @@ impl<'a> Walk<'a> {
         } else {
             "off"
         };
-        let problem = format!("{subject} has been {state} since line {}", self.line(fault));
+        let problem = match self.line(fault) {
+            NO_LINE => format!("{subject} is {state}"),
+            line => format!("{subject} has been {state} since line {line}"),
+        };
         invalid(problem, self.revert_first(&[fault]))
     }
 
@@ -773,10 +793,10 @@ impl<'a> Walk<'a> {
         });
         if let Some(other) = stopped {
             let problem = format!(
-                "`restore` cannot revert `{}` while `{}` is active, since line {}",
+                "`restore` cannot revert `{}` while `{}` is active{}",
                 fault.as_str(),
                 fault::describe(&other.1, subject),
-                self.line(other)
+                self.since(other)
             );
             return invalid(problem, self.revert_first(&[other]));
         }
@@ -789,7 +809,15 @@ impl<'a> Walk<'a> {
         self.injected
             .iter()
             .rfind(|(fault, _)| fault == active)
-            .map_or(0, |(_, line)| *line)
+            .map_or(NO_LINE, |(_, line)| *line)
+    }
+
+    /// The end of a sentence that says where a fault was injected.
+    fn since(&self, active: &PlannedFault) -> String {
+        match self.line(active) {
+            NO_LINE => String::new(),
+            line => format!(", since line {line}"),
+        }
     }
 
     /// The advice for a step that has nothing to revert on these machines: the step that reverts

@@ -10,12 +10,12 @@ use quorate_model::source::{Place, Source};
 use quorate_model::text::format_duration;
 use quorate_observe::client::{Factory, Kind};
 use quorate_steps::written::{Check, Clients, factory_of, json_of, merged};
-use quorate_syntax::{MapEntry, Node, Problems, Scope, Value, finish, known_failure, target};
+use quorate_syntax::{MapEntry, Node, Problems, Value, finish, known_failure};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::file::decode_scenario;
-use super::{Loaded, Step, step};
+use super::{Loaded, StepSource};
 
 /// A part of a scenario, and the code that has written it.
 #[derive(Debug, Clone)]
@@ -74,7 +74,8 @@ impl Declaration {
     /// All errors and warnings about the test and its topology.
     pub fn load(&self, name: &str, options: &LoadOptions) -> Result<Loaded, Problems> {
         let node = self.node();
-        let decode = |problems: &mut Problems| decode_scenario(&node, true, options, problems);
+        let decode =
+            |problems: &mut Problems| decode_scenario(&node, StepSource::Test, options, problems);
         let (mut scenario, warnings) = finish(decode)?;
         name.clone_into(&mut scenario.name);
         for (spec, written) in scenario.clients.iter_mut().zip(&self.clients) {
@@ -163,19 +164,7 @@ impl Written {
         self
     }
 
-    /// Reads it as the next step of a test. `scope` learns the names of its choices.
-    pub(crate) fn step(&self, scope: &mut Scope) -> Result<Step, Problems> {
-        let node = self.node();
-        // Unlike a file, a test can give a name again, for example in a loop.
-        let choices = target::choices(&node);
-        scope
-            .choices
-            .retain(|(old, _)| choices.iter().all(|(new, _)| new != old));
-        scope.choices.extend(choices);
-        finish(|problems| step::decode_one(&node, scope, problems)).map(|(step, _)| step)
-    }
-
-    fn node(&self) -> Node {
+    pub(crate) fn node(&self) -> Node {
         node(&self.value, &place(self.at))
     }
 }

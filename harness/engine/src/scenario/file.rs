@@ -17,7 +17,7 @@ use quorate_syntax::{
     text_schema, yaml,
 };
 
-use super::{Action, RustTest, Scenario, shipped, step, versions};
+use super::{Action, Scenario, StepSource, shipped, step, versions};
 
 const MOST_INVARIANTS: usize = 100;
 
@@ -117,7 +117,12 @@ pub fn load_text(
 ) -> Result<Loaded, Problems> {
     let source = Source::new(path, text).in_folder(folder);
     let (scenario, warnings) = finish(|problems| {
-        decode_scenario(&yaml::parse(&source, problems)?, false, options, problems)
+        decode_scenario(
+            &yaml::parse(&source, problems)?,
+            StepSource::File,
+            options,
+            problems,
+        )
     })?;
     Ok(Loaded { scenario, warnings })
 }
@@ -170,16 +175,16 @@ fn decode(
             topology::decode(&node, options, &mut Scope::default(), problems)?,
         ))
     } else {
-        let scenario = decode_scenario(&node, false, options, problems)?;
+        let scenario = decode_scenario(&node, StepSource::File, options, problems)?;
         let topology = scenario.topology.clone();
         Some((Some(scenario), topology))
     }
 }
 
-/// Reads a scenario. `is_test` says whether it comes from a Rust test.
+/// Reads a scenario.
 pub(super) fn decode_scenario(
     node: &Node,
-    is_test: bool,
+    steps_from: StepSource,
     options: &LoadOptions,
     problems: &mut Problems,
 ) -> Option<Scenario> {
@@ -238,7 +243,7 @@ pub(super) fn decode_scenario(
         .and_then(Node::items)
         .unwrap_or_default();
     scope.choices = steps.iter().flat_map(target::choices).collect();
-    scope.runs = is_test || steps.iter().any(has_commands);
+    scope.runs = steps_from != StepSource::File || steps.iter().any(has_commands);
     let mut own = own.unwrap_or_default();
     let clients = fields.read("clients", problems, |node, problems| {
         clients::decode(node, &mut scope, &mut own.parts, problems)
@@ -264,10 +269,10 @@ pub(super) fn decode_scenario(
         always: always.unwrap_or_default(),
         steps: steps?,
         finally: finally.unwrap_or_default(),
-        test: is_test.then(|| RustTest {
-            line: node.place.line_number(),
-            scope,
-        }),
+        steps_from,
+        written: node.clone(),
+        options: options.clone(),
+        scope,
     };
     if let Some(node) = fields.get("clients").filter(|_| !problems.has_errors()) {
         warn_of_unjudged(node, &scenario, problems);

@@ -3,6 +3,7 @@
 //!
 //! [`crate::plan`] checks afterwards whether the steps make sense in their order.
 
+mod by_hand;
 mod code;
 mod file;
 mod shipped;
@@ -12,24 +13,28 @@ mod versions;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use by_hand::load_for_console;
+pub(crate) use by_hand::{added_clients, parse_line};
 pub(crate) use code::place;
 pub use code::{Declaration, Written, WrittenClients};
 pub use file::{Loaded, SCENARIO, load, load_text, load_topology, validate};
+use quorate_cluster::topology::LoadOptions;
 use quorate_machines::machine::capability::Capability;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, Part, Target, Topology, Workload};
+use quorate_model::{App, Origin, Part, Target, Topology, Workload};
 use quorate_observe::client::ClientSpec;
 use quorate_observe::probe::Subjects;
 use quorate_steps::check::{Always, Check, DnsResolves, HolderChanged, Invariant};
 use quorate_steps::fault::{Fault, OwnFault, VerbExt};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
-use quorate_syntax::Scope;
+use quorate_syntax::{Node, Scope};
 pub use shipped::{SCENARIOS, Shipped};
+pub(crate) use step::next as next_step;
 pub use template::Template;
 
 /// A scenario and its topology.
@@ -51,25 +56,87 @@ pub struct Scenario {
     pub load: Load,
     /// The invariants, which must hold from the first step to the end.
     pub always: Vec<Always>,
-    /// The steps, in order. Never empty.
+    /// The steps, in order. Never empty. Unless they come from a file, these are only the steps that
+    /// the cluster must be built for.
     pub steps: Vec<Step>,
     /// The `run` steps at the end, which run whatever has happened.
     pub finally: Vec<Step>,
-    /// Present if this is a Rust test. Its steps arrive while it runs, so `steps` has only those
-    /// that the cluster must be built for.
-    pub test: Option<RustTest>,
-}
-
-/// What is needed to read the steps of a Rust test later.
-#[derive(Debug, Clone)]
-pub struct RustTest {
-    /// The line on which it begins, from 1.
-    pub(crate) line: u32,
-    /// What its steps can refer to.
+    /// Where its steps come from.
+    pub steps_from: StepSource,
+    /// The file as a tree.
+    pub(crate) written: Node,
+    /// What the command line has changed in it.
+    pub(crate) options: LoadOptions,
+    /// What steps that arrive later can refer to.
     pub(crate) scope: Scope,
 }
 
+/// Where the steps of a run come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepSource {
+    /// From a scenario file.
+    File,
+    /// From a scenario file, and from the console if the run fails.
+    FileThenConsole,
+    /// From a Rust test, while it runs.
+    Test,
+    /// From the console.
+    Console,
+    /// There are none. The run only provides a healthy cluster.
+    Nowhere,
+}
+
+impl StepSource {
+    /// Whether a person may type steps.
+    pub fn has_console(self) -> bool {
+        matches!(self, Self::FileThenConsole | Self::Console)
+    }
+}
+
 impl Scenario {
+    /// The steps that the run is known to take before it begins.
+    pub fn planned_steps(&self) -> &[Step] {
+        match self.steps_from {
+            StepSource::File | StepSource::FileThenConsole => &self.steps,
+            StepSource::Test | StepSource::Console | StepSource::Nowhere => &[],
+        }
+    }
+
+    /// Whether its cluster must be ready for any step.
+    pub fn has_unknown_steps(&self) -> bool {
+        self.steps_from != StepSource::File
+    }
+
+    /// The folder in which its commands run.
+    pub fn folder(&self) -> &Path {
+        let folder = self.path.parent().filter(|it| it.is_dir());
+        folder.unwrap_or(Path::new(""))
+    }
+
+    /// The scenario of `quorate up`: only its cluster, of which its workload becomes a part.
+    #[must_use]
+    pub fn into_cluster(mut self) -> Self {
+        if let Origin::Built(recipe) = &mut self.topology.origin {
+            recipe.workload.parts.append(&mut self.workload.parts);
+        }
+        Self {
+            name: "up".to_owned(),
+            steps_from: StepSource::Nowhere,
+            clients: Vec::new(),
+            always: Vec::new(),
+            finally: Vec::new(),
+            ..self
+        }
+    }
+
+    /// What it tests, in the words of its author.
+    pub fn description(&self) -> Option<&str> {
+        self.written
+            .get("description")?
+            .scalar()
+            .filter(|_| !self.planned_steps().is_empty())
+    }
+
     /// The invariants without their positions.
     pub fn invariants(&self) -> Vec<Invariant> {
         self.always
@@ -101,7 +168,7 @@ impl Scenario {
     /// `default` namespace, such as the pods of the DNS.
     pub(crate) fn needs_all_namespaces(&self) -> bool {
         let checks = self.checks().map(|(_, check)| check);
-        self.test.is_some()
+        self.has_unknown_steps()
             || self.needs_dns()
             || checks
                 .chain(&quorate_steps::check::network_checks(&self.topology))
@@ -178,7 +245,7 @@ impl Scenario {
 
     /// Whether a step may run a command of the user's, or upgrades Kubernetes.
     pub(crate) fn has_procedure(&self) -> bool {
-        self.test.is_some()
+        self.has_unknown_steps()
             || self
                 .steps
                 .iter()
@@ -191,7 +258,7 @@ impl Scenario {
             topology: &self.topology,
             apps: self.limited_apps().collect(),
             all_namespaces: self.needs_all_namespaces(),
-            leases: self.test.is_some()
+            leases: self.has_unknown_steps()
                 || self.checks().any(|(_, check)| check.is::<HolderChanged>()),
             restarts: self.has_procedure(),
             exits: self.invariants().contains(&Invariant::NoneCrashed),

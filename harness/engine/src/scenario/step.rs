@@ -3,13 +3,15 @@
 use std::fmt;
 use std::sync::LazyLock;
 
-use quorate_model::Target;
+use quorate_model::history::History;
 use quorate_model::text::format_duration;
+use quorate_model::{MachineName, Target};
 use quorate_steps::check::registry as check;
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{fault, procedure, upgrade};
 use quorate_syntax::{
-    Choice, Field, Node, Problems, Scope, Table, at_most, duration, known_failure, list,
+    Choice, Field, Node, Problems, Scope, Table, at_most, duration, finish, known_failure, list,
+    target,
 };
 use serde_json::{Value as Json, json};
 
@@ -119,7 +121,35 @@ fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<St
     })
 }
 
-pub(super) fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
+/// Reads a step that arrives during the run, and returns it with its warnings. `chosen` and the names
+/// of choices mean the machines that they mean now, whatever other steps choose later.
+pub(crate) fn next(
+    node: &Node,
+    scope: &mut Scope,
+    history: &History,
+) -> Result<(Step, Problems), Problems> {
+    let latest = [(None, history.chosen(None))]
+        .into_iter()
+        .filter(|(_, it)| !it.is_empty());
+    let named = history
+        .named_choices
+        .iter()
+        .map(|(name, machines)| (Some(name.clone()), machines.as_slice()));
+    for (name, machines) in latest.chain(named) {
+        scope
+            .chosen
+            .insert(name, machines.iter().cloned().map(MachineName).collect());
+    }
+    // Unlike a file, a test can give a name again, for example in a loop.
+    let choices = target::choices(node);
+    scope
+        .choices
+        .retain(|(old, _)| choices.iter().all(|(new, _)| new != old));
+    scope.choices.extend(choices);
+    finish(|problems| decode_one(node, scope, problems))
+}
+
+fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Step> {
     let (node, known_failure) = known_failure::split(node, problems);
     let (key, fields) = STEPS.open(&node, problems)?;
     let value = fields.get(key)?;

@@ -109,7 +109,7 @@ fn assert_verdict<T>(
             code(&test).await;
             let _ = test.0.send(TestRequest::Pass);
         };
-        let server = Server::new(engine, scenario.test.clone().unwrap(), async |_: &_| Ok(()));
+        let server = Server::new(engine);
         join(server.serve(received), test).await.0
     });
     let summary = Summary::of(&events);

@@ -810,6 +810,16 @@ fn script_error() -> Doubt {
 
 #[async_trait(?Send)]
 impl World for Script<'_> {
+    async fn add_clients(&self, _: &[quorate_observe::client::ClientSpec]) -> Result<()> {
+        Err(crate::failure::broken(
+            "the scripted world has no more clients",
+        ))
+    }
+
+    async fn admit(&self, _: &crate::scenario::Step) -> Result<()> {
+        Ok(())
+    }
+
     fn refresh(&self) {
         self.is_refreshed.set(true);
     }

@@ -133,6 +133,17 @@ impl Provider for Docker {
         }
     }
 
+    async fn prepare_again(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
+        // The user has seen their warnings the first time.
+        kernel::load_bridge_filter().await;
+        let _lock = sysctl::lock(cancel)
+            .await
+            .map_err(cannot("lock the kernel settings of this host"))?;
+        sysctl::save()?;
+        sysctl::raise_inotify().await;
+        Ok(())
+    }
+
     /// The address is on Docker's own bridge, which no scenario touches.
     async fn ssh_config(
         &self,

@@ -25,5 +25,7 @@ impl Signals {
     /// Waits for the next one.
     pub async fn next(&mut self) {
         futures::future::select_all(self.0.iter_mut().map(|signal| Box::pin(signal.recv()))).await;
+        // A closed terminal sends several hangups. They do not mean that the user is in a hurry.
+        self.0.truncate(2);
     }
 }

@@ -23,6 +23,9 @@ use crate::{Adaptation, Doubt, Judgement, MachineName, Part, Service, State, Ver
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
 
+/// The line of a step that was taken by hand.
+pub const NO_LINE: u32 = 0;
+
 /// The reason that an interrupted run reports.
 pub const INTERRUPTED: &str = "the run was interrupted";
 
@@ -464,6 +467,9 @@ pub enum EventKind {
         version: String,
         /// The name of the scenario.
         scenario: String,
+        /// What the scenario tests, in the words of its author.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        description: Option<String>,
         /// The path of the scenario file.
         path: String,
         /// The text of the scenario file.
@@ -501,7 +507,7 @@ pub enum EventKind {
         step: usize,
         /// The step in words.
         title: String,
-        /// Its line in the scenario file, from 1.
+        /// Its line in the scenario file, from 1, or [`NO_LINE`].
         line: u32,
         /// What it expects, if it has a check.
         expects: Option<String>,
@@ -842,6 +848,8 @@ pub enum EventKind {
         /// When the violation began, in seconds since the run started, if that was earlier.
         since: Option<f64>,
     },
+    /// A person has taken over.
+    ConsoleOpened,
     /// Quorate has stopped measuring.
     Measured(Window),
     /// The result of an invariant. They come in the order of [`EventKind::InvariantPlanned`].

@@ -20,7 +20,7 @@ use crate::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, Test,
     WritesAudit,
 };
-use crate::{App, Doubt, Judgement, Peers, State, Verb};
+use crate::{App, Doubt, Judgement, Part, Peers, State, Verb};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -84,8 +84,8 @@ pub struct History {
     pub moves: Vec<(f64, String)>,
     /// The latest fault.
     pub last_fault: Option<LastFault>,
-    /// The machines of the latest choice.
-    chosen: Vec<String>,
+    /// All choices of machines, oldest first.
+    pub choices: Vec<Choice>,
     /// The machines of choices that have a name.
     pub named_choices: BTreeMap<String, Vec<String>>,
     /// The state of each watch, by the kind of object that it watches.
@@ -178,6 +178,17 @@ pub struct NodeStatus {
     pub renewals: Vec<(f64, Timestamp)>,
 }
 
+/// Machines that a step has chosen.
+#[derive(Debug, Clone)]
+pub struct Choice {
+    /// The index of the step.
+    pub step: usize,
+    /// How it has chosen them.
+    pub part: Part,
+    /// Their names.
+    pub machines: Vec<String>,
+}
+
 /// The result of an election.
 #[derive(Debug, Clone)]
 pub struct Election {
@@ -259,7 +270,7 @@ impl History {
     /// no such choice.
     pub fn chosen(&self, name: Option<&str>) -> &[String] {
         match name {
-            None => &self.chosen,
+            None => self.choices.last().map_or(&[], |it| &it.machines),
             Some(name) => self.named_choices.get(name).map_or(&[], Vec::as_slice),
         }
     }
@@ -404,8 +415,18 @@ impl History {
                     self.moves.push((event.at, machine.clone()));
                 }
             }
-            EventKind::Choice { machines, name, .. } => {
-                self.chosen.clone_from(machines);
+            EventKind::Choice {
+                step,
+                part,
+                machines,
+                name,
+                ..
+            } => {
+                self.choices.push(Choice {
+                    step: *step,
+                    part: *part,
+                    machines: machines.clone(),
+                });
                 self.named_choices
                     .extend(name.iter().map(|name| (name.clone(), machines.clone())));
             }

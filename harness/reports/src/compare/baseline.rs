@@ -44,7 +44,7 @@ impl Baseline {
     pub fn of<'a>(runs: impl IntoIterator<Item = &'a Summary>) -> Result<Self, String> {
         Self::combined(
             runs.into_iter()
-                .filter(|run| run.verdict == Verdict::Passed)
+                .filter(|run| run.verdict == Verdict::Passed && !run.run.by_hand)
                 .map(Self::of_run),
         )
     }

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::slice;
 
-use quorate_model::event::{CHECK_SETTINGS, Event, EventKind, FileRole, Phase, Verdict, rounded};
+use quorate_model::event::{
+    CHECK_SETTINGS, Event, EventKind, FileRole, NO_LINE, Phase, Verdict, rounded,
+};
 use quorate_model::{Adaptation, paths};
 
 use super::cause::{Cause, Symptom, machines_in};
@@ -242,9 +244,13 @@ fn again(run: &Run) -> String {
             command(&["cargo", "nextest", "run", test])
         );
     }
-    let mut words = vec!["quorate", "run", "--seed", &seed, &run.path];
-    words.extend(run.cluster.iter().flat_map(|file| ["--cluster", file]));
+    let mut words = vec!["quorate"];
+    // The options of other commands begin with their name.
+    if run.options.first().is_none_or(|it| it.starts_with('-')) {
+        words.extend(["run", "--seed", &seed, &run.path]);
+    }
     words.extend(run.options.iter().map(String::as_str));
+    words.extend(run.cluster.iter().flat_map(|file| ["--cluster", file]));
     command(&words)
 }
 
@@ -262,8 +268,18 @@ fn decisive(summary: &Summary) -> Option<&Span> {
     summary
         .spans
         .iter()
-        .filter(|span| rank(span) > 0)
+        // In the console, other steps may fail too.
+        .filter(|span| {
+            rank(span) > 0
+                && (!summary.run.by_hand
+                    || span.step.is_none_or(|it| is_named(it, &summary.reason)))
+        })
         .max_by_key(|span| (rank(span), span.step.is_some()))
+}
+
+/// Whether a reason is about the step with this index.
+fn is_named(step: usize, reason: &str) -> bool {
+    reason.starts_with(&format!("step {} (", step + 1))
 }
 
 /// What was expected of the work that ended without success, and what happened instead.
@@ -290,7 +306,10 @@ fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) 
                 .as_ref()
                 .filter(|_| summary.verdict == Verdict::Failed)
                 .unwrap_or(title);
-            format!("{expected} (step {}, line {line})", step + 1)
+            match *line {
+                NO_LINE => format!("{expected} (step {})", step + 1),
+                line => format!("{expected} (step {}, line {line})", step + 1),
+            }
         }
         (None, Some(span)) => label(None, span.machine.as_deref(), &span.title),
         (None, None) => "a run from start to end".to_owned(),

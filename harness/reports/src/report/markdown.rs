@@ -6,6 +6,7 @@ use quorate_model::event::Verdict;
 use quorate_model::history::Log;
 
 use super::failure::{explanation, next_steps};
+use super::question::question;
 use super::table::block;
 use super::text::details;
 use crate::report::Summary;
@@ -24,7 +25,8 @@ pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
         escape(&summary.run.scenario),
         summary.headline()
     );
-    let explained = explanation(&summary)
+    let explained = [question(&summary), explanation(&summary)]
+        .concat()
         .into_iter()
         .map(|(label, text)| (label, escape(&text)));
     let next = next_steps(&summary, evidence).into_iter();

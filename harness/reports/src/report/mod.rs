@@ -19,6 +19,7 @@ pub mod numbers;
 pub(crate) mod observed;
 pub(crate) mod paint;
 mod pressure;
+mod question;
 pub mod regression;
 pub(crate) mod requests;
 pub(crate) mod restarts;

@@ -30,16 +30,6 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
             .iter()
             .map(|it| ["provider".to_owned(), format!("{}, {}", it.name, it.reason)]),
     );
-    let is_power_cut = |fault: &Fault| ["kill", "crash"].contains(&fault.verb.as_str());
-    if summary
-        .provider
-        .as_ref()
-        .is_some_and(|provider| provider.name == "docker")
-        && summary.faults.iter().any(is_power_cut)
-    {
-        let limit = "containers do not lose what the host has yet to write to its disk";
-        rows.push(["power cuts".to_owned(), limit.to_owned()]);
-    }
     rows.extend(summary.artifacts.iter().map(|it| {
         [
             it.name.clone(),

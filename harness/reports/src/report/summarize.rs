@@ -146,7 +146,9 @@ impl Summary {
             self.run.seconds = at;
         }
         match event.what.clone() {
+            EventKind::ConsoleOpened => self.run.by_hand = true,
             EventKind::RunStarted {
+                description,
                 run,
                 version,
                 scenario,
@@ -159,6 +161,8 @@ impl Summary {
             } => {
                 self.run = Run {
                     id: run,
+                    description,
+                    by_hand: false,
                     scenario,
                     path,
                     seed,

@@ -132,6 +132,12 @@ pub struct Run {
     pub id: String,
     /// The name of the scenario.
     pub scenario: String,
+    /// What the scenario tests, in the words of its author.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// Whether a person has taken steps in the console. Such a run never enters a baseline.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_hand: bool,
     /// The path of the scenario file.
     pub path: String,
     /// The seed of its random choices.

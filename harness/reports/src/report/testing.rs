@@ -63,6 +63,7 @@ impl LogBuilder {
         log.add(
             0.0,
             EventKind::RunStarted {
+                description: None,
                 test: None,
                 format: FORMAT,
                 run: "20261123-0601-k3x9".to_owned(),

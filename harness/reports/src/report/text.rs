@@ -10,6 +10,7 @@ use quorate_model::text::time;
 
 use super::describe::highlights;
 use super::failure::{KNOWN_BUG, explanation, next_steps};
+use super::question::question;
 use super::rows::{about, numbers, restarts};
 use super::table::aligned;
 use super::words::moment;
@@ -20,6 +21,11 @@ use super::{Summary, paint, regression};
 pub fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
     let summary = Summary::of(&log.events);
     let mut lines = verdict(&summary, evidence, width);
+    let asked = question(&summary).into_iter();
+    lines.splice(
+        1..1,
+        asked.flat_map(|(name, text)| wrapped(&text, &label(name), width)),
+    );
     let cut = |line: String| truncate_str(&line, width.unwrap_or(usize::MAX), "…").into_owned();
     lines.extend(details(&log.events, &summary).into_iter().map(cut));
     lines
@@ -37,7 +43,6 @@ pub(super) fn verdict(
         summary.run.scenario,
         time(summary.run.seconds)
     )];
-    let label = |label: &str| format!("  {label:<12}  ");
     for (name, text) in explanation(summary) {
         lines.extend(wrapped(&text, &label(name), width));
     }
@@ -48,6 +53,10 @@ pub(super) fn verdict(
             .map(|(name, text)| label(name) + &text),
     );
     lines
+}
+
+fn label(name: &str) -> String {
+    format!("  {name:<12}  ")
 }
 
 /// Everything else about a run.

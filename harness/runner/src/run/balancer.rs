@@ -48,7 +48,7 @@ pub(super) fn use_first_master(testbed: &Testbed) -> Result<()> {
 }
 
 /// The API servers, if this host has no balancer in front of them.
-fn servers(testbed: &Testbed) -> Option<Vec<SocketAddr>> {
+pub(super) fn servers(testbed: &Testbed) -> Option<Vec<SocketAddr>> {
     let topology = &testbed.scenario.topology;
     let servers = topology
         .masters()

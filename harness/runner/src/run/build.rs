@@ -1,4 +1,4 @@
-//! Builds a new cluster: starts machines with Vagrant, provisions them, and installs the workload.
+//! Builds a new cluster: starts machines with Vagrant, and provisions them.
 
 use std::sync::Arc;
 
@@ -13,7 +13,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::store::Entry;
 use super::testbed::Testbed;
-use super::workload;
 
 /// Builds the cluster.
 pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -> Result<()> {
@@ -29,7 +28,7 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
     let provisioner = Provisioner {
         topology,
         balancer,
-        recipe: recipe.clone(),
+        recipe,
         fleet: Arc::clone(&testbed.fleet),
         image,
         access: testbed.access.clone(),
@@ -43,7 +42,7 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
         .run()
         .await
         .map_err(|error| stopped(&error, &testbed.cancel))?;
-    workload::install_shared(testbed, &recipe).await
+    Ok(())
 }
 
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.

@@ -1,6 +1,7 @@
 //! Connects the clients of the scenario to their applications in the cluster.
 
-use std::cell::OnceCell;
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -30,21 +31,42 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the API is asked again.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Starts all clients, and waits until each has written. `started` gets their applications even if
-/// that fails, so that they can be cleaned up.
+/// The applications that have clients.
+pub(super) struct Applications {
+    /// Also those whose clients could not start, so that they are cleaned up.
+    all: RefCell<Vec<Rc<Application>>>,
+    /// The next value to write.
+    next: Arc<AtomicU64>,
+}
+
+impl Applications {
+    pub(super) fn new() -> Self {
+        Self {
+            all: RefCell::default(),
+            next: Arc::new(AtomicU64::new(1)),
+        }
+    }
+
+    pub(super) fn all(&self) -> Vec<Rc<Application>> {
+        self.all.borrow().clone()
+    }
+}
+
+/// Starts clients, and waits until each has written.
 pub(super) async fn start(
     testbed: &Testbed,
     api: &Client,
-    started: &OnceCell<Vec<Application>>,
+    specs: &[ClientSpec],
+    phase: Phase,
+    started: &Applications,
 ) -> Result<()> {
-    if testbed.scenario.clients.is_empty() {
+    if specs.is_empty() {
         return Ok(());
     }
-    let span = testbed.recorder.span(Phase::BringUp, "start the clients");
+    let span = testbed.recorder.span(phase, "start the clients");
     let work = async {
-        let next = Arc::new(AtomicU64::new(1));
         let mut applications = Vec::new();
-        for spec in &testbed.scenario.clients {
+        for spec in specs {
             let endpoint = endpoint(testbed, api, spec, &span).await?;
             let writers = writers(testbed, spec, &endpoint).await?;
             if !testbed.fleet.is_built() {
@@ -54,15 +76,29 @@ pub(super) async fn start(
                 };
                 testbed.folder.enter(&entry).map_err(broken)?;
             }
-            applications.push(Application::new(
+            applications.push(Rc::new(Application::new(
                 &spec.name,
                 endpoint,
                 writers,
-                &next,
+                &started.next,
                 &testbed.recorder,
-            ));
+            )));
         }
-        for application in started.get_or_init(|| applications) {
+        // In the console, an earlier attempt with the same name may have failed.
+        let replaced = Vec::from_iter(
+            started
+                .all
+                .borrow_mut()
+                .extract_if(.., |it| specs.iter().any(|spec| spec.name == it.name)),
+        );
+        started
+            .all
+            .borrow_mut()
+            .extend(applications.iter().cloned());
+        for application in replaced {
+            application.stop().await;
+        }
+        for application in applications {
             let start = application.start(testbed.folder.path(), &span);
             start.await.map_err(broken)?;
         }
@@ -82,7 +118,7 @@ pub(super) async fn start(
 pub(super) async fn guard(
     testbed: &Testbed,
     api: &Client,
-    applications: &[Application],
+    applications: &[Rc<Application>],
     work: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     if applications.is_empty() {
@@ -102,7 +138,11 @@ pub(super) async fn guard(
 
 /// Fails if an application has another address or password than its clients. It is not to blame for
 /// their errors then.
-async fn refuse_moved(testbed: &Testbed, api: &Client, applications: &[Application]) -> Result<()> {
+async fn refuse_moved(
+    testbed: &Testbed,
+    api: &Client,
+    applications: &[Rc<Application>],
+) -> Result<()> {
     let span = Recorder::unwritten().span(Phase::CleanUp, "");
     for (spec, application) in testbed.scenario.clients.iter().zip(applications) {
         let now = timeout(
@@ -123,11 +163,13 @@ async fn refuse_moved(testbed: &Testbed, api: &Client, applications: &[Applicati
 }
 
 /// Deletes what the clients have written to a cluster that somebody else built.
-pub(super) async fn clean_up(testbed: &Testbed, applications: Vec<Application>) {
-    for application in applications
+pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
+    let applications = applications
+        .all
+        .into_inner()
         .into_iter()
-        .filter(|_| !testbed.fleet.is_built())
-    {
+        .filter_map(Rc::into_inner);
+    for application in applications.filter(|_| !testbed.fleet.is_built()) {
         let title = format!("delete the writes to {}", application.name);
         let span = testbed.recorder.span(Phase::CleanUp, title);
         let entry = Entry::WritesDeleted {

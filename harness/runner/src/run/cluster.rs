@@ -33,7 +33,7 @@ const ATTEMPTS: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Cluster {
-    /// Takes a cluster that an earlier command left, if there is one on this network, or on any.
+    /// Takes a cluster that an earlier test left, if there is one on this network, or on any.
     /// Prefers one with this fingerprint. Any other one has to make room.
     pub(super) async fn find(
         mut folders: Vec<Folder>,
@@ -75,7 +75,7 @@ impl Cluster {
         Ok(None)
     }
 
-    /// Leaves the cluster for a later command.
+    /// Leaves the cluster for a later test.
     pub fn leave(self) -> Result<(), StoreError> {
         self.folder.enter(&Entry::Left {
             fingerprint: self.fingerprint,
@@ -104,12 +104,7 @@ pub(super) fn fingerprint(
     workloads: &Workloads,
     options: &Options,
 ) -> String {
-    // Every file of tests is an executable of its own.
-    let build = if options.test.is_some() {
-        env!("CARGO_PKG_VERSION").to_owned()
-    } else {
-        executable()
-    };
+    let build = env!("CARGO_PKG_VERSION");
     let vm_box = &options.vm_box;
     let workloads = workloads.fingerprint();
     let parts = format!(
@@ -131,16 +126,6 @@ fn needs(scenario: &Scenario) -> String {
         scenario.upgrades(),
         scenario.fills_disk(),
         scenario.load.database
-    )
-}
-
-/// Identifies this build of Quorate: another one may build clusters differently.
-fn executable() -> String {
-    let file = std::env::current_exe().and_then(|path| path.metadata());
-    let built = file.and_then(|file| Ok((file.len(), file.modified()?)));
-    built.map_or_else(
-        |error| error.to_string(),
-        |(size, time)| format!("{size} {time:?}"),
     )
 }
 

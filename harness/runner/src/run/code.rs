@@ -4,24 +4,18 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, broken, end, stopped, within};
-use quorate_engine::scenario::{Action, RustTest, Scenario, Step};
+use quorate_engine::failure::{Result, broken, end, within};
+use quorate_engine::scenario::StepSource;
 use quorate_engine::{Engine, Server, TestRequest};
-use quorate_model::event::{EventKind, Phase};
-use quorate_model::problem::Problem;
-use quorate_model::record::Recorder;
-use quorate_model::{Target, Topology};
-use quorate_steps::fault::Fault;
-use quorate_syntax::Problems;
+use quorate_model::Topology;
+use quorate_model::event::Phase;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::testbed::Testbed;
-use crate::support::unsupported;
 
 /// The label of the namespaces of tests, and the beginning of their names.
 const LABEL: &str = "quorate-test";
@@ -56,7 +50,7 @@ pub(super) async fn run(
     testbed: &Testbed,
     engine: &Engine<'_>,
     api: &Client,
-    test: RustTest,
+
     Link { ready, requests }: Link,
 ) -> Result<()> {
     let namespace = namespace(testbed);
@@ -66,20 +60,15 @@ pub(super) async fn run(
     let prepare = async {
         loop {
             match prepare(api, &namespace).await {
-                Ok(has_coredns) => return Ok(has_coredns),
+                Ok(()) => return Ok(()),
                 Err(error) => span.progress(error.to_string()),
             }
             tokio::time::sleep(PAUSE).await;
         }
     };
     let limit = testbed.fleet.timeout(LIMIT);
-    let has_coredns = end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
-    let has_dns = has_coredns || !testbed.fleet.is_built();
-
-    let server = Server::new(engine, test, async |step: &Step| {
-        testbed.test_steps.borrow_mut().push(step.clone());
-        supports(testbed, has_dns, step).await
-    });
+    end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
+    let server = Server::new(engine);
     let ended = engine.run(async {
         let _ = ready.send(Ready {
             kubeconfig: testbed.access.kubeconfig(),
@@ -93,8 +82,8 @@ pub(super) async fn run(
     ended
 }
 
-/// Creates a namespace in which pods can start. Returns whether the cluster has CoreDNS.
-async fn prepare(api: &Client, name: &str) -> kube::Result<bool> {
+/// Creates a namespace in which pods can start.
+async fn prepare(api: &Client, name: &str) -> kube::Result<()> {
     let namespaces: Api<Namespace> = Api::all(api.clone());
     if namespaces.get_opt(name).await?.is_none() {
         let metadata = ObjectMeta {
@@ -114,81 +103,7 @@ async fn prepare(api: &Client, name: &str) -> kube::Result<bool> {
     Api::<ServiceAccount>::namespaced(api.clone(), name)
         .get("default")
         .await?;
-    let system: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
-    Ok(system.get_opt("coredns").await?.is_some())
-}
-
-/// Fails if the cluster was not built for a step, or its machines do not support it.
-async fn supports(testbed: &Testbed, has_dns: bool, step: &Step) -> Result<()> {
-    let Testbed {
-        scenario,
-        fleet,
-        cancel,
-        ..
-    } = testbed;
-    let mut alone = Scenario {
-        steps: vec![step.clone()],
-        always: Vec::new(),
-        ..scenario.clone()
-    };
-    let is_announced_upgrade =
-        |it: &Step| it.upgrade().map(|it| &it.to) == step.upgrade().map(|it| &it.to);
-    let lacks_upgrade = alone.upgrades() && !scenario.steps.iter().any(is_announced_upgrade);
-    let lacks_disk = alone.fills_disk() && fleet.is_built() && !scenario.fills_disk();
-    if lacks_upgrade || lacks_disk {
-        let fix = if lacks_disk {
-            "pass the same fault to `prepare_for`, before `run`"
-        } else {
-            "pass the same upgrade to `prepare_upgrade`, before `run`"
-        };
-        return Err(broken(Problem::new(
-            "the cluster must be built for this step",
-            fix,
-        )));
-    }
-    if alone.needs_dns() && !has_dns {
-        let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
-        return Err(broken(Problem::new("this cluster has no DNS", fix)));
-    }
-    let Some(Fault { verb, on, only }) = step.fault() else {
-        return Ok(());
-    };
-    alone.steps[0].action = Action::Fault(Fault {
-        only: only.clone(),
-        verb: verb.clone(),
-        on: candidates(testbed, on),
-    });
-    let provider = fleet.as_built().ok().map(|built| built.provider.as_ref());
-    let problems = unsupported(&alone, provider, cancel).await;
-    let problems = problems.map_err(|error| stopped(&error, cancel))?;
-    refuse_or_note(&problems, &testbed.recorder)
-}
-
-/// Fails if the machines do not support a step. If they only make it kinder, that becomes a note
-/// under the verdict.
-pub(super) fn refuse_or_note(problems: &Problems, recorder: &Recorder) -> Result<()> {
-    if problems.has_errors() {
-        return Err(broken(problems.brief()));
-    }
-    for warning in problems.iter() {
-        let message = warning.message().to_owned();
-        recorder.record(EventKind::Caveat { message });
-    }
     Ok(())
-}
-
-/// The machines that a target may select. A choice never has a machine with a fault, to which
-/// Quorate may be unable to log in.
-fn candidates(testbed: &Testbed, target: &Target) -> Target {
-    let topology = &testbed.scenario.topology;
-    let (Target::Part { .. }, Some(machines)) = (target, target.candidates(topology)) else {
-        return target.clone();
-    };
-    let history = testbed.monitor.history();
-    let healthy = machines
-        .into_iter()
-        .filter(|it| history.active_faults(it.as_str()).next().is_none());
-    Target::Machines(healthy.collect())
 }
 
 fn namespace(testbed: &Testbed) -> String {
@@ -248,7 +163,10 @@ async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
 /// Deletes the test's namespace from a cluster that somebody else built, and waits until it is
 /// gone. In other clusters, the next test does that.
 pub(super) async fn clean_up(testbed: &Testbed) -> Result<()> {
-    if testbed.scenario.test.is_none() || testbed.fleet.is_built() || !testbed.proven.get() {
+    if testbed.scenario.steps_from != StepSource::Test
+        || testbed.fleet.is_built()
+        || !testbed.proven.get()
+    {
         return Ok(());
     }
     let name = namespace(testbed);

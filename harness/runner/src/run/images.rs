@@ -1,4 +1,4 @@
-//! Serves container images to the machines of a run, and to those that a run has kept.
+//! Serves container images to the machines of a run, and remembers them for later runs.
 
 use std::io::ErrorKind;
 
@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::store::{Folder, StoreError};
 use super::testbed::Testbed;
 
-/// The images that a kept cluster has used, in the run's folder.
+/// The images that a cluster has used, in the run's folder.
 const USED: &str = "images.json";
 
 /// Serves images to the nodes that the run in `folder` builds or built. Other people's clusters
@@ -41,15 +41,26 @@ pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
     }
 }
 
-/// Remembers the images of a cluster that is kept, or left for the next run.
+/// Remembers the images of a cluster that outlives its run.
 pub(super) fn save(images: &Images, folder: &Folder) -> Result<(), StoreError> {
+    write(&images.digests(), folder)
+}
+
+/// The same for new names only. The nodes still have the old images of the others.
+pub(super) fn add(images: &Images, folder: &Folder) -> Result<(), StoreError> {
+    let mut digests = images.digests();
+    digests.extend(used(folder)?);
+    write(&digests, folder)
+}
+
+fn write(digests: &Digests, folder: &Folder) -> Result<(), StoreError> {
     let path = folder.path().join(USED);
-    let json = serde_json::json!(images.digests()).to_string();
+    let json = serde_json::json!(digests).to_string();
     std::fs::write(&path, json).map_err(StoreError::file(&path))
 }
 
 /// The images that the cluster of the run in `folder` has used.
-fn used(folder: &Folder) -> Result<Digests, StoreError> {
+pub(super) fn used(folder: &Folder) -> Result<Digests, StoreError> {
     let path = folder.path().join(USED);
     match std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Digests::new()),
@@ -82,20 +93,6 @@ pub(super) async fn are_current(
         ));
     }
     changed.is_none()
-}
-
-/// Serves images to the machines that a run has kept. Names stand for the same images as in the
-/// run.
-pub fn serve_kept(folder: &Folder, recorder: &Recorder) -> Result<Registry, StoreError> {
-    let images = Images::new(recorder);
-    images.adopt(used(folder)?);
-    Ok(Registry::start(
-        &images,
-        folder.logins(),
-        &folder.path().join("ssh"),
-        &folder.sockets(),
-        recorder,
-    ))
 }
 
 #[cfg(test)]

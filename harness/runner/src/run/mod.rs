@@ -3,6 +3,7 @@
 //! `session` opens a run, records its planned steps, and ends it, and `stages` lists what happens
 //! in between. [`quorate_engine`] runs the steps, on the real cluster of `world`.
 
+mod admission;
 mod attach;
 mod balancer;
 mod build;
@@ -13,7 +14,7 @@ mod diagnosis;
 mod evidence;
 mod finally;
 mod host;
-pub mod images;
+mod images;
 mod inspect;
 mod lock;
 mod pod_network;
@@ -26,10 +27,11 @@ mod reuse;
 mod session;
 mod settings;
 mod stages;
+pub mod standing;
 pub mod store;
 mod testbed;
 mod trust;
-pub mod volumes;
+mod volumes;
 mod watchdog;
 mod workload;
 mod world;
@@ -49,8 +51,8 @@ pub struct Options {
     pub vm_box: Option<String>,
     /// The sources of the cluster's software.
     pub sources: Sources,
-    /// Whether to use a cluster that an earlier command left.
-    pub reuse: bool,
+    /// Whether to use the cluster of `quorate up` if it fits. That one is never removed.
+    pub uses_standing: bool,
     /// What to do with the cluster when the run ends.
     pub ending: Ending,
     /// The name of the test, if `cargo test` has started the run. Tests share clusters only with
@@ -58,7 +60,8 @@ pub struct Options {
     pub test: Option<String>,
     /// The seed for random choices. By default, a new one.
     pub seed: Option<u64>,
-    /// How the command line said all this, as far as it influences how the cluster is built.
+    /// How the command line said all this, as far as it influences how the cluster is built. It
+    /// begins with the command, unless that is `run`.
     pub as_written: Vec<String>,
 }
 
@@ -68,8 +71,8 @@ pub enum Ending {
     /// Removes the machines.
     #[default]
     Remove,
-    /// Keeps the machines until `quorate clean`.
-    Keep,
+    /// Keeps the machines until `quorate down`.
+    Stand,
     /// Leaves the cluster for the next run if it is as it was built, and removes the machines
     /// otherwise.
     Leave,

@@ -1,13 +1,14 @@
 //! Runs the user's procedures while the cluster is observed.
 
+use std::io::Write;
 use std::path::Path;
 
 use futures::future::join_all;
 use quorate_engine::failure::{Failure, Result, broken};
 use quorate_machines::process::{Command, ProcessError};
-use quorate_model::MachineName;
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::{Error, Problem};
+use quorate_model::{MachineName, output};
 use quorate_steps::procedure::Procedure;
 use quorate_syntax::command;
 use tokio_util::sync::CancellationToken;
@@ -68,9 +69,12 @@ async fn run_on(
     testbed
         .recorder
         .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
-    let command = command
+    let mut command = command
         .log(testbed.folder.path().join(log))
         .deadline(testbed.fleet.timeout(procedure.within));
+    if testbed.scenario.steps_from.has_console() {
+        command = command.on_line(|line| _ = writeln!(output::stderr(), "{line}"));
+    }
     judge(procedure, command.run_async(cancel).await.map(drop))
 }
 
@@ -82,7 +86,7 @@ fn shell(
     on: Option<&MachineName>,
 ) -> Result<Command> {
     let title = procedure.title();
-    let folder = testbed.scenario.path.parent().unwrap_or(Path::new(""));
+    let folder = testbed.scenario.folder();
     let Some(machine) = on else {
         return Ok(bash(text, folder, &variables(testbed)?).label(title));
     };

@@ -5,7 +5,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -91,11 +90,7 @@ impl<'a> Restoration<'a> {
         let Some(attachment) = attachment.cloned() else {
             return Ok(None);
         };
-        // The host may have been rebooted since.
-        std::fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(folder.sockets())?;
+        folder.restore_sockets()?;
         let fleet = Fleet::attached(
             Attached::new(&attachment)?,
             &topology,

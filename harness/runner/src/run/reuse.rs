@@ -16,9 +16,9 @@ use quorate_model::problem::{Error, Problem};
 use quorate_observe::probe::NAMESPACE;
 use serde::de::DeserializeOwned;
 
+use super::code;
 use super::testbed::Testbed;
 use super::workload::foreign;
-use super::{code, workload};
 
 /// The time limit for deleting what the previous run wrote.
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,8 +52,7 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
             .map(drop)
             .map_err(broken)
     };
-    end(&span, within(deadline, &span, &testbed.cancel, work).await)?;
-    workload::prepare_reuse(testbed).await
+    end(&span, within(deadline, &span, &testbed.cancel, work).await)
 }
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a

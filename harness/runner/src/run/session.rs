@@ -4,13 +4,17 @@
 use std::cell::{Cell, RefCell};
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
+use std::rc::Rc;
 
 use futures::FutureExt;
+use quorate_engine::console::Console;
 use quorate_engine::failure::{Result, broken, bug, end, last_event};
 use quorate_engine::record_plan;
-use quorate_engine::scenario::Scenario;
+use quorate_engine::scenario::{Scenario, StepSource};
 use quorate_machines::artifact::images::Images;
-use quorate_model::event::{EventKind, FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES};
+use quorate_model::event::{
+    EventKind, FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict,
+};
 use quorate_model::paths;
 use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::slowness::slowness;
@@ -18,7 +22,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
 use super::render::Workloads;
-use super::store::{Folder, StoreError};
+use super::standing::Taken;
+use super::store::{Entry, Folder, StoreError};
 use super::{Ending, Link, Options, images};
 
 /// A run of a scenario.
@@ -36,6 +41,9 @@ pub struct Session {
     pub(super) own: Cluster,
     /// The cluster that an earlier run left, until it is removed.
     pub(super) left: Option<Cluster>,
+    /// The cluster of `quorate up`, if the run has taken it.
+    pub(super) standing: Option<Taken>,
+    pub(super) console: Option<Rc<dyn Console>>,
     /// The link to the code of a Rust test, until the test begins.
     pub(super) link: RefCell<Option<Link>>,
     /// What the run installs, once that is rendered.
@@ -55,6 +63,9 @@ impl Session {
         let (folder, alive) = Folder::create()?;
         if options.test.is_some() {
             folder.mark_as_test()?;
+        }
+        if scenario.steps_from.has_console() || scenario.steps_from == StepSource::Nowhere {
+            folder.mark_as_by_hand()?;
         }
         let log = folder.path().join(EVENTS);
         let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
@@ -77,6 +88,8 @@ impl Session {
             recorder,
             own,
             left: None,
+            standing: None,
+            console: None,
             link: RefCell::default(),
             workloads: Workloads::default(),
             is_intact: Cell::default(),
@@ -88,6 +101,12 @@ impl Session {
     pub fn linked_to(self, link: Option<Link>) -> Self {
         self.link.replace(link);
         self
+    }
+
+    /// Gives it the console for a scenario whose steps may come from there.
+    #[must_use]
+    pub fn with_console(self, console: Option<Rc<dyn Console>>) -> Self {
+        Self { console, ..self }
     }
 
     /// The run's folder.
@@ -107,6 +126,9 @@ impl Session {
         let ended = stages.unwrap_or_else(|panic| Err(bug(panic.as_ref())));
         let is_as_built = self.is_intact.get() && !self.scenario.upgrades();
         let ending = match self.options.ending {
+            Ending::Stand if self.cancel.is_cancelled() || self.own.folder.logins().is_empty() => {
+                Ending::Remove
+            }
             Ending::Leave
                 if !is_as_built
                     || self.recorder.failure().is_some()
@@ -116,7 +138,11 @@ impl Session {
             }
             wanted => wanted,
         };
-        let cleaned_up = self.clean_up(ending).await;
+        let has_used_standing = self.standing.is_some();
+        let cleaned_up = match self.standing.take() {
+            Some(taken) => self.give_back(taken).await,
+            None => self.clean_up(ending).await,
+        };
         let ended = match self.recorder.failure() {
             Some(error) => Err(broken(format!(
                 "cannot write the event log: {}",
@@ -125,7 +151,20 @@ impl Session {
             None => ended.and(cleaned_up),
         };
         self.recorder.record(last_event(ended));
+        if has_used_standing {
+            return self.left;
+        }
         (ending == Ending::Leave).then(|| self.left.unwrap_or(self.own))
+    }
+
+    /// Gives the cluster of `quorate up` back, without anything of this run in it.
+    async fn give_back(&self, taken: Taken) -> Result<()> {
+        images::add(&self.images, taken.folder()).map_err(broken)?;
+        let span = self.recorder.span(Phase::CleanUp, "give the cluster back");
+        let given = taken.give_back(self.is_intact.get()).boxed_local().await;
+        // The verdict is about the steps. The next command tries again.
+        span.end(Verdict::Passed, given.err().map(|it| it.to_string()));
+        self.own.folder.remove().await.map(drop).map_err(broken)
     }
 
     /// Carries out the ending.
@@ -142,15 +181,9 @@ impl Session {
                 self.remove(folder, Phase::CleanUp, "restore the cluster")
                     .await
             }
-            Ending::Keep => {
-                if folder.keep().map_err(broken)? {
-                    images::save(&self.images, folder).map_err(broken)?;
-                    self.recorder.notice(format!(
-                        "the machines keep running: `quorate ssh MACHINE` opens a shell, `quorate serve` lets them pull images, `quorate clean {}` removes them",
-                        folder.run()
-                    ));
-                }
-                Ok(())
+            Ending::Stand => {
+                images::save(&self.images, folder).map_err(broken)?;
+                folder.enter(&Entry::Up).map_err(broken)
             }
         }
     }
@@ -179,6 +212,7 @@ impl Session {
             run: self.own.run().to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             scenario: self.scenario.name.clone(),
+            description: self.scenario.description().map(str::to_owned),
             path: self.scenario.path.display().to_string(),
             text: self.scenario.text.clone(),
             seed: self.seed,

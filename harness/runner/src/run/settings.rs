@@ -120,6 +120,6 @@ fn of_kubeadm(kubeadm: &Kubeadm) -> impl Iterator<Item = (String, String)> {
 }
 
 /// The first 16 hexadecimal digits of a text's SHA-256 hash.
-fn digest(text: &str) -> String {
+pub(super) fn digest(text: &str) -> String {
     format!("{:.16x}", Sha256::digest(text))
 }

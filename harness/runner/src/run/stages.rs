@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use quorate_engine::failure::{Failure, Result, broken, end, stopped};
+use quorate_engine::scenario::StepSource;
 use quorate_engine::{Engine, Monitor};
 use quorate_machines::access::Access;
 use quorate_machines::artifact;
@@ -16,23 +17,25 @@ use quorate_machines::machine::providers::ChosenProvider;
 use quorate_machines::machine::site::{Site, VmBox};
 use quorate_machines::machine::{Fleet, network, providers};
 use quorate_model::event::{EventKind, FileRole, Phase, REMOVE_MACHINES};
+use quorate_model::problem::Problem;
 use quorate_model::{Attachment, Kubernetes, Origin, Recipe, event};
-use quorate_observe::client::Application;
 use quorate_observe::probe::Observers;
 use quorate_steps::fault::active::Active;
 
+use super::clients::Applications;
 use super::cluster::{Cluster, fingerprint};
 use super::lock::Lock;
 use super::render::Workloads;
 use super::session::Session;
+use super::standing::{Record, Standing};
 use super::store::Folder;
-use super::testbed::Testbed;
+use super::testbed::{StandingCluster, Testbed};
 use super::volumes::Volumes;
 use super::workload::{Inventory, names, observer_pods, versions};
 use super::world::{RealWorld, wind_down};
 use super::{
-    Ending, Link, attach, balancer, build, clients, code, evidence, finally, images, reuse,
-    settings, watchdog, workload,
+    Ending, admission, attach, balancer, build, clients, code, evidence, finally, images, reuse,
+    settings, standing, watchdog, workload,
 };
 use crate::support::unsupported;
 
@@ -92,28 +95,22 @@ impl Session {
         Ok((fleet, locked?))
     }
 
-    /// Runs the scenario on the cluster that an earlier run left, if it is the same and healthy, or
-    /// else on a new one.
+    /// Runs the scenario on the cluster of `quorate up` or of an earlier run if that fits, or else on
+    /// a new one.
     async fn build_or_reuse(&mut self, recipe: Recipe) -> Result<()> {
-        let provider = self.choose_provider().await?;
-        let brought = self.images.bring(&recipe.images, &self.cancel).await;
-        brought.map_err(|error| stopped(&error, &self.cancel))?;
+        let standing = self.find_standing()?;
+        let provider = self.choose_provider(standing.as_ref()).await?;
         let image = self
-            .node_image(provider.as_ref(), &recipe.kubernetes)
+            .prepare(provider.as_ref(), &recipe, standing.is_none())
             .await?;
-        self.rehearse(&recipe.kubernetes, &image).await?;
-        self.render(Some(&image.software.kubernetes.programs))
-            .await?;
-        if provider.form(false) == artifact::Form::Image
-            && let Some(warning) = self.workloads.check_for_containers().map_err(broken)?
+        if let Some(standing) = standing
+            && self.take_standing(standing, &image).await?
         {
-            self.recorder.notice(warning);
+            return self
+                .run_on_standing(provider.name(), &recipe)
+                .boxed_local()
+                .await;
         }
-        let names = self.workloads.images(|name| image.contains(name));
-        let names = names.map_err(broken)?.into_iter();
-        let names: Vec<_> = names.map(|it| (it.value, Some(it.place))).collect();
-        let fetched = self.images.fetch(&names, &self.cancel).await;
-        fetched.map_err(|error| stopped(&error, &self.cancel))?;
         let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);
         self.own.fingerprint = fingerprint(
             &self.scenario,
@@ -123,9 +120,12 @@ impl Session {
             &self.options,
         );
         let chosen = (!recipe.any_network).then_some(self.scenario.topology.network);
-        if self.left.is_none() && self.options.reuse {
+        if self.left.is_none()
+            && self.options.test.is_some()
+            && self.options.ending == Ending::Leave
+        {
             let mut folders = Folder::all().map_err(broken)?;
-            folders.retain(|folder| folder.is_test() == self.options.test.is_some());
+            folders.retain(Folder::is_test);
             self.left = Cluster::find(folders, &self.own.fingerprint, chosen)
                 .await
                 .map_err(broken)?;
@@ -147,8 +147,12 @@ impl Session {
                 let written = self.scenario.topology.clone();
                 self.scenario.topology.move_to(*network);
                 let fleet = self.fleet(provider.name(), &folder, vm_box.clone())?;
+                let get = async |testbed: &Testbed| {
+                    reuse::reuse(testbed).await?;
+                    workload::prepare_reuse(testbed).await
+                };
                 match self
-                    .run_on(fleet, &folder, Some("left by an earlier run"), reuse::reuse)
+                    .run_on(fleet, &folder, Some("left by an earlier run"), get)
                     .await
                 {
                     (false, Err(Failure::Failed(reason) | Failure::Broken(reason))) => {
@@ -176,20 +180,160 @@ impl Session {
             ));
         }
         let fleet = self.fleet(provider.name(), &self.own.folder, vm_box)?;
-        let get = async |testbed: &Testbed| build::build(testbed, recipe, image).await;
+        let get = async |testbed: &Testbed| {
+            build::build(testbed, recipe.clone(), image.clone())
+                .boxed_local()
+                .await?;
+            if self.options.ending != Ending::Stand {
+                return workload::install_shared(testbed, &recipe, &[]).await;
+            }
+            let record = Record::new(testbed, &self.options, provider.name(), &image);
+            standing::apply(testbed, &recipe, record, &self.own.folder)
+                .boxed_local()
+                .await
+        };
         self.run_on(fleet, &self.own.folder, None, get).await.1
     }
 
-    async fn choose_provider(&self) -> Result<Box<dyn Provider>> {
+    /// Gets the software and the images, and renders the workloads.
+    async fn prepare(
+        &mut self,
+        provider: &dyn Provider,
+        recipe: &Recipe,
+        rehearses: bool,
+    ) -> Result<NodeImage> {
+        let brought = self.images.bring(&recipe.images, &self.cancel).await;
+        brought.map_err(|error| stopped(&error, &self.cancel))?;
+        let image = self.node_image(provider, &recipe.kubernetes).await?;
+        if rehearses {
+            self.rehearse(&recipe.kubernetes, &image).await?;
+        }
+        self.render(Some(&image.software.kubernetes.programs))
+            .await?;
+        if provider.form(false) == artifact::Form::Image
+            && let Some(warning) = self.workloads.check_for_containers().map_err(broken)?
+        {
+            self.recorder.notice(warning);
+        }
+        let names = self.workloads.images(|name| image.contains(name));
+        let names = names.map_err(broken)?.into_iter();
+        let names: Vec<_> = names.map(|it| (it.value, Some(it.place))).collect();
+        let fetched = self.images.fetch(&names, &self.cancel).await;
+        fetched.map_err(|error| stopped(&error, &self.cancel))?;
+        Ok(image)
+    }
+
+    /// The cluster of `quorate up`, if the run may use it and has the same topology.
+    fn find_standing(&self) -> Result<Option<Standing>> {
+        let found = Standing::find()
+            .map_err(broken)?
+            .filter(|_| self.options.uses_standing);
+        let Some(record) = found.as_ref().and_then(Standing::record) else {
+            return Ok(None);
+        };
+        let fits = self.fits(record.other_topology(&self.scenario, &self.options))?;
+        Ok(found.filter(|_| fits))
+    }
+
+    /// Says why the run cannot use the cluster of `quorate up`, if there is a reason.
+    fn fits(&self, mismatch: Option<String>) -> Result<bool> {
+        let Some(mismatch) = mismatch else {
+            return Ok(true);
+        };
+        let problem = format!("the cluster that is up {mismatch}");
+        if self.options.ending == Ending::Stand {
+            return Err(broken(Problem::new(problem, "run `quorate down` first")));
+        }
+        self.recorder
+            .notice(format!("using another cluster, because {problem}"));
+        Ok(false)
+    }
+
+    /// Waits for the cluster of `quorate up`, and takes it if it has the right software and workload.
+    async fn take_standing(&mut self, standing: Standing, image: &NodeImage) -> Result<bool> {
+        let span = self
+            .recorder
+            .span(Phase::Prepare, "take the cluster that is up");
+        let held = self
+            .cancel
+            .run_until_cancelled(standing.hold(|it| self.recorder.notice(it)))
+            .await;
+        let held = held.ok_or(Failure::Interrupted)?.map_err(broken)?;
+        let installs = self.options.ending == Ending::Stand;
+        let mismatch = match held.record() {
+            Some(record) => record
+                .other_software(image)
+                .or_else(|| record.other_workload(&self.workloads).filter(|_| !installs)),
+            None => Some("is gone".to_owned()),
+        };
+        if !end(&span, self.fits(mismatch))? {
+            return Ok(false);
+        }
+        let span = self
+            .recorder
+            .span(Phase::Prepare, "start what is not running");
+        let taken = self
+            .cancel
+            .run_until_cancelled(held.take().boxed_local())
+            .await;
+        let (taken, notes) = end(&span, taken.ok_or(Failure::Interrupted)?.map_err(broken))?;
+        notes.iter().for_each(|it| self.recorder.notice(it));
+        self.recorder.notice("using the cluster of `quorate up`");
+        self.scenario.topology.move_to(taken.record.network);
+        if !installs {
+            taken
+                .record
+                .share_workload(&mut self.workloads, &self.recorder);
+        }
+        self.standing = Some(taken);
+        Ok(true)
+    }
+
+    async fn run_on_standing(&self, provider: &str, recipe: &Recipe) -> Result<()> {
+        let taken = self
+            .standing
+            .as_ref()
+            .ok_or_else(|| broken("bug: the cluster was not taken"))?;
+        let fleet = self.fleet(provider, taken.folder(), VmBox::default())?;
+        let get = async |testbed: &Testbed| {
+            reuse::reuse(testbed).await?;
+            standing::renew_images(testbed, &self.images, taken.folder())
+                .boxed_local()
+                .await?;
+            if self.options.ending != Ending::Stand {
+                return Ok(());
+            }
+            let record = taken.record.clone().with_command(&self.options);
+            standing::apply(testbed, recipe, record, taken.folder())
+                .boxed_local()
+                .await
+        };
+        self.run_on(fleet, taken.folder(), Some("of `quorate up`"), get)
+            .await
+            .1
+    }
+
+    /// The provider of a cluster that runs already needs no checks, which take seconds.
+    async fn choose_provider(&self, standing: Option<&Standing>) -> Result<Box<dyn Provider>> {
         let span = self.recorder.span(Phase::Prepare, "choose a provider");
         let choose = async {
-            let host = Host::here();
-            let requested = self.options.provider.as_deref();
-            let choice = self.cancel.run_until_cancelled(providers::choose(
-                &host,
-                requested,
-                &self.scenario.topology,
-            ));
+            let choice = self.cancel.run_until_cancelled(async {
+                match standing.and_then(Standing::record) {
+                    Some(record) => Ok(ChosenProvider {
+                        provider: providers::by_name(&record.provider)?,
+                        reason: "as for `quorate up`",
+                        skipped: Vec::new(),
+                    }),
+                    None => {
+                        providers::choose(
+                            &Host::here(),
+                            self.options.provider.as_deref(),
+                            &self.scenario.topology,
+                        )
+                        .await
+                    }
+                }
+            });
             let ChosenProvider {
                 provider,
                 reason,
@@ -234,7 +378,7 @@ impl Session {
             .await
             .ok_or(Failure::Interrupted)?
             .map_err(broken)?;
-        code::refuse_or_note(&problems, &self.recorder)
+        admission::refuse_or_note(&problems, &self.recorder)
     }
 
     async fn node_image(
@@ -314,14 +458,21 @@ impl Session {
         settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
         recorder.record(EventKind::Settings { settings });
         let topology = &scenario.topology;
+        let objects = self.standing.as_ref().map(|it| it.record.objects.clone());
+        let is_standing = objects.is_some() || self.options.ending == Ending::Stand;
         let testbed = Testbed {
+            standing: is_standing.then(|| StandingCluster {
+                folder: folder.clone(),
+                objects: objects.unwrap_or_default(),
+            }),
+            has_dns: Cell::default(),
             scenario: scenario.clone(),
             folder: own.clone(),
             access: Access::new(folder.credentials(), topology.api_port()),
-            active: if fleet.is_built() {
+            active: if fleet.is_built() && !is_standing {
                 Active::default()
             } else {
-                attach::active(own.clone(), Vec::new())
+                attach::active(folder.clone(), Vec::new())
             },
             fleet: Arc::new(fleet),
             recorder: recorder.clone(),
@@ -329,7 +480,7 @@ impl Session {
             cancel: self.cancel.clone(),
             seed: self.seed,
             workloads: self.workloads.clone(),
-            test_steps: RefCell::default(),
+            late_steps: RefCell::default(),
             owned: RefCell::default(),
             proven: Cell::default(),
             is_blameless: Cell::default(),
@@ -337,24 +488,26 @@ impl Session {
             has_run_command: Cell::default(),
         };
         let registry = images::serve(&self.images, &testbed, folder);
-        let applications = OnceCell::new();
+        let applications = Applications::new();
         let masters = topology.masters().map(|it| it.ip).collect();
         let volumes = Volumes::new(folder, &testbed.access, masters);
-        let needs_volumes = testbed.fleet.is_built() && scenario.may_claim_volumes();
+        let needs_volumes =
+            testbed.fleet.is_built() && (is_standing || scenario.may_claim_volumes());
         let ended = tokio::select! {
-            ended = on_cluster(&testbed, &self.link, &applications, get).boxed_local() => ended,
+            ended = on_cluster(&testbed, self, &applications, get).boxed_local() => ended,
             never = Box::pin(volumes.provide()), if needs_volumes => match never {},
         };
-        let applications = applications.into_inner().unwrap_or_default();
         let ended = images::blame(ended, registry.problem().or(volumes.problem()));
         // The troubles of a cluster that is replaced now would not explain the verdict of the run.
-        let is_rejected = folder.run() != own.run() && !testbed.proven.get();
+        let is_rejected = !is_standing && folder.run() != own.run() && !testbed.proven.get();
         let reverted = if is_rejected {
             Ok(())
         } else {
             wind_down(&testbed, &ended).await
         };
-        evidence::collect(&testbed).await;
+        if scenario.steps_from != StepSource::Nowhere || ended.is_err() {
+            evidence::collect(&testbed).await;
+        }
         clients::clean_up(&testbed, applications).await;
         let finished = finally::run(&testbed).await;
         let finished = finished.and(code::clean_up(&testbed).await);
@@ -362,10 +515,9 @@ impl Session {
         let cleaned_up = reverted
             .and(finished)
             .and(balancer::use_first_master(&testbed));
-        let is_intact = self.options.ending == Ending::Leave
-            && cleaned_up.is_ok()
-            && is_as_built(&testbed, &ended)
-            && workload::remove_own(&testbed).await;
+        let stays =
+            is_standing || self.options.ending == Ending::Leave && is_as_built(&testbed, &ended);
+        let is_intact = stays && cleaned_up.is_ok() && workload::remove_own(&testbed).await;
         self.is_intact.set(is_intact);
         testbed.fleet.close().await;
         (testbed.proven.get(), ended.and(cleaned_up))
@@ -390,6 +542,9 @@ async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
     observer_pods::provide(testbed, api).await?;
     // A reused cluster was compared before the gate too, but pods can move while it recovers.
     versions::save_or_compare(testbed, api).await?;
+    testbed
+        .has_dns
+        .set(!admission::lacks_dns(testbed, api).await);
     testbed.proven.set(true);
     workload::complete(testbed, api).await
 }
@@ -397,8 +552,8 @@ async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
 /// Gets the cluster, and runs the scenario on it under observation.
 async fn on_cluster(
     testbed: &Testbed,
-    link: &RefCell<Option<Link>>,
-    applications: &OnceCell<Vec<Application>>,
+    session: &Session,
+    applications: &Applications,
     get: impl AsyncFnOnce(&Testbed) -> Result<()>,
 ) -> Result<()> {
     get(testbed).await?;
@@ -427,21 +582,27 @@ async fn on_cluster(
         &testbed.recorder,
         &testbed.cancel,
         testbed.seed,
-    );
+    )
+    .with_console(session.console.as_deref());
     // Without optimization, futures of this size would overflow the stack as they are passed on.
     let work = Box::pin(async {
         engine.prove().await?;
         let set_up = Box::pin(set_up(testbed, observers.balancer()));
         let inventory = testbed.monitor.follow(set_up).await?;
         world.inventory.get_or_init(|| inventory);
-        let start = clients::start(testbed, observers.balancer(), applications);
+        let start = clients::start(
+            testbed,
+            observers.balancer(),
+            &testbed.scenario.clients,
+            Phase::BringUp,
+            applications,
+        );
         testbed.monitor.follow(start).await?;
         testbed.monitor.follow(build::flush(testbed)).await?;
         let steps = async {
-            match link.take().zip(testbed.scenario.test.clone()) {
-                Some((link, test)) => {
-                    code::run(testbed, &engine, observers.balancer(), test, link).await
-                }
+            match session.link.take() {
+                Some(link) => code::run(testbed, &engine, observers.balancer(), link).await,
+                None if testbed.scenario.steps_from == StepSource::Nowhere => Ok(()),
                 None => engine.run(engine.take_all()).await,
             }
         };
@@ -449,13 +610,13 @@ async fn on_cluster(
         clients::guard(
             testbed,
             observers.balancer(),
-            world.applications(),
+            &applications.all(),
             Box::pin(steps),
         )
         .await
     });
     let ended = watchdog::guard(testbed, work).await;
-    for application in world.applications() {
+    for application in &applications.all() {
         application.stop().await;
     }
     match observers.stop().await {

@@ -28,6 +28,8 @@ pub(super) const LEDGER: &str = "ledger.jsonl";
 const LOCK: &str = "lock";
 /// An empty file in the folder of a run that `cargo test` has started.
 const TEST: &str = "test";
+/// An empty file in the folder of a run that the next command cleans up if it was killed.
+const BY_HAND: &str = "by-hand";
 /// When a run started, at the beginning of its id.
 const STARTED: &str = "%Y%m%d-%H%M%S";
 
@@ -51,7 +53,7 @@ pub enum Entry {
     },
     /// A cluster that somebody else built, by its cluster file.
     Attached { file: PathBuf },
-    /// The faults that are active there, in the order in which they were injected.
+    /// The faults that are active there or in the cluster of `quorate up`, in the order in which they were injected.
     Faults { active: Vec<(MachineName, Verb)> },
     /// Objects that the workload of the scenario creates there.
     Objects { objects: Vec<Object> },
@@ -59,8 +61,9 @@ pub enum Entry {
     Writes { application: String, advice: String },
     /// They have deleted it.
     WritesDeleted { application: String },
-    /// The machines were kept on purpose.
-    Kept,
+    /// The cluster stays until `quorate down`, and has nothing of a run in it.
+    #[serde(alias = "kept")]
+    Up,
     /// The cluster is left for a later run.
     Left {
         /// What the cluster was built from.
@@ -134,8 +137,8 @@ named! {
     pub enum Owner {
         /// The run is in progress.
         Alive = "alive",
-        /// The run has ended, and its machines were kept on purpose.
-        Kept = "kept",
+        /// The cluster stays until `quorate down`.
+        Up = "up",
         /// The run has ended and left its cluster for a later one.
         Left = "left",
         /// The run has ended without removing its machines.
@@ -175,7 +178,7 @@ impl Folder {
                 .create(&path);
             created.map_err(StoreError::file(&path))?;
         }
-        let lock = folder.lock_file()?;
+        let lock = folder.lock_file(LOCK)?;
         // `quorate runs --machines` may hold the lock for a moment.
         lock.lock().map_err(StoreError::file(&folder.path))?;
         Ok((folder, Alive { _lock: lock }))
@@ -250,6 +253,18 @@ impl Folder {
         created.map_err(StoreError::file(&path))
     }
 
+    /// Creates that folder again if a reboot of the host has removed it.
+    pub(super) fn restore_sockets(&self) -> Result<(), StoreError> {
+        let path = self.sockets();
+        let created = std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&path);
+        created.map_err(StoreError::file(&path))?;
+        // Another user may have been faster.
+        trust::check([path.as_path()]).map_err(StoreError::Other)
+    }
+
     /// When the run started. None if this is not the folder of a run.
     pub fn started(&self) -> Option<Timestamp> {
         let (started, _) = self.run.rsplit_once('-')?;
@@ -272,7 +287,20 @@ impl Folder {
     }
 
     pub(super) fn mark_as_test(&self) -> Result<(), StoreError> {
-        let path = self.path.join(TEST);
+        self.mark(TEST)
+    }
+
+    /// Whether the run has a console, or is that of `quorate up`.
+    pub fn is_by_hand(&self) -> bool {
+        self.path.join(BY_HAND).exists()
+    }
+
+    pub(super) fn mark_as_by_hand(&self) -> Result<(), StoreError> {
+        self.mark(BY_HAND)
+    }
+
+    fn mark(&self, name: &str) -> Result<(), StoreError> {
+        let path = self.path.join(name);
         std::fs::write(&path, "").map_err(StoreError::file(&path))
     }
 
@@ -298,15 +326,6 @@ impl Folder {
             file.sync_all()
         };
         write().map_err(StoreError::file(&path))
-    }
-
-    /// Keeps everything until `quorate clean` removes it. Returns whether there is anything.
-    pub(super) fn keep(&self) -> Result<bool, StoreError> {
-        if self.ledger()?.is_empty() {
-            Ok(false)
-        } else {
-            self.enter(&Entry::Kept).map(|()| true)
-        }
     }
 
     /// The entries since the last removal. Fails if they are from another host, which alone can see
@@ -370,7 +389,7 @@ impl Folder {
         };
         Ok(match ledger.last() {
             None => Owner::Nothing,
-            Some(Entry::Kept) => Owner::Kept,
+            _ if ledger.contains(&Entry::Up) => Owner::Up,
             Some(Entry::Left { .. }) => Owner::Left,
             Some(_) => Owner::Orphaned,
         })
@@ -431,7 +450,12 @@ impl Folder {
 
     /// Locks the run until the result is dropped. Returns `None` if it is in progress.
     pub(super) fn hold(&self) -> Result<Option<Alive>, StoreError> {
-        let lock = self.lock_file()?;
+        self.try_lock(LOCK)
+    }
+
+    /// The same for any lock in the run's folder.
+    pub(super) fn try_lock(&self, name: &str) -> Result<Option<Alive>, StoreError> {
+        let lock = self.lock_file(name)?;
         match lock.try_lock() {
             Ok(()) => Ok(Some(Alive { _lock: lock })),
             Err(TryLockError::WouldBlock) => Ok(None),
@@ -458,10 +482,9 @@ impl Folder {
         trust::check([runs, &self.path, &self.path.join(LEDGER)]).map_err(StoreError::Other)
     }
 
-    /// The file that is locked while the run is in progress.
-    fn lock_file(&self) -> Result<File, StoreError> {
+    fn lock_file(&self, name: &str) -> Result<File, StoreError> {
         self.check_trust()?;
-        let path = self.path.join(LOCK);
+        let path = self.path.join(name);
         File::options()
             .create(true)
             .append(true)
@@ -478,7 +501,7 @@ fn whole_lines(bytes: &[u8]) -> usize {
         .map_or(0, |at| at + 1)
 }
 
-/// The faults that are active in a cluster that somebody else built.
+/// The faults that are active in a cluster that outlives its runs.
 pub(super) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
     let latest = ledger.iter().rev().find_map(|entry| match entry {
         Entry::Faults { active } => Some(active.clone()),
@@ -487,9 +510,13 @@ pub(super) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
     latest.unwrap_or_default()
 }
 
-/// The objects that the workload of the scenario has created in a cluster that somebody else built.
+/// The objects that the workload of the scenario has created in such a cluster.
 pub(super) fn owned_objects(ledger: &[Entry]) -> Vec<Object> {
-    let each = ledger.iter().filter_map(|entry| match entry {
+    let since_clean = ledger
+        .rsplit(|it| *it == Entry::Up)
+        .next()
+        .unwrap_or_default();
+    let each = since_clean.iter().filter_map(|entry| match entry {
         Entry::Objects { objects } => Some(objects),
         _ => None,
     });
@@ -627,7 +654,6 @@ mod tests {
         let states = [
             (None, Owner::Nothing),
             (Some(machines()), Owner::Orphaned),
-            (Some(Entry::Kept), Owner::Kept),
             (
                 Some(Entry::Left {
                     fingerprint: "docker".into(),
@@ -636,6 +662,8 @@ mod tests {
                 Owner::Left,
             ),
             (Some(Entry::Taken), Owner::Orphaned),
+            (Some(Entry::Up), Owner::Up),
+            (Some(Entry::Taken), Owner::Up),
             (Some(Entry::Removed), Owner::Nothing),
         ];
         for (entry, expected) in states {
@@ -695,8 +723,8 @@ mod tests {
             &folder,
             "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"kept\"}\n",
         );
-        assert_eq!(folder.ledger().unwrap(), [machines(), Entry::Kept]);
-        assert_eq!(folder.owner().unwrap(), Owner::Kept);
+        assert_eq!(folder.ledger().unwrap(), [machines(), Entry::Up]);
+        assert_eq!(folder.owner().unwrap(), Owner::Up);
     }
 
     #[tokio::test]

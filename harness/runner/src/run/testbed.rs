@@ -25,6 +25,8 @@ pub(super) struct Testbed {
     pub(super) scenario: Scenario,
     /// The folder of this run.
     pub(super) folder: Folder,
+    /// Present if the cluster is that of `quorate up`.
+    pub(super) standing: Option<StandingCluster>,
     pub(super) access: Access,
     pub(super) fleet: Arc<Fleet>,
     pub(super) recorder: Recorder,
@@ -33,10 +35,12 @@ pub(super) struct Testbed {
     pub(super) active: Active,
     pub(super) seed: u64,
     pub(super) workloads: Workloads,
-    /// The steps that a Rust test has asked for.
-    pub(super) test_steps: RefCell<Vec<Step>>,
+    /// The steps that have arrived during the run.
+    pub(super) late_steps: RefCell<Vec<Step>>,
     /// The objects that the workload of the scenario has created, or is about to create.
     pub(super) owned: RefCell<Vec<Object>>,
+    /// Whether the cluster has a DNS.
+    pub(super) has_dns: Cell<bool>,
     /// Whether the cluster has passed the gate before the first step.
     pub(super) proven: Cell<bool>,
     /// Whether the run has failed only because of the code of a Rust test.
@@ -47,7 +51,23 @@ pub(super) struct Testbed {
     pub(super) has_run_command: Cell<bool>,
 }
 
+/// What a run must know about the cluster of `quorate up`.
+pub(super) struct StandingCluster {
+    /// The folder of the run that built it.
+    pub(super) folder: Folder,
+    /// The objects that `quorate up` has installed.
+    pub(super) objects: Vec<Object>,
+}
+
 impl Testbed {
+    /// The folder whose ledger lists the run's objects, unless they go with the machines.
+    pub(super) fn ledger(&self) -> Option<&Folder> {
+        match &self.standing {
+            Some(standing) => Some(&standing.folder),
+            None => (!self.fleet.is_built()).then_some(&self.folder),
+        }
+    }
+
     /// Gives etcd a database of the size that the scenario wants.
     pub(super) async fn fill_database(&self) -> Result<()> {
         let member = self.scenario.topology.members().next();

@@ -46,10 +46,10 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(15);
 const UNREACHABLE: i32 = 255;
 
 /// Creates and deletes the volumes of a cluster that Quorate has built.
-pub struct Volumes {
+pub(super) struct Volumes {
     folder: Folder,
     access: Access,
-    /// The API servers to ask. Without any, it asks through the balancer.
+    /// The API servers to ask.
     masters: Vec<Ipv4Addr>,
     /// Why claims have no volume although their node is running, by their names.
     problems: RefCell<BTreeMap<String, String>>,
@@ -66,14 +66,8 @@ impl Volumes {
         }
     }
 
-    /// For the cluster that a run has kept.
-    pub fn of_kept(folder: &Folder) -> Self {
-        // The kubeconfig has the port of the balancer.
-        Self::new(folder, &Access::new(folder.credentials(), 0), Vec::new())
-    }
-
     /// Works until it is dropped. The cluster need not exist yet.
-    pub async fn provide(&self) -> Infallible {
+    pub(super) async fn provide(&self) -> Infallible {
         let create = self.repeat(CLAIM_INTERVAL, async |api| self.create_missing(api).await);
         let delete = self.repeat(RELEASE_INTERVAL, async |api| {
             self.delete_released(api).await
@@ -97,12 +91,8 @@ impl Volumes {
         work: impl AsyncFn(&Client) -> Result<(), Error>,
     ) -> Infallible {
         let interval = interval * slowness();
-        let mut masters = self.masters.iter().cycle();
-        loop {
-            let client = match masters.next() {
-                Some(master) => self.access.directly(*master).await,
-                None => self.access.through_balancer().await,
-            };
+        for master in self.masters.iter().cycle() {
+            let client = self.access.directly(*master).await;
             while let Ok(client) = &client
                 && work(client).await.is_ok()
             {
@@ -110,6 +100,7 @@ impl Volumes {
             }
             sleep(interval).await;
         }
+        std::future::pending().await
     }
 
     async fn create_missing(&self, client: &Client) -> Result<(), Error> {

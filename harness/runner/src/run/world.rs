@@ -7,12 +7,14 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::scenario::{Step, StepSource};
 use quorate_engine::{Inspection, World};
 use quorate_machines::machine::capability::Capability;
+use quorate_model::event::Phase;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::{App, Doubt, MachineName, Selector, Verb};
-use quorate_observe::client::Application;
+use quorate_observe::client::ClientSpec;
 use quorate_observe::probe;
 use quorate_observe::probe::locate::{Holder, RunningPod};
 use quorate_observe::probe::{Observers, locate};
@@ -21,27 +23,21 @@ use quorate_steps::fault::{Ended, FaultError};
 use quorate_steps::procedure::{Procedure, Snapshot};
 use tokio_util::sync::CancellationToken;
 
+use super::clients::Applications;
 use super::testbed::Testbed;
 use super::workload::Inventory;
-use super::{diagnosis, inspect, pod_network, procedure, workload};
+use super::{admission, clients, diagnosis, inspect, pod_network, procedure, workload};
 
 /// A real cluster under observation.
 pub(super) struct RealWorld<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) observers: &'a Observers,
-    /// The applications that have clients, once those have started.
-    pub(super) applications: &'a OnceCell<Vec<Application>>,
+    pub(super) applications: &'a Applications,
     /// How many writes had been acknowledged before and after the latest snapshot of etcd was
     /// saved.
     pub(super) saved: Cell<(usize, usize)>,
     /// What the workloads consisted of before the first step.
     pub(super) inventory: OnceCell<Inventory>,
-}
-
-impl RealWorld<'_> {
-    pub(super) fn applications(&self) -> &[Application] {
-        self.applications.get().map_or(&[], Vec::as_slice)
-    }
 }
 
 /// Looks for the cause of a failure, and then reverts all faults, unless that has been done.
@@ -75,6 +71,25 @@ impl World for RealWorld<'_> {
         self.observers
             .use_app(app, &scenario.topology, fleet)
             .map_err(broken)
+    }
+
+    async fn add_clients(&self, specs: &[ClientSpec]) -> Result<()> {
+        clients::start(
+            self.testbed,
+            self.observers.balancer(),
+            specs,
+            Phase::Scenario,
+            self.applications,
+        )
+        .await
+    }
+
+    async fn admit(&self, step: &Step) -> Result<()> {
+        // A mistake after a failure must not change the verdict.
+        if self.testbed.scenario.steps_from != StepSource::FileThenConsole {
+            self.testbed.late_steps.borrow_mut().push(step.clone());
+        }
+        admission::supports(self.testbed, step).await
     }
 
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
@@ -148,7 +163,7 @@ impl World for RealWorld<'_> {
                 fleet,
                 access,
                 observers: self.observers,
-                applications: self.applications(),
+                applications: &self.applications.all(),
                 shell: &|command, on| {
                     procedure::strict(self.testbed, command, on).map_err(|failure| failure.reason())
                 },
@@ -246,7 +261,7 @@ impl World for RealWorld<'_> {
     }
 
     async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
-        let mut applications = self.applications().iter();
+        let mut applications = self.applications.all().into_iter();
         let Some(application) = applications.find(|it| Some(it.name.as_str()) == of) else {
             return self.observers.audit().await.map(drop);
         };

@@ -298,11 +298,10 @@ impl Series {
     }
 }
 
-/// Reverts the faults of runs that were killed, and removes their machines.
-pub async fn clean_up() -> Result<(), Box<dyn Error>> {
+/// Reverts the faults of these runs if they were killed, and removes their machines.
+pub async fn clean_up(is_meant: impl Fn(&Folder) -> bool) -> Result<(), Box<dyn Error>> {
     for folder in Folder::all()? {
-        // The cluster of a killed run may belong to a run of an earlier command.
-        if !folder.is_test() && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
+        if is_meant(&folder) && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
             say(&format!("cleaning up after run {}", folder.run()));
             folder.remove_orphan().await?.iter().for_each(|it| say(it));
         }

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::fmt::Debug;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -105,7 +106,7 @@ pub struct TestContext<'a> {
     /// Its observers.
     pub observers: &'a Observers,
     /// The applications that have clients.
-    pub applications: &'a [Application],
+    pub applications: &'a [Rc<Application>],
     /// Runs the user's commands.
     pub shell: &'a Shell<'a>,
     /// What was known when the test began.

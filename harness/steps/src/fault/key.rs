@@ -63,8 +63,8 @@ impl Key {
         }
     }
 
-    /// The name of the step.
-    pub(crate) fn name(&self) -> &'static str {
+    /// Its word in a scenario.
+    pub fn name(&self) -> &'static str {
         self.field.name
     }
 

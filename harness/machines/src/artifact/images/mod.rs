@@ -77,9 +77,11 @@ impl Images {
         self.known().digests.clone()
     }
 
-    /// Lets names stand for the images that an earlier process has used.
-    pub fn adopt(&self, digests: Digests) {
-        self.known().digests.extend(digests);
+    /// Lets names stand for the images that an earlier process has used, unless they are in use here.
+    pub fn adopt(&self, mut digests: Digests) {
+        let mut known = self.known();
+        digests.append(&mut known.digests);
+        known.digests = digests;
     }
 
     /// Copies images from Docker and from archives. They hide images of the same name in

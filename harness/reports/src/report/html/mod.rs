@@ -9,6 +9,8 @@ mod files;
 mod tests;
 mod timeline;
 
+use std::ops::Range;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
@@ -16,8 +18,8 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
 use quorate_model::Adaptation;
-use quorate_model::event::EventKind;
-use quorate_model::history::{History, Log};
+use quorate_model::event::{EventKind, rounded};
+use quorate_model::history::{History, Log, between};
 use quorate_model::text::time;
 use serde::Serialize;
 use serde_json::json;
@@ -25,6 +27,7 @@ use sha2::{Digest, Sha256};
 
 use super::describe::story;
 use super::failure::{explanation, next_steps};
+use super::question::question;
 use super::regression;
 use super::rows::{about, numbers, restarts};
 use super::table::aligned;
@@ -45,7 +48,8 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let summary = Summary::of(&log.events);
     let history = History::of(&log.events);
     let started = summary.run.started;
-    let end = summary.run.seconds.max(f64::EPSILON);
+    let axis = axis(&summary);
+    let Range { start: zero, end } = axis;
     let scenario = match log.events.first().map(|event| &event.what) {
         Some(EventKind::RunStarted { text, .. }) => text.as_str(),
         _ => "",
@@ -53,18 +57,20 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let mut story = story(&log.events, &summary);
     let complete = story.len() <= MAX_LINES;
     story.retain(|line| complete || !line.class.is_empty());
-    let faults = timeline::faults(&history, end);
+    let faults = timeline::clipped(timeline::faults(&history, end), &axis);
     let outages = summary.api.iter();
     let outages: Vec<_> = outages
         .flat_map(|api| timeline::outages(api, "outage", ""))
         .collect();
     // The axis, until the script draws it.
-    let ticks: Vec<f64> = (0..10).map(|tick| end * f64::from(tick) / 10.0).collect();
+    let ticks: Vec<f64> = (0..10)
+        .map(|tick| zero + (end - zero) * f64::from(tick) / 10.0)
+        .collect();
     let variables = context! {
         summary => value(&summary),
         headline => summary.headline(),
         counts_as => summary.counts_as().as_str(),
-        explanation => value(&explanation(&summary)),
+        explanation => value(&[question(&summary), explanation(&summary)].concat()),
         // The page may be read somewhere else, so it names no folders.
         next_steps => value(&next_steps(&summary, None)),
         about => value(&about(&summary)),
@@ -74,11 +80,12 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         comparisons => comparisons(&summary),
         end,
         ticks,
-        steps => value(&time_of_steps(&summary)),
+        zero,
+        clients => value(&timeline::clients(&summary, &history, &axis)),
         overview => value(&timeline::overview(&summary, &faults)),
         faults => value(&faults),
         outages => value(&outages),
-        lanes => value(&timeline::lanes(&log.events, &history, &summary.spans, end)),
+        lanes => value(&timeline::lanes(&log.events, &history, &summary, &axis)),
         scenario => value(&scenario.lines().collect::<Vec<_>>()),
         story => value(&story),
         complete,
@@ -86,10 +93,10 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         files => value(&files::files(&log.events, summary.failure.as_ref())),
         style => Value::from_safe_string(STYLE.to_owned()),
         script => Value::from_safe_string(SCRIPT.to_owned()),
-        data => script_data(&history, started, end),
+        data => script_data(&history, started, &axis),
         policy => policy(),
     };
-    template(started, end)?
+    template(started, axis)?
         .get_template("report.html")?
         .render(variables)
 }
@@ -100,23 +107,32 @@ fn comparisons(summary: &Summary) -> Vec<String> {
     summary.comparisons.iter().map(text).collect()
 }
 
-/// The start of the first step and the end of the last, in seconds.
-fn time_of_steps(summary: &Summary) -> Option<(f64, f64)> {
-    summary
+/// The seconds of the run that the timeline shows: those of its steps, or all if it has taken none.
+fn axis(summary: &Summary) -> Range<f64> {
+    let steps = summary
         .steps
         .iter()
-        .filter_map(|step| Some((step.start?, step.start? + step.seconds?)))
-        .reduce(|(from, _), (_, to)| (from, to))
+        .filter_map(|it| Some(it.start?..it.start? + it.seconds?));
+    let Range { start, end } = match steps.reduce(|all, step| all.start..all.end.max(step.end)) {
+        Some(steps) => steps.start..steps.end.max(summary.measured_time().1),
+        None => 0.0..summary.run.seconds,
+    };
+    start..end.max(start + 0.001)
 }
 
 /// The requests to the API, as JSON for the script.
-fn script_data(history: &History, started: Timestamp, end: f64) -> Value {
+fn script_data(history: &History, started: Timestamp, axis: &Range<f64>) -> Value {
     let mut requests = Vec::new();
-    for request in &history.requests {
+    for request in between(&history.requests, axis.start, axis.end) {
         let error = request.error.as_deref().unwrap_or_default();
-        requests.push((request.sent, request.latency_ms, error));
+        requests.push((
+            rounded(request.sent - axis.start),
+            request.latency_ms,
+            error,
+        ));
     }
-    let data = json!({ "start": started.as_millisecond(), "end": end, "requests": requests });
+    let start = started.as_millisecond() as f64 + 1e3 * axis.start;
+    let data = json!({ "start": start, "end": axis.end - axis.start, "requests": requests });
     // Without `<`, it cannot end the script element.
     Value::from_safe_string(data.to_string().replace('<', "\\u003c"))
 }
@@ -136,13 +152,22 @@ pub(crate) fn environment() -> Result<Environment<'static>, minijinja::Error> {
 }
 
 /// The template of a run, with filters for its times.
-fn template(started: Timestamp, end: f64) -> Result<Environment<'static>, minijinja::Error> {
+fn template(
+    started: Timestamp,
+    axis: Range<f64>,
+) -> Result<Environment<'static>, minijinja::Error> {
     let mut environment = environment()?;
+    let Range { start: zero, end } = axis;
+    environment.add_filter("on_axis", move |at: f64| rounded(at - zero));
     environment.add_filter("percent", move |seconds: f64| {
-        format!("{:.4}", 100.0 * seconds / end)
+        format!("{:.4}", 100.0 * seconds / (end - zero))
     });
     environment.add_filter("exact", move |at: f64| {
-        format!("{at:.3} s ({} UTC)", wall(started, at, "%H:%M:%S%.3f"))
+        format!(
+            "{:.3} s ({} UTC)",
+            at - zero,
+            wall(started, at, "%H:%M:%S%.3f")
+        )
     });
     environment.add_filter("wall", move |at: f64| wall(started, at, "%H:%M:%S"));
     // Makes a browser scroll to this second of a log, or at least to this minute.

@@ -5,11 +5,11 @@
   const [scroller, plot, axis] = [".scroller", ".plot", ".axis .track"].map(find);
   const [chart, cursor, panel, details] = [".chart", ".cursor", ".panel", ".details"].map(find);
 
-  // Zoom. `visible` is what the timeline shows, in seconds of the run.
+  // Zoom. `visible` is what the timeline shows, in seconds of its axis.
   const MAX_ZOOM = Math.max(1, data.end * 2);
   let zoom = 1;
   let visible = [0, data.end];
-  // The width of the whole run in pixels at zoom 1, without the names at the left.
+  // The width of the whole axis in pixels at zoom 1, without the names at the left.
   const width = () => scroller.clientWidth - (axis.getBoundingClientRect().left - plot.getBoundingClientRect().left);
 
   function show(from, to) {
@@ -198,8 +198,5 @@
     close();
   });
 
-  // Start with the scenario: creating the cluster often takes much longer.
-  const scenario = find("[data-zoom=scenario]");
-  if (scenario) scenario.click();
-  else update();
+  update();
 })();

@@ -1,9 +1,10 @@
 //! The timeline: rows of bars that show states over time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
-use quorate_model::history::History;
+use quorate_model::history::{History, Outage, Periods, Request, between, idle, longest_break};
 use quorate_model::text::time;
 use quorate_model::{State, Verb};
 use quorate_steps::fault;
@@ -50,7 +51,7 @@ pub(super) struct Lane {
     pub(super) rows: Vec<Row>,
 }
 
-/// The rows at the top: steps, restarts, faults and violations.
+/// The rows of steps, restarts, faults and violations.
 pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     let steps = summary.steps.iter().filter_map(|step| {
         let from = step.start?;
@@ -89,27 +90,91 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     rows.extend(stack("restarts", "faults", restarts));
     rows.extend(stack("faults", "faults", faults.iter().cloned()));
     rows.extend(stack("violations", "violations", violations));
-    rows.extend(summary.apps.iter().map(|app| {
-        let bars = outages(&app.requests, "failed", "down");
-        Row {
-            name: app.name.clone(),
-            class: "app",
-            bars,
-        }
-    }));
-    rows.extend(summary.applications.iter().flat_map(application));
     rows
 }
 
-/// A row for the pauses of each client, one for its lost writes, and one for two primaries at once.
+/// The rows at the top: what each client has seen.
+pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<f64>) -> Vec<Row> {
+    let own = [
+        ("reads of the API", &history.requests),
+        ("writes to the API", &history.writes),
+    ];
+    let all = own
+        .into_iter()
+        .chain(history.apps.iter().map(|(name, it)| (name.as_str(), it)));
+    let mut rows =
+        Vec::from_iter(all.map(|(name, requests)| client(name, requests, history, axis)));
+    let others = summary.applications.iter().flat_map(application);
+    rows.extend(others.map(|it| Row {
+        bars: clipped(it.bars, axis),
+        ..it
+    }));
+    rows
+}
+
+/// The row of a client has no gaps, so that "fine" never looks like "not measured".
+fn client(name: &str, requests: &[Request], history: &History, axis: &Range<f64>) -> Row {
+    let off = history.client_off(name);
+    let unmeasured = idle(requests, axis.start, axis.end)
+        .into_iter()
+        .filter(|it| it.end - it.start > longest_break() || it == axis);
+    let outages = Outage::across(&off, requests, axis.start, axis.end);
+    let down: Periods = outages.iter().map(|it| it.start..it.end).collect();
+    let failed = between(requests, axis.start, axis.end)
+        .filter(|it| !it.ok && !down.overlaps(it.sent, it.sent));
+    let states: [(&str, &str, Periods); 5] = [
+        ("unmeasured", "its machine is off", off.clone()),
+        ("failed", "down", down.clone()),
+        ("unmeasured", "not measured", unmeasured.collect()),
+        (
+            "isolated",
+            "some fail",
+            failed.map(|it| it.sent..it.sent + 1.0).collect(),
+        ),
+        ("up", "fine", Periods::always()),
+    ];
+    let mut rest = Periods::from(axis.clone());
+    let mut bars = Vec::new();
+    for (class, label, periods) in states {
+        for Range { start, end } in periods.intersection(&rest).iter() {
+            bars.push(Bar {
+                from: start,
+                to: end,
+                ..bar(
+                    class,
+                    label,
+                    format!("{name}: {label} for {}", time(end - start)),
+                )
+            });
+        }
+        rest = rest.without(&periods);
+    }
+    bars.sort_by(|one, other| one.from.total_cmp(&other.from));
+    Row {
+        name: name.to_owned(),
+        class: "app",
+        bars,
+    }
+}
+
+/// The parts of these bars that are on the axis.
+pub(super) fn clipped(bars: Vec<Bar>, axis: &Range<f64>) -> Vec<Bar> {
+    let visible = bars
+        .into_iter()
+        .filter(|it| it.to >= axis.start && it.from <= axis.end);
+    visible
+        .map(|it| Bar {
+            from: it.from.max(axis.start),
+            to: it.to.min(axis.end),
+            ..it
+        })
+        .collect()
+}
+
+/// A row for the lost writes of each client, and one for two primaries at once.
 fn application(application: &Application) -> Vec<Row> {
     let mut rows = Vec::new();
     for client in &application.clients {
-        rows.push(Row {
-            name: client.name.clone(),
-            class: "app",
-            bars: outages(&client.requests, "paused", "no writes"),
-        });
         let losses = application.read_back.iter().flat_map(|it| &it.losses);
         let losses = losses
             .filter(|loss| loss.client == client.name)
@@ -124,7 +189,7 @@ fn application(application: &Application) -> Vec<Row> {
                     ..bar("failed", &format!("{} lost", loss.writes), title)
                 }
             });
-        rows.extend(stack("its lost writes", "app", losses));
+        rows.extend(stack(&format!("lost by {}", client.name), "app", losses));
     }
     let splits = application.split_brains.iter().map(|split| {
         let title = format!("{} both acknowledged writes", split.primaries.join(" and "));
@@ -178,9 +243,21 @@ pub(super) fn outages(requests: &Requests, class: &str, label: &str) -> Vec<Bar>
     outages.collect()
 }
 
-/// A lane for each machine with its state and the work of Quorate on it, and one for work on the
-/// whole cluster.
-pub(super) fn lanes(events: &[Event], history: &History, spans: &[Span], end: f64) -> Vec<Lane> {
+/// A lane for each machine with its state. If the run has not reached its steps, they also show the work
+/// of Quorate, with one more lane for work on the whole cluster.
+pub(super) fn lanes(
+    events: &[Event],
+    history: &History,
+    summary: &Summary,
+    axis: &Range<f64>,
+) -> Vec<Lane> {
+    let end = axis.end;
+    let has_steps = summary.steps.iter().any(|it| it.start.is_some());
+    let spans = if has_steps {
+        &[]
+    } else {
+        summary.spans.as_slice()
+    };
     // Nothing is known about the cluster after the observers have stopped.
     let observed = history.requests.last().map_or(end, |request| request.done);
     let worked_on = spans.iter().filter_map(|span| span.machine.as_ref());
@@ -212,7 +289,11 @@ pub(super) fn lanes(events: &[Event], history: &History, spans: &[Span], end: f6
     for lane in &mut lanes {
         lane.rows
             .sort_by_key(|row| ORDER.iter().position(|class| *class == row.class));
-        lane.rows.iter_mut().for_each(|row| row.merge(end));
+        for row in &mut lane.rows {
+            row.bars = clipped(std::mem::take(&mut row.bars), axis);
+            row.merge(end - axis.start);
+        }
+        lane.rows.retain(|row| !row.bars.is_empty());
         lane.rows.extend(work(spans, Some(&lane.name), end));
     }
     lanes.push(Lane {
@@ -289,13 +370,13 @@ impl Lane {
 
 impl Row {
     /// If there are very many bars, merges those that are too short to see.
-    fn merge(&mut self, end: f64) {
+    fn merge(&mut self, length: f64) {
         if self.bars.len() <= MAX_BARS {
             return;
         }
         for bar in std::mem::take(&mut self.bars) {
             match self.bars.last_mut() {
-                Some(last) if bar.to - last.from < end / 400.0 => {
+                Some(last) if bar.to - last.from < length / 400.0 => {
                     let title = format!("several changes, the last one: {}", bar.title);
                     *last = Bar {
                         from: last.from,
@@ -508,7 +589,7 @@ mod tests {
     fn bars(events: &[Event], machine: &str) -> Vec<(String, f64, f64, String)> {
         let summary = Summary::of(events);
         let history = History::of(events);
-        let lanes = lanes(events, &history, &summary.spans, summary.run.seconds);
+        let lanes = lanes(events, &history, &summary, &(0.0..summary.run.seconds));
         let lane = lanes.into_iter().find(|lane| lane.name == machine).unwrap();
         let bars = |row: Row| {
             row.bars
@@ -711,5 +792,18 @@ mod tests {
                 .collect::<Vec<_>>(),
             [("work", 2), ("", 2)]
         );
+    }
+
+    #[test]
+    fn a_client_that_was_not_looking_does_not_look_fine() {
+        let mut log = LogBuilder::new("gap");
+        for tick in (0..=40).chain(80..=120) {
+            log.sample(f64::from(tick) / 4.0, !(20..28).contains(&tick), 0.0);
+        }
+        let history = History::of(&log.finish());
+        let rows = clients(&Summary::default(), &history, &(2.0..30.0));
+        let labels = |row: usize| Vec::from_iter(rows[row].bars.iter().map(|it| it.label.as_str()));
+        assert_eq!(labels(0), ["fine", "down", "fine", "not measured", "fine"]);
+        assert_eq!(labels(1), ["not measured"]);
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Progress {
     verbose: bool,
     /// The line with the work that is running, if there is a terminal.
     status: Option<ProgressBar>,
+    /// Whether a person takes the steps, and wants to see how the cluster reacts.
+    is_by_hand: bool,
     describer: Describer,
     phase: Option<Phase>,
     running: BTreeMap<SpanId, Running>,
@@ -52,6 +54,7 @@ impl Progress {
         Self {
             verbose,
             status,
+            is_by_hand: false,
             describer: Describer::default(),
             phase: None,
             running: BTreeMap::new(),
@@ -67,6 +70,23 @@ impl Progress {
                 path,
                 ..
             } => Some(format!("{scenario}: run {run} of {path}")),
+            EventKind::ConsoleOpened => {
+                self.is_by_hand = true;
+                self.running.clear();
+                self.status
+                    .take()
+                    .iter()
+                    .for_each(ProgressBar::finish_and_clear);
+                None
+            }
+            EventKind::Node { .. }
+            | EventKind::ComponentLease { .. }
+            | EventKind::Choice { .. }
+            | EventKind::VirtualAddress { .. }
+                if self.is_by_hand =>
+            {
+                text.map(|text| format!("  {text}"))
+            }
             EventKind::SpanStarted { .. } => self.start(event),
             EventKind::Progress {
                 span,

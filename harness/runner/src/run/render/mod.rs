@@ -122,6 +122,11 @@ impl Workloads {
 }
 
 impl Rendered {
+    /// The same for parts that install the same.
+    pub(super) fn digest(&self) -> String {
+        digest(std::slice::from_ref(self))
+    }
+
     fn is_command(&self) -> bool {
         matches!(self.part.source, WorkloadSource::Command { .. })
     }

@@ -9,6 +9,7 @@ use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
 use quorate_cluster::topology::manifest;
 use quorate_engine::failure::{Failure, Result, broken, end, stopped, within};
+use quorate_engine::scenario::StepSource;
 use quorate_machines::process::{Command, ProcessError};
 use quorate_machines::proxy;
 use quorate_model::event::{FileRole, Phase};
@@ -274,8 +275,14 @@ impl<'a> Installer<'a> {
     /// Helm's own `--wait` would wait forever for a Service of the type LoadBalancer.
     fn helm_install(&self, chart: &Chart, part: &WorkloadPart) -> Command {
         let limit = self.testbed.fleet.timeout(part.within);
+        // Only `quorate up` may find its own release there.
+        let verb: &[&str] = match self.testbed.scenario.steps_from {
+            StepSource::Nowhere => &["upgrade", "--install", "--reset-values"],
+            _ => &["install"],
+        };
         self.helm(part)
-            .args(["install", &format!("--timeout={}s", limit.as_secs())])
+            .args(verb)
+            .arg(format!("--timeout={}s", limit.as_secs()))
             .args(chart_arguments(chart))
             .label("helm install")
     }

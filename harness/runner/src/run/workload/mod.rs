@@ -23,25 +23,37 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result, broken, within};
-use quorate_model::Recipe;
 use quorate_model::event::{Phase, Verdict};
+use quorate_model::{Recipe, WorkloadSource};
 use ready::Pods;
 
 use super::testbed::Testbed;
 
 /// The pause before the cluster is asked again.
-const PAUSE: Duration = Duration::from_millis(500);
+pub(super) const PAUSE: Duration = Duration::from_millis(500);
 /// How long a part waits for all nodes. Afterwards, the gate names a node that is not ready.
 const NODES_TIMEOUT: Duration = Duration::from_secs(40);
 /// The time limit for a small change, such as adding the storage class.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Installs the workload of the topology on a new cluster.
-pub(super) async fn install_shared(testbed: &Testbed, recipe: &Recipe) -> Result<()> {
+/// Installs the workload of the topology on a cluster that has the parts with these digests. Of
+/// those, it applies the manifests again, but runs no chart or command twice.
+pub(super) async fn install_shared(
+    testbed: &Testbed,
+    recipe: &Recipe,
+    installed: &[&str],
+) -> Result<()> {
     let installer = Installer::new(testbed).await?;
     storage::provide(&installer).await?;
     let has_own_plugin = recipe.kubernetes.network_plugin.is_workload();
     for (index, rendered) in testbed.workloads.shared.iter().enumerate() {
+        let runs = matches!(
+            rendered.part.source,
+            WorkloadSource::Chart(_) | WorkloadSource::Command { .. }
+        );
+        if runs && installed.contains(&rendered.digest().as_str()) {
+            continue;
+        }
         // No node is ready without a network plugin, and the default workload runs on all anyway.
         let is_plugin = index == 0 && has_own_plugin;
         if !is_plugin && !recipe.workload.is_default() {
@@ -51,7 +63,7 @@ pub(super) async fn install_shared(testbed: &Testbed, recipe: &Recipe) -> Result
             .install(&format!("workload-{}", index + 1), rendered)
             .await?;
     }
-    if has_own_plugin {
+    if has_own_plugin && installed.is_empty() {
         spread_dns(&installer).await?;
     }
     observer_pods::create(testbed, &installer.client).await

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use kube::Client;
 use quorate_engine::failure::{Failure, Result, broken};
-use quorate_engine::scenario::Step;
-use quorate_model::event::EventKind;
+use quorate_engine::scenario::{Step, StepSource};
+use quorate_model::event::{EventKind, NO_LINE};
 use quorate_model::problem::Problem;
 use quorate_model::{DEFAULT_NAMESPACE, Object, Replicated};
 use quorate_steps::check::Check;
@@ -87,16 +87,21 @@ pub(in crate::run) async fn guard(
     if matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted)) {
         return ended;
     }
-    for step in testbed.test_steps.take() {
-        names.add_step(&step);
+    for step in testbed.late_steps.take() {
+        let is_typed = testbed.scenario.steps_from == StepSource::Console;
+        names.add(if is_typed { NO_LINE } else { step.line() }, step.check());
     }
     for always in &testbed.scenario.always {
         names.add(always.line, always.invariant.check());
     }
     for (line, object) in names.unseen() {
         if !exists_without_pods(testbed, client, object).await {
+            let step = match *line {
+                NO_LINE => "a step".to_owned(),
+                line => format!("line {line}"),
+            };
             return Err(broken(Problem::new(
-                format!("line {line} needs {object}, which Quorate has never seen in the cluster"),
+                format!("{step} needs {object}, which Quorate has never seen in the cluster"),
                 "correct the name; write `NAMESPACE/NAME` if it is not in `default`",
             )));
         }
@@ -123,12 +128,7 @@ async fn observe_during<T>(
         .map(|it| it.owner.clone())
         .collect();
     names.seen = owners;
-    // The steps of a Rust test are not in its scenario.
-    let steps = if scenario.test.is_some() {
-        &[]
-    } else {
-        scenario.steps.as_slice()
-    };
+    let steps = scenario.planned_steps();
     let mut work = std::pin::pin!(work);
     let done = loop {
         tokio::select! {

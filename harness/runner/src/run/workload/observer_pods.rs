@@ -46,10 +46,10 @@ pub(in crate::run) async fn provide(testbed: &Testbed, client: &Client) -> Resul
     repeat(testbed, "start the pods of the observers", attempt).await
 }
 
-/// The steps of a Rust test are not known yet, and no pod may be able to start when they arrive.
+/// Some steps are not known yet, and no pod may be able to start when they arrive.
 fn are_needed(scenario: &Scenario) -> bool {
     let mut apps = scenario.apps().into_iter();
-    scenario.test.is_some()
+    scenario.has_unknown_steps()
         || apps.any(App::is_in_pod)
         || scenario.checks().any(|(_, it)| it.is::<DnsResolves>())
 }

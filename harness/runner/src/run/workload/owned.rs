@@ -1,5 +1,5 @@
 //! The objects of a scenario's own workload. None of them may exist before, and all are removed at
-//! the end. On a cluster that somebody else built, they are in the ledger before they exist.
+//! the end. On a cluster that outlives the run, they are in the ledger before they exist.
 
 use std::time::Duration;
 
@@ -151,13 +151,10 @@ fn release_secret(part: &WorkloadPart) -> Option<Object> {
 fn record(testbed: &Testbed, mut objects: Vec<Object>) -> Result<()> {
     objects.sort_by_key(rank);
     testbed.owned.borrow_mut().extend(objects.iter().cloned());
-    if testbed.fleet.is_built() {
+    let Some(ledger) = testbed.ledger() else {
         return Ok(());
-    }
-    testbed
-        .folder
-        .enter(&Entry::Objects { objects })
-        .map_err(broken)
+    };
+    ledger.enter(&Entry::Objects { objects }).map_err(broken)
 }
 
 /// Objects with a higher rank are removed first: an operator must outlive what it looks after, and a

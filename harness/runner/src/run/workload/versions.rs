@@ -4,7 +4,7 @@
 //! It looks at the whole cluster, because operators and commands create objects that no manifest has.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -13,6 +13,7 @@ use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken};
+use quorate_model::event::EventKind;
 use quorate_observe::probe;
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
@@ -21,6 +22,8 @@ use super::{ask, objects, ready};
 use crate::run::code;
 use crate::run::testbed::Testbed;
 
+/// How many changes a note names.
+const MOST_DIFFERENCES: usize = 4;
 /// The kinds of which all objects are compared, with their API groups.
 const KINDS: [(&str, &str); 11] = [
     ("apps", "Deployment"),
@@ -43,26 +46,69 @@ const KINDS: [(&str, &str); 11] = [
 ];
 
 /// Remembers the state of a new cluster that has passed the gate, or compares a reused one with it.
+/// People work with the cluster of `quorate up`, so a change there is only a note under the verdict.
 pub(in crate::run) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Result<()> {
     if !testbed.fleet.is_built() {
         return Ok(());
     }
-    if file(testbed).exists() {
+    if !file(testbed).exists() {
+        return Versions::current(testbed, client)
+            .await?
+            .save(&file(testbed));
+    }
+    if testbed.standing.is_none() {
         return compare(testbed, client).await;
     }
-    let current = ask(testbed, async || Versions::read(testbed, client).await).await?;
-    std::fs::write(file(testbed), json!(current.0).to_string()).map_err(broken)
+    let current = Versions::current(testbed, client).await?;
+    let mut installed = Versions::load(&file(testbed))?;
+    if let Ok(before) = Versions::load(&file_before(testbed)) {
+        installed.follow(&before, &current);
+        installed.save(&file(testbed))?;
+        std::fs::remove_file(file_before(testbed)).map_err(broken)?;
+    }
+    let differences = current.differences(&installed);
+    if !differences.is_empty() {
+        let (shown, rest) = differences.split_at(differences.len().min(MOST_DIFFERENCES));
+        let more = if rest.is_empty() {
+            String::new()
+        } else {
+            format!(", and {} more", rest.len())
+        };
+        let message = format!(
+            "the cluster is no longer as `quorate up` built it: {}{more}",
+            shown.join(", ")
+        );
+        testbed.recorder.record(EventKind::Caveat { message });
+    }
+    Ok(())
+}
+
+/// What changes from now until the cluster has passed the gate counts as built.
+pub(in crate::run) async fn expect_changes(testbed: &Testbed, client: &Client) -> Result<()> {
+    if file_before(testbed).exists() || !file(testbed).exists() {
+        return Ok(());
+    }
+    Versions::current(testbed, client)
+        .await?
+        .save(&file_before(testbed))
 }
 
 /// Fails unless the workload is as it was installed.
 pub(super) async fn compare(testbed: &Testbed, client: &Client) -> Result<()> {
-    let json = std::fs::read(file(testbed)).map_err(broken)?;
-    let installed = Versions(serde_json::from_slice(&json).map_err(broken)?);
-    let current = ask(testbed, async || Versions::read(testbed, client).await).await?;
-    match current.difference(&installed) {
+    let installed = Versions::load(&file(testbed))?;
+    match Versions::current(testbed, client)
+        .await?
+        .differences(&installed)
+        .first()
+    {
         Some(difference) => Err(broken(difference)),
         None => Ok(()),
     }
+}
+
+/// The state before the changes that are expected.
+fn file_before(testbed: &Testbed) -> PathBuf {
+    file(testbed).with_file_name("workload-before.json")
 }
 
 /// It is next to the credentials, which belong to the cluster and not to one run.
@@ -75,6 +121,47 @@ fn file(testbed: &Testbed) -> PathBuf {
 struct Versions(BTreeMap<String, Vec<String>>);
 
 impl Versions {
+    fn load(path: &Path) -> Result<Self> {
+        let json = std::fs::read(path).map_err(broken)?;
+        serde_json::from_slice(&json).map(Self).map_err(broken)
+    }
+
+    fn save(&self, path: &Path) -> Result<()> {
+        std::fs::write(path, json!(self.0).to_string()).map_err(broken)
+    }
+
+    async fn current(testbed: &Testbed, client: &Client) -> Result<Self> {
+        let mut versions = ask(testbed, async || Self::read(testbed, client).await).await?;
+        let machines = testbed
+            .fleet
+            .machines()
+            .filter(|_| testbed.standing.is_some());
+        let each = machines.map(async |machine| {
+            let ssh = testbed.fleet.ssh(&machine.name).map_err(broken)?;
+            let sums = ssh
+                .script(include_str!("configuration.sh"), &[])
+                .output()
+                .await;
+            Result::<_>::Ok((&machine.name, sums.map_err(broken)?.stdout))
+        });
+        for (machine, sums) in try_join_all(each).await? {
+            for (sum, file) in sums.lines().filter_map(|it| it.split_once("  ")) {
+                versions.add(format!("{file} on {machine}"), sum.into());
+            }
+        }
+        Ok(versions)
+    }
+
+    /// Takes over what has changed from one state to another, and nothing else.
+    fn follow(&mut self, before: &Self, after: &Self) {
+        for description in after.changed(before) {
+            match after.0.get(description) {
+                Some(digests) => self.0.insert(description.clone(), digests.clone()),
+                None => self.0.remove(description),
+            };
+        }
+    }
+
     async fn read(testbed: &Testbed, client: &Client) -> kube::Result<Self> {
         let mut versions = Self::default();
         let all = ListParams::default();
@@ -86,7 +173,11 @@ impl Versions {
             }
         }
         let parts = testbed.workloads.shared.iter();
-        for object in parts.flat_map(|it| &it.manifest.objects) {
+        let standing = testbed.standing.as_ref().map_or(&[][..], |it| &it.objects);
+        let others = parts
+            .flat_map(|it| &it.manifest.objects)
+            .filter(|it| !standing.contains(it));
+        for object in others.chain(standing) {
             if !kinds.iter().any(|listed| listed.kind == object.kind)
                 && let Some(found) = objects::get(client, object).await?
             {
@@ -161,14 +252,26 @@ impl Versions {
         digests.sort();
     }
 
-    /// The first thing that is not as it was installed.
-    fn difference(&self, installed: &Self) -> Option<String> {
-        let mut descriptions = installed.0.keys().chain(self.0.keys());
-        descriptions.find_map(|it| match (installed.0.get(it), self.0.get(it)) {
-            (_, None) => Some(format!("{it} is gone")),
-            (None, _) => Some(format!("{it} is new")),
-            (before, now) => (before != now).then(|| format!("{it} has changed")),
-        })
+    /// The descriptions of all that differs from an earlier state.
+    fn changed<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a String> {
+        let new = self.0.keys().filter(|it| !earlier.0.contains_key(*it));
+        earlier
+            .0
+            .keys()
+            .filter(|it| earlier.0.get(*it) != self.0.get(*it))
+            .chain(new)
+    }
+
+    /// All that is not as it was installed, in words.
+    fn differences(&self, installed: &Self) -> Vec<String> {
+        let each = self
+            .changed(installed)
+            .map(|it| match (installed.0.get(it), self.0.get(it)) {
+                (_, None) => format!("{it} is gone"),
+                (None, _) => format!("{it} is new"),
+                _ => format!("{it} has changed"),
+            });
+        each.collect()
     }
 }
 
@@ -256,7 +359,10 @@ mod tests {
         });
         let installed = versions(&cluster);
         *field.split('.').fold(&mut cluster, |it, key| &mut it[key]) = value;
-        versions(&cluster).difference(&installed)
+        versions(&cluster)
+            .differences(&installed)
+            .into_iter()
+            .next()
     }
 
     #[test]

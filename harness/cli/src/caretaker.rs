@@ -1,0 +1,49 @@
+//! The hidden command that looks after the cluster of `quorate up` in the background.
+
+use std::error::Error;
+use std::io::Write;
+use std::process::{Command, ExitCode, Stdio};
+
+use quorate_model::{output, paths};
+use quorate_runner::run::standing::Standing;
+
+use crate::Exit;
+
+/// Starts it if a cluster is up and has none, for example after a reboot.
+pub(crate) fn start() {
+    if let Err(error) = try_start() {
+        let _ = writeln!(
+            output::stderr(),
+            "warning: the cluster that is up can pull images only during runs: {error}"
+        );
+    }
+}
+
+fn try_start() -> Result<(), Box<dyn Error>> {
+    let Some(standing) = Standing::find()? else {
+        return Ok(());
+    };
+    if standing.needs_caretaker()? {
+        // Unlike all other programs that Quorate starts, it must outlive this process and its terminal.
+        Command::new("setsid")
+            .arg("--fork")
+            .arg(std::env::current_exe()?)
+            .arg("caretaker")
+            .env("QUORATE_STATE", std::path::absolute(paths::state())?)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .status()?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn run() -> Exit {
+    if let Some(standing) = Standing::find()? {
+        standing
+            .take_care()
+            .await
+            .map_err(|error| error.to_string())?;
+    }
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,31 @@
+//! `quorate down`: removes the cluster of `quorate up`.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use quorate_model::output;
+use quorate_runner::run::standing::Standing;
+
+use crate::{Exit, driver};
+
+/// Remove the cluster of `up`
+///
+/// Its volumes go with it. Reports and logs stay.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {}
+
+pub(crate) async fn run() -> Exit {
+    driver::clean_up_after_consoles().await;
+    match Standing::find()? {
+        Some(standing) => {
+            standing.hold(say).await?.remove().await?;
+            say("the cluster is removed");
+        }
+        None => say("no cluster is up"),
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn say(line: &str) {
+    let _ = writeln!(output::stderr(), "{line}");
+}

@@ -1,0 +1,78 @@
+//! `quorate up`: builds a cluster that stays.
+
+use std::fs::{DirBuilder, File};
+use std::io::Write;
+use std::os::unix::fs::DirBuilderExt;
+
+use quorate_model::problem::Problem;
+use quorate_model::{output, paths};
+use quorate_runner::run::Ending;
+use quorate_runner::run::standing::Standing;
+
+use crate::cluster::Subject;
+use crate::{Exit, down, driver, print_text};
+
+/// Build a cluster that stays, or update its workload
+///
+/// Runs, Rust tests and the console use this cluster if they need the same one. Run the command again
+/// after you have changed a manifest or rebuilt an image, and after a reboot of this host.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+Examples:
+  quorate up                     # three masters behind a load balancer
+  quorate up stacked-3-workers   # with two workers
+  quorate up shop.yaml           # the cluster of your scenario, with its workload
+  eval \"$(quorate up)\"           # also point kubectl, Helm and k9s at it, in this shell")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    subject: Subject,
+}
+
+pub(crate) async fn run(args: Args) -> Exit {
+    let (scenario, options) = args.subject.load("up", None, Ending::Stand)?;
+    if scenario.upgrades() {
+        let fix = "use `quorate console` with this scenario, or name its topology";
+        return Err(Problem::new("an upgrade needs a new cluster each time", fix).into());
+    }
+    let _only_one = lock()?;
+    driver::clean_up_after_consoles().await;
+    if Standing::find()?.is_some_and(|it| it.record().is_none()) {
+        down::run().await?;
+    }
+    let code = driver::run_once(&scenario.into_cluster(), &options).await?;
+    let mut out = output::stderr();
+    match Standing::find()?.map(|it| it.record()) {
+        Some(Some(record)) => {
+            writeln!(
+                out,
+                "\nThe cluster stays until `quorate down`. To break it, run `quorate console`.\nFor kubectl, Helm and k9s:"
+            )?;
+            print_text(&(record.exports.join("\n") + "\n"))?;
+        }
+        Some(None) => writeln!(
+            out,
+            "\nThe machines stay until `quorate down`. To look at one, run `quorate ssh MACHINE`."
+        )?,
+        None => {}
+    }
+    Ok(code)
+}
+
+/// Keeps a second `quorate up` from building a second cluster.
+fn lock() -> Result<File, Box<dyn std::error::Error>> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(paths::state())?;
+    let file = File::options()
+        .create(true)
+        .append(true)
+        .open(paths::state().join("up.lock"))?;
+    file.try_lock().map_err(|_| {
+        Problem::new(
+            "another `quorate up` is in progress",
+            "wait until it has ended",
+        )
+    })?;
+    Ok(file)
+}

@@ -1,0 +1,205 @@
+//! Completes keys and values. It reads the JSON Schema of scenarios, so it knows every step.
+
+use std::collections::BTreeSet;
+
+use quorate_engine::console::{COMMANDS, PROBES};
+use quorate_engine::scenario::SCENARIO;
+use quorate_model::{Part, Topology};
+use quorate_syntax::target;
+use serde_json::{Value as Json, json};
+
+#[derive(Debug, Default)]
+pub(crate) struct Completer {
+    /// The schema of a line.
+    schema: Json,
+    targets: Vec<String>,
+}
+
+/// Where the cursor is.
+struct Position<'a> {
+    /// The keys so far of each open mapping, from the outside in.
+    mappings: Vec<Vec<&'a str>>,
+    is_in_value: bool,
+    /// The beginning of the word.
+    word: &'a str,
+}
+
+impl Completer {
+    pub(crate) fn new(topology: &Topology) -> Self {
+        let scenario = &SCENARIO.schema()["properties"];
+        let steps = &scenario["steps"]["items"];
+        let checks = below(&alternatives(steps), "expect");
+        let mut clients = json!({ "clients": scenario["clients"] });
+        for key in PROBES {
+            clients[key] = json!({ "anyOf": below(&checks, key) });
+        }
+        let machines = topology.machines.keys().map(|it| it.as_str());
+        let choices = Part::WORDS
+            .iter()
+            .filter(|(_, it)| *it != Part::Except)
+            .map(|(word, _)| *word);
+        let targets = machines
+            .chain(target::GROUPS)
+            .chain(choices)
+            .chain([target::CHOSEN]);
+        Self {
+            schema: json!({ "anyOf": [steps, { "properties": clients }] }),
+            targets: targets.map(str::to_owned).collect(),
+        }
+    }
+
+    /// What can be added to a line for certain, and all words that fit.
+    pub(crate) fn complete(&self, line: &str) -> (String, Vec<String>) {
+        let position = Position::after(line);
+        let mut words = self.words(&position);
+        words.retain(|it| it.starts_with(position.word));
+        let (Some(first), Some(last)) = (words.first(), words.last()) else {
+            return Default::default();
+        };
+        let common = first
+            .chars()
+            .zip(last.chars())
+            .take_while(|(one, other)| one == other);
+        (
+            common
+                .skip(position.word.chars().count())
+                .map(|(it, _)| it)
+                .collect(),
+            words
+                .iter()
+                .map(|it| it.trim_end_matches([':', ' ']).to_owned())
+                .collect(),
+        )
+    }
+
+    fn words(&self, position: &Position<'_>) -> BTreeSet<String> {
+        let mut schemas = alternatives(&self.schema);
+        for (depth, keys) in position.mappings.iter().enumerate() {
+            schemas.retain(|schema| keys.iter().all(|key| !below(&[schema], key).is_empty()));
+            if depth + 1 == position.mappings.len() && !position.is_in_value {
+                let known = schemas
+                    .iter()
+                    .filter_map(|it| it["properties"].as_object())
+                    .flat_map(|it| it.keys());
+                let unused =
+                    known.filter(|it| !keys.contains(&it.as_str()) && *it != "known-failure");
+                let commands = COMMANDS
+                    .iter()
+                    .filter(|_| depth == 0)
+                    .map(|it| format!("{it} "));
+                return unused.map(|it| format!("{it}: ")).chain(commands).collect();
+            }
+            schemas = below(&schemas, keys.last().unwrap_or(&""));
+        }
+        schemas.into_iter().flat_map(|it| self.values(it)).collect()
+    }
+
+    fn values(&self, schema: &Json) -> Vec<String> {
+        if [target::schema(), target::peers_schema()]
+            .iter()
+            .any(|it| it["oneOf"][0] == *schema)
+        {
+            return self.targets.clone();
+        }
+        let listed = ["enum", "examples"]
+            .into_iter()
+            .filter_map(|key| schema[key].as_array())
+            .flatten();
+        let words = listed.chain([&schema["const"]]).filter_map(Json::as_str);
+        words
+            .chain((schema["type"] == "object").then_some("{ "))
+            .map(str::to_owned)
+            .collect()
+    }
+}
+
+/// The plain schemas that a schema allows.
+fn alternatives(schema: &Json) -> Vec<&Json> {
+    let lists = ["oneOf", "anyOf"]
+        .into_iter()
+        .filter_map(|key| schema[key].as_array());
+    lists
+        .flatten()
+        .flat_map(alternatives)
+        .chain([schema])
+        .collect()
+}
+
+/// The plain schemas that these allow for the value of a key.
+fn below<'a>(schemas: &[&'a Json], key: &str) -> Vec<&'a Json> {
+    let values = schemas.iter().map(|it| {
+        it["properties"]
+            .get(key)
+            .unwrap_or(&it["additionalProperties"])
+    });
+    values
+        .filter(|it| it.is_object())
+        .flat_map(alternatives)
+        .collect()
+}
+
+impl<'a> Position<'a> {
+    /// The end of an incomplete line, which no YAML parser would read.
+    fn after(line: &'a str) -> Self {
+        let mut position = Self {
+            mappings: vec![Vec::new()],
+            is_in_value: false,
+            word: "",
+        };
+        let mut is_in_list = false;
+        for token in line.split_inclusive(['{', '}', '[', ']', ',', ' ']) {
+            position.word = "";
+            match token.chars().next_back() {
+                Some('{') => {
+                    position.mappings.push(Vec::new());
+                    position.is_in_value = false;
+                }
+                Some('}') => _ = position.mappings.pop(),
+                Some(bracket @ ('[' | ']')) => is_in_list = bracket == '[',
+                Some(',') => position.is_in_value = is_in_list,
+                Some(' ') => {
+                    if let (Some(key), Some(keys)) =
+                        (token.strip_suffix(": "), position.mappings.last_mut())
+                    {
+                        keys.push(key);
+                        position.is_in_value = true;
+                    }
+                }
+                _ => position.word = token,
+            }
+        }
+        position
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::tests::topology;
+
+    #[test]
+    fn keys_and_values_are_completed_where_they_fit() {
+        let completer = Completer::new(&topology());
+        for (line, addition) in [
+            ("iso", "late: "),
+            ("sa", "ve "),
+            ("kill: etcd-", "leader"),
+            ("kill: [master1, ba", "lancer"),
+            ("expect: ", "{ "),
+            ("expect: { node: cho", "sen"),
+            ("expect: { node: master2, is: n", "ot-ready"),
+            ("expect: { nodes: ready, w", "ithin: "),
+            ("stop-service: { service: kube-s", "cheduler"),
+            ("http: { url: http://a/, con", "nection: "),
+            ("clients: { db: { pos", "tgres: "),
+            ("hold: mas", ""),
+            ("}} ü", ""),
+        ] {
+            assert_eq!(completer.complete(line).0, addition, "{line}");
+        }
+        assert_eq!(
+            completer.complete("kill: mas").1,
+            ["master1", "master2", "master3", "masters"]
+        );
+    }
+}

@@ -1,0 +1,59 @@
+//! The console without a terminal: reads standard input, and prints plain lines.
+
+use std::io::{BufRead, IsTerminal, Write, stdin};
+
+use async_trait::async_trait;
+use quorate_engine::console::Console;
+use quorate_model::history::History;
+use quorate_model::{Topology, output};
+use tokio::sync::{Mutex, mpsc};
+
+#[derive(Debug, Default)]
+pub(crate) struct Pipe {
+    lines: Mutex<Option<mpsc::Receiver<String>>>,
+}
+
+#[async_trait(?Send)]
+impl Console for Pipe {
+    fn open(&self, _: &Topology) -> std::io::Result<()> {
+        Ok(())
+    }
+
+    fn close(&self) {}
+
+    fn is_attended(&self) -> bool {
+        stdin().is_terminal()
+    }
+
+    fn show(&self, _: &Topology, _: &History) {}
+
+    fn say(&self, text: &str) {
+        let _ = writeln!(output::stderr(), "{text}");
+    }
+
+    async fn read(&self) -> Option<String> {
+        let line = self
+            .lines
+            .lock()
+            .await
+            .get_or_insert_with(read_lines)
+            .recv()
+            .await?;
+        self.say(&format!("> {line}"));
+        Some(line)
+    }
+
+    async fn interruption(&self) {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// A read cannot be cancelled, so nobody waits for this thread.
+fn read_lines() -> mpsc::Receiver<String> {
+    let (sender, receiver) = mpsc::channel(1);
+    std::thread::spawn(move || {
+        let mut lines = stdin().lock().split(b'\n').map_while(Result::ok);
+        lines.try_for_each(|it| sender.blocking_send(String::from_utf8_lossy(&it).into_owned()))
+    });
+    receiver
+}

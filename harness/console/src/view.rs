@@ -1,0 +1,406 @@
+//! The cluster as it is now: its machines, the active faults, and a lane for each client. Colors only
+//! repeat what the words say.
+
+use quorate_model::event::Ready;
+use quorate_model::history::{History, Outage, Request, between};
+use quorate_model::text::time;
+use quorate_model::{App, Topology, output, secret};
+use quorate_steps::fault;
+use ratatui::style::{Color, Stylize};
+use ratatui::text::{Line, Span};
+
+/// How many seconds a lane can show.
+const LANE_SECONDS: usize = 200;
+/// A client that has reported nothing for this many seconds is not known to work.
+const SILENCE: f64 = 2.0;
+/// The columns for the state of a client.
+const STATE_WIDTH: usize = 20;
+
+const FINE: char = '_';
+const SOME_FAILED: char = 'x';
+const ALL_FAILED: char = '#';
+const NO_DATA: char = ' ';
+
+#[derive(Debug, Default)]
+pub(crate) struct View {
+    machines: Vec<MachineRow>,
+    faults: Vec<String>,
+    lanes: Vec<Lane>,
+}
+
+/// A state in words, and whether it is as it should be.
+type Cell = (String, bool);
+
+#[derive(Debug)]
+struct MachineRow([Cell; 6]);
+
+#[derive(Debug)]
+struct Lane {
+    name: String,
+    /// A mark for each second, the latest last.
+    marks: Vec<char>,
+    state: Cell,
+}
+
+impl View {
+    pub(crate) fn of(topology: &Topology, history: &History) -> Self {
+        let active = history.injected().filter(|it| it.over.is_none());
+        let faults = active.map(|it| {
+            format!(
+                "{} ({:.0} s)",
+                shown(&fault::describe(&it.verb, &it.machine)),
+                history.now - it.begun
+            )
+        });
+        let own = [
+            ("API reads", &history.requests),
+            ("API writes", &history.writes),
+        ];
+        let clients = own
+            .into_iter()
+            .chain(history.apps.iter().map(|(name, it)| (name.as_str(), it)));
+        Self {
+            machines: topology
+                .machines
+                .keys()
+                .map(|it| MachineRow::of(it.as_str(), history))
+                .collect(),
+            faults: faults.collect(),
+            lanes: clients
+                .map(|(name, requests)| Lane::of(name, requests, history))
+                .collect(),
+        }
+    }
+
+    /// The view in at most so many rows. If that is too few, those in trouble come first.
+    pub(crate) fn lines(&self, width: usize, height: usize) -> Vec<Line<'static>> {
+        let rows = height.saturating_sub(3);
+        let for_machines = self
+            .machines
+            .len()
+            .min(rows - self.lanes.len().min(rows / 2));
+        let names = self
+            .machines
+            .iter()
+            .map(|it| it.0[0].0.len())
+            .fold(8, usize::max)
+            + 2;
+        let header = ["MACHINE", "POWER", "NODE", "ETCD", "API SERVER", "LEADS"]
+            .map(|it| (it.to_owned(), true));
+        let mut lines = vec![MachineRow(header).line(names).bold()];
+        lines.extend(fitted(
+            self.machines
+                .iter()
+                .map(|it| (it.line(names), it.is_well()))
+                .collect(),
+            for_machines,
+        ));
+
+        let faults = if self.faults.is_empty() {
+            "none".into()
+        } else {
+            self.faults.join(", ").yellow()
+        };
+        lines.push(Line::from(vec![
+            format!("{:names$}", "FAULTS").bold(),
+            faults,
+        ]));
+
+        let names = self
+            .lanes
+            .iter()
+            .map(|it| it.name.chars().count())
+            .fold(8, usize::max)
+            .min(width / 3);
+        let legend =
+            format!("each second: {FINE} fine  {SOME_FAILED} some failed  {ALL_FAILED} all failed");
+        lines.push(Line::from(vec![
+            format!("{:names$} ", "CLIENTS").bold(),
+            legend.dim(),
+        ]));
+        let seconds = width.saturating_sub(names + STATE_WIDTH + 2);
+        lines.extend(fitted(
+            self.lanes
+                .iter()
+                .map(|it| (it.line(names, seconds), it.state.1))
+                .collect(),
+            rows - for_machines,
+        ));
+        lines.truncate(height);
+        lines
+    }
+}
+
+/// At most `room` lines. Each comes with whether all is well there.
+fn fitted(mut lines: Vec<(Line<'static>, bool)>, room: usize) -> Vec<Line<'static>> {
+    if lines.len() > room {
+        lines.sort_by_key(|(_, is_well)| *is_well);
+        let hidden = lines.split_off(room.saturating_sub(1));
+        let troubled = hidden.iter().filter(|(_, is_well)| !is_well).count();
+        lines.push((
+            format!("and {} more, {troubled} of them in trouble", hidden.len()).into(),
+            true,
+        ));
+    }
+    lines.into_iter().map(|(line, _)| line).collect()
+}
+
+fn shown(text: &str) -> String {
+    output::safe(&secret::mask(text))
+}
+
+fn painted(text: String, is_well: bool) -> Span<'static> {
+    if is_well { text.into() } else { text.red() }
+}
+
+impl MachineRow {
+    fn of(name: &str, history: &History) -> Self {
+        let halted = history.halted(name);
+        // Without its watches, Quorate only knows what was.
+        let doubt = if history
+            .listed
+            .values()
+            .any(|it| it.cut.is_some_and(|cut| history.now - cut > SILENCE))
+        {
+            "?"
+        } else {
+            ""
+        };
+        let power = halted.map_or(("on".to_owned(), true), |it| (it.to_string(), false));
+        let node = history.nodes.get(name).map(|it| match it.ready {
+            Ready::True => (format!("Ready{doubt}"), true),
+            Ready::False | Ready::Unknown => (format!("NotReady{doubt}"), false),
+            Ready::Absent => ("deleted".to_owned(), false),
+        });
+        let etcd = history.etcd.get(name).map(|it| match it.healthy {
+            _ if halted.is_some() || it.silence.is_some() => ("no answer", false),
+            true if it.member == it.leader => ("leader", true),
+            true => ("follower", true),
+            false => ("unhealthy", false),
+        });
+        let server = history.servers.get(name).map(|it| match it.ready {
+            _ if halted.is_some() || it.status.is_none() => ("no answer", false),
+            true => ("ready", true),
+            false => ("not ready", false),
+        });
+        let leases = history.leaders.iter().filter(|(_, holder)| *holder == name);
+        let leases =
+            leases.map(|(it, _)| it.trim_start_matches("kube-").replace("-manager", "s") + doubt);
+        let has_address = halted.is_none() && history.addressed.get(name).is_some_and(|it| **it);
+        let leads = Vec::from_iter(
+            has_address
+                .then(|| "VIP".to_owned())
+                .into_iter()
+                .chain(leases),
+        );
+        let [etcd, server] =
+            [etcd, server].map(|it| it.map(|(text, is_well)| (text.to_owned(), is_well)));
+        let [node, etcd, server] =
+            [node, etcd, server].map(|it| it.unwrap_or(("-".to_owned(), true)));
+        Self([
+            (name.to_owned(), true),
+            power,
+            node,
+            etcd,
+            server,
+            (leads.join(", "), true),
+        ])
+    }
+
+    fn is_well(&self) -> bool {
+        self.0.iter().all(|(_, is_well)| *is_well)
+    }
+
+    fn line(&self, names: usize) -> Line<'static> {
+        let cells = self.0.iter().zip([names, 9, 11, 11, 12, 0]);
+        cells
+            .map(|((text, is_well), width)| painted(format!("{text:width$}"), *is_well))
+            .collect()
+    }
+}
+
+impl Lane {
+    fn of(name: &str, requests: &[Request], history: &History) -> Self {
+        let from = history.now.floor() - LANE_SECONDS as f64;
+        let mut marks = vec![NO_DATA; LANE_SECONDS + 1];
+        for request in between(requests, from, history.now) {
+            let mark = &mut marks[(request.sent - from) as usize];
+            *mark = match (*mark, request.ok) {
+                (NO_DATA | FINE, true) => FINE,
+                (NO_DATA | ALL_FAILED, false) => ALL_FAILED,
+                _ => SOME_FAILED,
+            };
+        }
+        let outages = Outage::across(&history.client_off(name), requests, from, history.now);
+        // A client that waits for an answer may send nothing meanwhile.
+        for outage in &outages {
+            let seconds = (outage.start - from).ceil() as usize..(outage.end - from) as usize;
+            seconds.for_each(|it| marks[it] = ALL_FAILED);
+        }
+        Self {
+            name: short_name(name),
+            marks,
+            state: state(name, requests, &outages, history),
+        }
+    }
+
+    fn line(&self, names: usize, seconds: usize) -> Line<'static> {
+        let name = console::pad_str(&self.name, names, console::Alignment::Left, Some("…"));
+        let mut line = Line::from(format!("{name} "));
+        for same in self.marks[self.marks.len().saturating_sub(seconds)..].chunk_by(char::eq) {
+            line += String::from_iter(same).fg(if same[0] == FINE {
+                Color::Green
+            } else {
+                Color::Red
+            });
+        }
+        line + painted(format!(" {}", self.state.0), self.state.1)
+    }
+}
+
+/// The current outage of a client, or else its longest recent one.
+fn state(name: &str, requests: &[Request], outages: &[Outage], history: &History) -> Cell {
+    if history.client_off(name).is_ongoing() {
+        return ("its machine is off".to_owned(), true);
+    }
+    let Some(answered) = requests.iter().rfind(|it| it.ok) else {
+        return ("no answer yet".to_owned(), false);
+    };
+    let waited = history.now - answered.done;
+    match outages.last() {
+        Some(outage) if outage.open => (format!("DOWN for {}", time(waited)), false),
+        _ if waited > SILENCE => (format!("silent for {}", time(waited)), false),
+        _ if requests
+            .iter()
+            .rev()
+            .take_while(|it| history.now - it.done < SILENCE)
+            .any(|it| !it.ok) =>
+        {
+            ("some fail".to_owned(), false)
+        }
+        Some(_) => (
+            format!(
+                "ok, was down {}",
+                time(outages.iter().map(Outage::seconds).fold(0.0, f64::max))
+            ),
+            true,
+        ),
+        None => ("ok".to_owned(), true),
+    }
+}
+
+/// The name of a client, with what tells it from others in front.
+fn short_name(name: &str) -> String {
+    let mut short = name.replace(" over a reused connection", ", reused");
+    for filler in ["the client of ", "the ", "http://", " from a pod"] {
+        short = short.replace(filler, "");
+    }
+    match App::sender(name) {
+        Some(machine) => shown(&format!(
+            "{machine}: {}",
+            short.trim_end_matches(&format!(" on {machine}"))
+        )),
+        None => shown(&short),
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use quorate_cluster::topology::LoadOptions;
+    use quorate_engine::scenario::load_topology;
+    use serde_json::{Value as Json, json};
+
+    use super::*;
+
+    const WALL: &str = "2026-12-29T10:00:00Z";
+
+    pub(crate) fn topology() -> Topology {
+        load_topology(None, &LoadOptions::default()).unwrap()
+    }
+
+    fn add(history: &mut History, at: f64, kind: &str, mut event: Json) {
+        event["at"] = at.into();
+        event["wall"] = WALL.into();
+        event["kind"] = kind.into();
+        history.apply(&serde_json::from_value(event).unwrap());
+    }
+
+    /// master2 has been off since 20 s. Some reads failed for 8 s, writes hang, and the shop is down.
+    pub(crate) fn during_a_power_cut() -> View {
+        let history = &mut History::default();
+        for name in ["master1", "master2", "master3"] {
+            add(
+                history,
+                0.0,
+                "node",
+                json!({ "node": name, "ready": "True", "reason": "", "roles": [] }),
+            );
+            add(
+                history,
+                0.0,
+                "etcd",
+                json!({ "machine": name, "healthy": true, "member": name, "leader": "master3" }),
+            );
+            add(
+                history,
+                0.0,
+                "readyz",
+                json!({ "machine": name, "ready": true, "status": 200 }),
+            );
+        }
+        history
+            .leaders
+            .insert("kube-controller-manager".into(), "master1".into());
+        add(
+            history,
+            20.0,
+            "machine",
+            json!({ "machine": "master2", "state": "stopped", "proof": "" }),
+        );
+        add(
+            history,
+            20.0,
+            "fault",
+            json!({ "machine": "master2", "verb": "kill", "begun": WALL, "proof": "" }),
+        );
+        for tick in 0..160 {
+            let at = f64::from(tick) / 4.0;
+            let is_read = !(20.0..28.0).contains(&at) || tick % 3 != 0;
+            add(
+                history,
+                at,
+                "api-sample",
+                json!({ "ok": is_read, "latency-ms": 0 }),
+            );
+            let shop = "http://shop/ from a pod on master1";
+            add(
+                history,
+                at,
+                "app-sample",
+                json!({ "app": shop, "ok": at < 20.0, "latency-ms": 0 }),
+            );
+            if at < 35.0 {
+                add(
+                    history,
+                    at,
+                    "write",
+                    json!({ "seq": tick, "object": "", "acknowledged": true, "latency-ms": 0 }),
+                );
+            }
+        }
+        View::of(&topology(), history)
+    }
+
+    #[test]
+    fn a_small_view_keeps_what_is_in_trouble_and_counts_the_rest() {
+        let lines = Vec::from_iter(
+            during_a_power_cut()
+                .lines(80, 7)
+                .iter()
+                .map(Line::to_string),
+        );
+        assert!(lines[1].starts_with("master2"), "{lines:#?}");
+        assert_eq!(lines[2], "and 3 more, 0 of them in trouble");
+        assert_eq!(lines[6], "and 2 more, 1 of them in trouble");
+    }
+}

@@ -1,0 +1,92 @@
+//! What a line of the console asks for.
+
+use std::path::{Path, PathBuf};
+
+use quorate_model::problem::Problem;
+use quorate_syntax::{Node, Rendering, flow};
+
+use crate::scenario::parse_line;
+
+/// The words that are not steps.
+pub const COMMANDS: [&str; 5] = ["continue", "help", "quit", "retry", "save"];
+/// The keys that add a client which sends requests.
+pub const PROBES: [&str; 4] = ["api", "http", "lookup", "tcp"];
+
+#[derive(Debug)]
+pub(super) enum Command {
+    Nothing,
+    Help,
+    Quit,
+    Save(PathBuf),
+    /// Takes a step of the file again: the one with this number, or else the latest one.
+    Retry(Option<usize>),
+    /// Takes the rest of the file's steps.
+    Continue,
+    /// Starts a client that sends requests. This is the step that waits for its first success.
+    Probe(Node),
+    /// Starts clients that write. This is the value of `clients`.
+    Clients(Node),
+    Step(Node),
+}
+
+impl Command {
+    /// Reads a line. An error is ready to be shown.
+    pub(super) fn parse(line: &str, folder: &Path) -> Result<Self, String> {
+        let line = line.trim();
+        let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
+        Ok(match (word.trim_end_matches(':'), rest.trim()) {
+            _ if line.is_empty() || line.starts_with('#') => Self::Nothing,
+            ("help" | "?", _) => Self::Help,
+            ("quit" | "exit", "") => Self::Quit,
+            ("continue", "") => Self::Continue,
+            ("save", "") => return Err(error("`save` needs a file", "write `save my-test.yaml`")),
+            ("save", file) => Self::Save(file.into()),
+            ("retry", "") => Self::Retry(None),
+            ("retry", number) => match number.parse() {
+                Ok(number) => Self::Retry(Some(number)),
+                Err(_) => {
+                    return Err(error(
+                        "`retry` takes the number of a step",
+                        "write `retry 3`",
+                    ));
+                }
+            },
+            ("kubectl" | "helm", _) => {
+                let fix = format!("use another terminal, or write `run: {{ command: {line} }}`");
+                return Err(error("this is not a shell", &fix));
+            }
+            _ => return Self::of_yaml(line, folder),
+        })
+    }
+
+    fn of_yaml(line: &str, folder: &Path) -> Result<Self, String> {
+        let node = yaml(line, folder)?;
+        let Some([first, ..]) = node.entries() else {
+            return Err(error(
+                "this is neither a step nor a command",
+                "a step has a colon and a space, as in `kill: master2`; `help` shows more",
+            ));
+        };
+        Ok(match first.key.as_str() {
+            "clients" => Self::Clients(first.value.clone()),
+            key if PROBES.contains(&key) => {
+                let client = flow::item(&node);
+                Self::Probe(yaml(
+                    &format!("expect: {{ {client}, within: 30s }}"),
+                    folder,
+                )?)
+            }
+            _ => Self::Step(node),
+        })
+    }
+}
+
+/// Reads one line of YAML.
+pub(super) fn yaml(line: &str, folder: &Path) -> Result<Node, String> {
+    parse_line(line, folder).map_err(|problems| problems.render(Rendering::Fancy))
+}
+
+/// A mistake as the console shows it.
+pub(super) fn error(what: &str, fix: &str) -> String {
+    format!("error: {}", Problem::new(what, fix))
+}

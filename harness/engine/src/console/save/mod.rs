@@ -1,0 +1,152 @@
+//! Writes what a person has done in the console as a scenario.
+//!
+//! `replay` replaces the time spent typing with waits for what was seen to happen, and `limits`
+//! proposes limits for what clients saw meanwhile. `targets` keeps the steps on the same machines as
+//! each other, and `head` describes the cluster.
+
+mod head;
+mod limits;
+mod replay;
+mod targets;
+
+use std::path::Path;
+
+use quorate_cluster::topology::LoadOptions;
+use quorate_model::history::History;
+use quorate_syntax::{Node, Rendering, flow};
+use replay::Replay;
+
+use super::command::error;
+use super::diary::{Diary, Entry};
+use crate::plan;
+use crate::scenario::{Scenario, parse_line};
+
+/// Comments begin in this column, unless the line is longer.
+const COMMENT_COLUMN: usize = 60;
+
+/// An item of `steps` or `always`.
+struct Item<'a> {
+    node: Node,
+    comment: String,
+    /// The step as it was taken, if it was typed.
+    entry: Option<&'a Entry>,
+}
+
+impl Item<'_> {
+    /// An item that Quorate adds.
+    fn new(yaml: &str, comment: impl Into<String>) -> Self {
+        Self {
+            node: parse_line(yaml, Path::new("")).expect("Quorate writes valid YAML"),
+            comment: comment.into(),
+            entry: None,
+        }
+    }
+
+    fn line(&self) -> String {
+        let item = format!("  - {}", flow::item(&self.node));
+        if self.entry.is_some_and(|it| it.result.is_err()) {
+            format!("  # did not pass in the console: {}\n", item.trim_start())
+        } else if self.comment.is_empty() {
+            item + "\n"
+        } else {
+            format!("{item:COMMENT_COLUMN$} # {}\n", self.comment)
+        }
+    }
+}
+
+/// Writes the file and checks it. Returns what to tell the person.
+pub(super) fn write(
+    path: &Path,
+    scenario: &Scenario,
+    diary: &Diary,
+    history: &History,
+) -> Result<String, String> {
+    if diary
+        .entries
+        .iter()
+        .all(|it| it.adds_client || it.result.is_err())
+    {
+        return Err(error(
+            "there is no step to save",
+            "take one first, such as `kill: one-master`",
+        ));
+    }
+    let name = path.display();
+    let folder = path.parent().unwrap_or(path);
+    let text = text(path, scenario, diary, history);
+    std::fs::create_dir_all(folder)
+        .and_then(|()| std::fs::write(path, &text))
+        .map_err(|cause| {
+            error(
+                &format!("cannot write {name}: {cause}"),
+                "choose another folder",
+            )
+        })?;
+    let cluster = scenario.options.cluster.clone();
+    let option = cluster
+        .as_ref()
+        .map(|it| format!(" --cluster {}", it.display()));
+    match plan::load(
+        path,
+        &LoadOptions {
+            cluster,
+            ..LoadOptions::default()
+        },
+    ) {
+        Ok(_) => Ok(format!(
+            "{text}Saved. To run it, quit and type `quorate run {name}{}`.",
+            option.unwrap_or_default()
+        )),
+        Err(problems) => Err(format!(
+            "{}{name} is saved, but needs this correction.",
+            problems.render(Rendering::Fancy)
+        )),
+    }
+}
+
+fn text(path: &Path, scenario: &Scenario, diary: &Diary, history: &History) -> String {
+    let folder = path.parent().unwrap_or(path);
+    let mut replay = Replay::of(diary, &scenario.topology, history);
+    let mut always = limits::propose(scenario, diary, history, &replay.periods);
+    let choices = targets::align(&mut replay.steps, &always, scenario, diary);
+    for item in replay.steps.iter_mut().chain(&mut always) {
+        head::move_commands(&mut item.node, scenario.folder(), folder);
+    }
+    let mut text = format!(
+        "name: {}\ndescription: {}\n",
+        name(path),
+        flow::scalar(&description(diary))
+    );
+    text += &head::text(scenario, diary, folder);
+    text += &format!("# {}\nalways:\n", limits::MARGIN);
+    text.extend(always.iter().map(Item::line));
+    text.extend(choices.map(|it| format!("# {it}\n")));
+    text += "steps:\n";
+    text.extend(replay.steps.iter().map(Item::line));
+    text
+}
+
+/// The name of a file as that of a scenario.
+fn name(path: &Path) -> String {
+    let stem = path
+        .file_stem()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase();
+    let words = stem
+        .split(|c: char| !c.is_ascii_alphanumeric())
+        .filter(|it| !it.is_empty());
+    Vec::from_iter(words).join("-")
+}
+
+fn description(diary: &Diary) -> String {
+    let changes = diary
+        .entries
+        .iter()
+        .filter(|it| it.is_change() && !it.step.fault().is_some_and(|it| it.verb.reverts()));
+    let changes = Vec::from_iter(changes.map(|it| it.step.to_string()));
+    match changes.as_slice() {
+        [] => "The cluster works.".to_owned(),
+        _ => format!("The cluster recovers from {}.", changes.join(" and then ")),
+    }
+}

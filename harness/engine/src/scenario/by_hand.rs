@@ -1,0 +1,106 @@
+//! Reads what a person names and types: the cluster of `quorate up` and `quorate console`, and the
+//! lines of the console.
+
+use std::path::Path;
+
+use quorate_cluster::topology::{LoadOptions, attached};
+use quorate_cluster::{foreign, topology};
+use quorate_model::source::Source;
+use quorate_observe::client::ClientSpec;
+use quorate_steps::clients;
+use quorate_syntax::{Node, Problems, Scope, Value, finish, yaml};
+
+use super::file::decode_scenario;
+use super::{Loaded, Scenario, Shipped, StepSource, shipped};
+
+/// The scenario around a topology. Its step stands for those that will be typed.
+const BARE: &str = "\
+name: console
+topology: single
+always:
+  - writes: { none-lost: true }
+steps: [hold: 1s]
+";
+
+/// Reads a topology or a scenario, by its name or path. The steps of a scenario only say what the
+/// cluster must be built for.
+///
+/// # Errors
+/// All errors and warnings about the files.
+pub fn load_for_console(subject: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
+    let (scenario, warnings) = finish(|problems| decode(subject, options, problems))?;
+    Ok(Loaded { scenario, warnings })
+}
+
+fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Option<Scenario> {
+    let name = subject.display().to_string();
+    if name.contains(['/', '.']) || Shipped::all().any(|it| it.name == name) {
+        let node = foreign::parse(&shipped::read(subject, problems)?, problems)?;
+        if attached::is_cluster(&node) {
+            problems
+                .file_error(subject, "this describes a cluster that exists already")
+                .fix(format!("run `quorate console --cluster {name}`"));
+            return None;
+        }
+        if !topology::is_topology(&node) {
+            return decode_scenario(&node, StepSource::Console, options, problems);
+        }
+    }
+    let mut node = yaml::parse(&Source::new(subject, BARE), problems)?;
+    let file = subject
+        .file_name()
+        .unwrap_or_default()
+        .display()
+        .to_string();
+    let source = topology::overrides::command_line(&file).in_folder(node.place.source.folder());
+    *node.get_mut("topology")? = Node {
+        place: source.line(0),
+        value: Value::Scalar(file),
+    };
+    let mut scenario = decode_scenario(&node, StepSource::Console, options, problems)?;
+    // Commands run in the current folder.
+    scenario.path = scenario.name.clone().into();
+    scenario.text = BARE
+        .replace("single", &scenario.topology.name)
+        .replace(" [hold: 1s]", "");
+    Some(scenario)
+}
+
+/// Reads a line of the console. It may be copied from a file, with its dash. Its paths are relative
+/// to `folder`.
+pub(crate) fn parse_line(line: &str, folder: &Path) -> Result<Node, Problems> {
+    let line = line.strip_prefix("- ").unwrap_or(line);
+    let source = Source::new(Path::new("<console>"), line).in_folder(folder);
+    Ok(finish(|problems| yaml::parse(&source, problems))?.0)
+}
+
+/// Reads the value of `clients` during a run. `scope` learns about them.
+pub(crate) fn added_clients(node: &Node, scope: &mut Scope) -> Result<Vec<ClientSpec>, Problems> {
+    let decoded = finish(|problems| {
+        let mut pods = Vec::new();
+        let specs = clients::decode(node, scope, &mut pods, problems);
+        if !pods.is_empty() {
+            problems
+                .error(
+                    &node.place,
+                    "a client in an image must be installed with the workload",
+                )
+                .fix("put it into a scenario, and run `quorate console FILE`");
+        }
+        specs
+    });
+    Ok(decoded?.0)
+}
+
+impl Scenario {
+    /// The steps that its file has now.
+    pub(crate) fn steps_on_disk(&self) -> Result<Vec<Node>, Problems> {
+        let steps = finish(|problems| {
+            let source = shipped::read(&self.written.place.source.path, problems)?;
+            let node = yaml::parse(&source, problems)?;
+            let fields = super::SCENARIO.open(&node, problems)?;
+            Some(quorate_syntax::list(fields.get("steps")?, problems)?.to_vec())
+        });
+        Ok(steps?.0)
+    }
+}

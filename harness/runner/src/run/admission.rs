@@ -1,0 +1,93 @@
+//! Whether the cluster can take a step that arrives during the run.
+
+use k8s_openapi::api::apps::v1::Deployment;
+use kube::{Api, Client};
+use quorate_engine::failure::{Result, broken, stopped};
+use quorate_engine::scenario::{Action, Step, StepSource};
+use quorate_model::Target;
+use quorate_model::event::EventKind;
+use quorate_model::problem::Problem;
+use quorate_model::record::Recorder;
+use quorate_steps::fault::Fault;
+use quorate_syntax::Problems;
+
+use super::testbed::Testbed;
+use crate::support::unsupported;
+
+/// Whether Quorate has built the cluster without CoreDNS.
+pub(super) async fn lacks_dns(testbed: &Testbed, api: &Client) -> bool {
+    let system: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
+    testbed.fleet.is_built() && matches!(system.get_opt("coredns").await, Ok(None))
+}
+
+/// Fails if the cluster was not built for a step, or its machines do not support it.
+pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
+    let Testbed {
+        scenario,
+        fleet,
+        cancel,
+        ..
+    } = testbed;
+    let mut alone = scenario.clone();
+    alone.steps = vec![step.clone()];
+    alone.always.clear();
+    let is_announced_upgrade =
+        |it: &Step| it.upgrade().map(|it| &it.to) == step.upgrade().map(|it| &it.to);
+    let lacks_upgrade = alone.upgrades() && !scenario.steps.iter().any(is_announced_upgrade);
+    let lacks_disk = alone.fills_disk() && fleet.is_built() && !scenario.fills_disk();
+    if lacks_upgrade || lacks_disk {
+        let fix = match (scenario.steps_from, lacks_disk) {
+            (StepSource::Test, true) => "pass the same fault to `prepare_for`, before `run`",
+            (StepSource::Test, false) => "pass the same upgrade to `prepare_upgrade`, before `run`",
+            (_, true) => "start from a scenario that has it, as in `quorate console full-disk`",
+            (_, false) => "start from a scenario that has it, as in `quorate console upgrade`",
+        };
+        return Err(broken(Problem::new(
+            "the cluster must be built for this step",
+            fix,
+        )));
+    }
+    if alone.needs_dns() && !testbed.has_dns.get() {
+        let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
+        return Err(broken(Problem::new("this cluster has no DNS", fix)));
+    }
+    let Some(Fault { verb, on, only }) = step.fault() else {
+        return Ok(());
+    };
+    alone.steps[0].action = Action::Fault(Fault {
+        only: only.clone(),
+        verb: verb.clone(),
+        on: candidates(testbed, on),
+    });
+    let provider = fleet.as_built().ok().map(|built| built.provider.as_ref());
+    let problems = unsupported(&alone, provider, cancel).await;
+    let problems = problems.map_err(|error| stopped(&error, cancel))?;
+    refuse_or_note(&problems, &testbed.recorder)
+}
+
+/// Fails if the machines do not support a step. If they only make it kinder, that becomes a note
+/// under the verdict.
+pub(super) fn refuse_or_note(problems: &Problems, recorder: &Recorder) -> Result<()> {
+    if problems.has_errors() {
+        return Err(broken(problems.brief()));
+    }
+    for warning in problems.iter() {
+        let message = warning.message().to_owned();
+        recorder.record(EventKind::Caveat { message });
+    }
+    Ok(())
+}
+
+/// The machines that a target may select. A choice never has a machine with a fault, to which
+/// Quorate may be unable to log in.
+fn candidates(testbed: &Testbed, target: &Target) -> Target {
+    let topology = &testbed.scenario.topology;
+    let (Target::Part { .. }, Some(machines)) = (target, target.candidates(topology)) else {
+        return target.clone();
+    };
+    let history = testbed.monitor.history();
+    let healthy = machines
+        .into_iter()
+        .filter(|it| history.active_faults(it.as_str()).next().is_none());
+    Target::Machines(healthy.collect())
+}

@@ -1,0 +1,85 @@
+//! Looks after the standing cluster between runs, in a process of its own.
+
+use std::time::Duration;
+
+use quorate_cluster::registry::Registry;
+use quorate_machines::artifact::images::Images;
+use quorate_model::problem::Error;
+use quorate_model::record::Recorder;
+use tokio::time::sleep;
+
+use super::{Record, SERVING, Standing, is_clean};
+use crate::run::images;
+use crate::run::store::{LEDGER, StoreError};
+use crate::run::volumes::Volumes;
+
+/// The lock that the caretaker holds for as long as it runs.
+pub(super) const RUNNING: &str = "caretaker.lock";
+/// How often it looks whether a run wants the cluster, or has ended.
+const INTERVAL: Duration = Duration::from_millis(200);
+
+impl Standing {
+    /// Whether the cluster should have a caretaker, but has none.
+    pub fn needs_caretaker(&self) -> Result<bool, StoreError> {
+        Ok(Record::exists(&self.folder) && self.folder.try_lock(RUNNING)?.is_some())
+    }
+
+    /// Serves images and volumes whenever no run does, and cleans up after runs that were killed. Ends
+    /// when the cluster is removed.
+    pub async fn take_care(&self) -> Result<(), Error> {
+        let Some(_running) = self.folder.try_lock(RUNNING)? else {
+            return Ok(());
+        };
+        while let Some(record) = self.record() {
+            // If that fails, the next command tries again, and shows the error.
+            let has_failed = self.clean_up().await.is_err();
+            if has_failed || is_clean(&self.folder)? {
+                self.serve(&record).await?;
+            }
+            sleep(INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Serves until the ledger gets another entry.
+    async fn serve(&self, record: &Record) -> Result<(), Error> {
+        let folder = &self.folder;
+        let before = self.ledger_size();
+        // A run that holds the cluster now may have written its entry already.
+        let Some(_serving) = self.try_hold()?.and(folder.try_lock(SERVING)?) else {
+            return Ok(());
+        };
+        let recorder = Recorder::unwritten();
+        let images = Images::new(&recorder);
+        images.adopt(images::used(folder)?);
+        let topology = record.topology()?;
+        let nodes = topology.nodes().map(|it| it.name.as_str());
+        let registry = Registry::start(
+            &images,
+            nodes,
+            &folder.path().join("ssh"),
+            &folder.sockets(),
+            &recorder,
+        );
+        let volumes = Volumes::new(
+            folder,
+            &Record::access(folder),
+            topology.masters().map(|it| it.ip).collect(),
+        );
+        let unchanged = async {
+            while self.ledger_size() == before && Record::exists(folder) {
+                sleep(INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = unchanged => {}
+            never = Box::pin(volumes.provide()) => match never {},
+        }
+        registry.stop().await;
+        Ok(images::add(&images, folder)?)
+    }
+
+    fn ledger_size(&self) -> Option<u64> {
+        Some(self.folder.path().join(LEDGER).metadata().ok()?.len())
+    }
+}

@@ -1,0 +1,169 @@
+//! The standing cluster: that of `quorate up`, which stays until `quorate down`.
+//!
+//! It belongs to the run that built it. Later runs take that run's lock, and write their faults and
+//! objects into its ledger. If the last entry there is not `up`, a run has left something behind.
+//!
+//! Its `record` says what it was built from, and `update` changes its workload. `repair` undoes what a
+//! killed run or a reboot has done. Between runs, the `caretaker` serves images and volumes.
+
+mod caretaker;
+mod record;
+mod repair;
+mod update;
+
+use std::time::Duration;
+
+use quorate_model::problem::{Error, Problem};
+pub use record::Record;
+pub(super) use update::{apply, renew_images};
+
+use super::store::{Alive, Entry, Folder, StoreError};
+
+/// The lock of whoever serves images and volumes.
+const SERVING: &str = "serving.lock";
+/// How often to try a lock.
+const POLL: Duration = Duration::from_millis(100);
+/// After so many attempts, the user is told what the command waits for.
+const QUIET_ATTEMPTS: u32 = 10;
+
+/// The cluster of `quorate up`.
+#[derive(Debug)]
+pub struct Standing {
+    folder: Folder,
+}
+
+/// The cluster while no other command can use it.
+#[derive(Debug)]
+pub struct Held {
+    folder: Folder,
+    _alive: Alive,
+}
+
+/// The cluster while a run uses it.
+#[derive(Debug)]
+pub(super) struct Taken {
+    held: Held,
+    pub(super) record: Record,
+    _serving: Alive,
+}
+
+impl Standing {
+    /// The cluster, if one is up on this host.
+    pub fn find() -> Result<Option<Self>, StoreError> {
+        // `quorate runs --machines` reports ledgers that cannot be read.
+        let mut folders = Folder::all()?.into_iter();
+        let found = folders.rfind(|it| it.ledger().is_ok_and(|it| it.contains(&Entry::Up)));
+        Ok(found.map(|folder| Self { folder }))
+    }
+
+    /// What it was built from. `None` if Kubernetes could not be installed on its machines.
+    pub fn record(&self) -> Option<Record> {
+        Record::read(&self.folder)
+    }
+
+    /// Waits until no other command uses it. Says so if that takes a while.
+    pub async fn hold(self, say: impl Fn(&str)) -> Result<Held, StoreError> {
+        let mut attempts = 0;
+        loop {
+            if let Some(held) = self.try_hold()? {
+                return Ok(held);
+            }
+            attempts += 1;
+            if attempts == QUIET_ATTEMPTS {
+                say(
+                    "waiting until the cluster is free: a console or a run has it, or its faults are being reverted",
+                );
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    fn try_hold(&self) -> Result<Option<Held>, StoreError> {
+        Ok(self.folder.hold()?.map(|_alive| Held {
+            folder: self.folder.clone(),
+            _alive,
+        }))
+    }
+
+    /// Reverts what a killed run has left, unless another command has the cluster. Returns what was done.
+    pub async fn clean_up(&self) -> Result<Vec<String>, Error> {
+        match self.try_hold()? {
+            Some(held) if !is_clean(&self.folder)? && held.record().is_some() => {
+                let (taken, notes) = held.take().await?;
+                taken.give_back(true).await.map(|()| notes)
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+}
+
+impl Held {
+    pub(super) fn record(&self) -> Option<Record> {
+        Record::read(&self.folder)
+    }
+
+    /// Removes the cluster, and waits until its caretaker has ended.
+    pub async fn remove(self) -> Result<(), StoreError> {
+        Record::forget(&self.folder)?;
+        lock(&self.folder, caretaker::RUNNING).await?;
+        self.folder.remove().await.map(drop)
+    }
+
+    /// Takes it for a run, with all machines running and without faults. Returns what that took.
+    pub(super) async fn take(self) -> Result<(Taken, Vec<String>), Error> {
+        let record = self.record().ok_or("the cluster is gone")?;
+        self.folder.restore_sockets()?;
+        self.folder.enter(&Entry::Taken)?;
+        let _serving = lock(&self.folder, SERVING).await?;
+        let taken = Taken {
+            held: self,
+            record,
+            _serving,
+        };
+        let notes = taken.repair().await?;
+        // The objects of earlier runs are gone now, and the user may create others with their names.
+        taken.folder().enter(&Entry::Up)?;
+        taken.folder().enter(&Entry::Taken)?;
+        Ok((taken, notes))
+    }
+}
+
+impl Taken {
+    pub(super) fn folder(&self) -> &Folder {
+        &self.held.folder
+    }
+
+    /// Gives it back to its caretaker. `is_clean` says whether the run has removed all of its own.
+    pub(super) async fn give_back(self, is_clean: bool) -> Result<(), Error> {
+        if !is_clean {
+            self.repair().await?;
+        }
+        repair::clear_writes(self.folder()).await;
+        Ok(self.folder().enter(&Entry::Up)?)
+    }
+
+    async fn repair(&self) -> Result<Vec<String>, Problem> {
+        Box::pin(repair::run(self.folder(), &self.record))
+            .await
+            .map_err(|error| {
+                Problem::new(
+                    format!("cannot bring back the cluster of `quorate up`: {error}"),
+                    "if `quorate doctor` finds nothing, run `quorate down` and then `quorate up`",
+                )
+            })
+    }
+}
+
+fn is_clean(folder: &Folder) -> Result<bool, StoreError> {
+    Ok(folder.ledger()?.last() == Some(&Entry::Up))
+}
+
+/// Waits for a lock that the caretaker is about to release.
+async fn lock(folder: &Folder, name: &str) -> Result<Alive, StoreError> {
+    loop {
+        if let Some(lock) = folder.try_lock(name)? {
+            return Ok(lock);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}

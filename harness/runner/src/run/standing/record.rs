@@ -1,0 +1,333 @@
+//! What the standing cluster was built from, and whether a run can use it.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use ipnet::Ipv4Net;
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::scenario::{Scenario, load_topology};
+use quorate_machines::access::Access;
+use quorate_machines::artifact::NodeImage;
+use quorate_machines::proxy;
+use quorate_model::event::EventKind;
+use quorate_model::problem::Error;
+use quorate_model::record::Recorder;
+use quorate_model::{
+    API_PORT, DEFAULT_NETWORK, Machine, MachineName, Object, Role, Topology, relocate,
+};
+use quorate_syntax::command::quote;
+use serde::{Deserialize, Serialize};
+
+use crate::run::render::{Rendered, Workloads};
+use crate::run::store::{Folder, StoreError};
+use crate::run::testbed::Testbed;
+use crate::run::{Options, balancer, settings};
+
+/// What the cluster of `quorate up` was built from.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Record {
+    /// The latest `up` with its arguments.
+    pub command: Vec<String>,
+    /// Lines for a shell that point `kubectl` at the cluster.
+    pub exports: Vec<String>,
+    pub(in crate::run) provider: String,
+    pub(in crate::run) network: Ipv4Net,
+    /// The objects of its workload.
+    pub(in crate::run) objects: Vec<Object>,
+    /// The parts of its workload that are known to be installed: their names by their digests.
+    pub(super) parts: BTreeMap<String, String>,
+    /// The address in its kubeconfig, if a run changes that.
+    pub(super) server: Option<SocketAddr>,
+    machines: Vec<(MachineName, Role, Ipv4Addr)>,
+    node_image: String,
+    settings: BTreeMap<String, String>,
+}
+
+impl Record {
+    /// The record of a new cluster, before its workload is installed.
+    pub(in crate::run) fn new(
+        testbed: &Testbed,
+        options: &Options,
+        provider: &str,
+        image: &NodeImage,
+    ) -> Self {
+        let topology = &testbed.scenario.topology;
+        Self {
+            command: options.as_written.clone(),
+            exports: exports(testbed),
+            provider: provider.to_owned(),
+            network: topology.network,
+            objects: Vec::new(),
+            parts: BTreeMap::new(),
+            server: balancer::servers(testbed).map(|it| it[0]),
+            machines: topology
+                .machines
+                .values()
+                .map(|it| (it.name.clone(), it.role, it.ip))
+                .collect(),
+            node_image: image.reference.clone(),
+            settings: identity(&testbed.scenario, options),
+        }
+    }
+
+    pub(in crate::run) fn with_command(self, options: &Options) -> Self {
+        Self {
+            command: options.as_written.clone(),
+            ..self
+        }
+    }
+
+    /// It is among the credentials, because the command may contain passwords.
+    fn path(folder: &Folder) -> PathBuf {
+        folder.credentials().join("up.json")
+    }
+
+    pub(super) fn exists(folder: &Folder) -> bool {
+        Self::path(folder).exists()
+    }
+
+    pub(super) fn read(folder: &Folder) -> Option<Self> {
+        serde_json::from_slice(&std::fs::read(Self::path(folder)).ok()?).ok()
+    }
+
+    pub(super) fn write(&self, folder: &Folder) -> Result<(), Error> {
+        let file = tempfile::NamedTempFile::new_in(folder.credentials())?;
+        serde_json::to_writer(&file, self)?;
+        file.as_file().sync_all()?;
+        file.persist(Self::path(folder))?;
+        Ok(())
+    }
+
+    pub(super) fn forget(folder: &Folder) -> Result<(), StoreError> {
+        let path = Self::path(folder);
+        if path.exists() {
+            std::fs::remove_file(&path).map_err(StoreError::file(&path))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn access(folder: &Folder) -> Access {
+        Access::new(folder.credentials(), API_PORT)
+    }
+
+    /// A topology with its machines. That is enough to start them and to revert faults, whatever has
+    /// become of the user's files.
+    pub(super) fn topology(&self) -> Result<Topology, Error> {
+        let mut topology = load_topology(None, &LoadOptions::default()).map_err(|it| it.brief())?;
+        let any = topology.machines[0].clone();
+        let machines = self.machines.iter().cloned().map(|(name, role, ip)| {
+            (
+                name.clone(),
+                Machine {
+                    name,
+                    role,
+                    ip,
+                    ..any.clone()
+                },
+            )
+        });
+        topology.machines = machines.collect();
+        topology.network = self.network;
+        Ok(topology)
+    }
+
+    /// How the cluster differs from the one that a run would build, as the end of a sentence.
+    pub(in crate::run) fn other_topology(
+        &self,
+        scenario: &Scenario,
+        options: &Options,
+    ) -> Option<String> {
+        let topology = &scenario.topology;
+        if scenario.upgrades() {
+            return Some("must not be upgraded".to_owned());
+        }
+        if options
+            .provider
+            .as_ref()
+            .is_some_and(|it| *it != self.provider)
+        {
+            return Some(format!("runs on {}", self.provider));
+        }
+        let may_move = topology.recipe()?.any_network
+            && topology.network.prefix_len() == self.network.prefix_len();
+        if !may_move && topology.network != self.network {
+            return Some(format!("has the network {}", self.network));
+        }
+        let name = difference(&self.settings, &identity(scenario, options))?;
+        Some(format!("differs in `{name}`"))
+    }
+
+    /// The same for its software.
+    pub(in crate::run) fn other_software(&self, image: &NodeImage) -> Option<String> {
+        (self.node_image != image.reference)
+            .then(|| "has another version of Kubernetes or of its tools".to_owned())
+    }
+
+    /// The same for its workload. A run can add the parts of its scenario, unless others are in their way.
+    pub(in crate::run) fn other_workload(&self, workloads: &Workloads) -> Option<String> {
+        let clashing = workloads.own.iter().filter(|it| {
+            it.manifest
+                .objects
+                .iter()
+                .any(|it| self.objects.contains(it))
+        });
+        let missing = workloads
+            .shared
+            .iter()
+            .chain(clashing)
+            .find(|it| !self.has(it))?;
+        Some(format!(
+            "lacks this version of {}, which `quorate up FILE` would install",
+            missing.part.name
+        ))
+    }
+
+    fn has(&self, rendered: &Rendered) -> bool {
+        self.parts.contains_key(&rendered.digest())
+    }
+
+    /// Keeps a run from installing and removing what the cluster has. Notes what else it has.
+    pub(in crate::run) fn share_workload(&self, workloads: &mut Workloads, recorder: &Recorder) {
+        workloads
+            .shared
+            .extend(workloads.own.extract_if(.., |it| self.has(it)));
+        let mut others = self.parts.clone();
+        for rendered in workloads.parts() {
+            others.remove(&rendered.digest());
+        }
+        if !others.is_empty() {
+            let names = Vec::from_iter(others.into_values()).join(", ");
+            let message = format!(
+                "the cluster of `quorate up` also runs {names}, which the scenario does not name"
+            );
+            recorder.record(EventKind::Caveat { message });
+        }
+    }
+}
+
+/// The settings that cannot change while a cluster is up. Unlike the fingerprint of a cluster, they do
+/// not depend on the names of files, so a saved scenario fits the cluster that it was saved from.
+fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> {
+    let topology = &scenario.topology;
+    let mut all = settings::of(scenario);
+    all.retain(|name, _| {
+        !["scenario.sha256", "topology", "load", "host.cpus"].contains(&name.as_str())
+    });
+    let Some(recipe) = topology.recipe() else {
+        return all;
+    };
+    let kubeadm = &recipe.kubernetes.kubeadm;
+    let addresses = topology
+        .machines
+        .values()
+        .map(|it| it.ip)
+        .chain(recipe.virtual_address);
+    let more = [
+        ("quorate", env!("CARGO_PKG_VERSION").to_owned()),
+        ("--box", format!("{:?}", options.vm_box)),
+        ("fill-disk", scenario.fills_disk().to_string()),
+        ("load.database", format!("{:?}", scenario.load.database)),
+        ("domain", recipe.domain.clone()),
+        (
+            "network",
+            format!(
+                "{:?}",
+                Vec::from_iter(addresses.map(|it| relocate(it, DEFAULT_NETWORK)))
+            ),
+        ),
+        (
+            "kubernetes.pod-subnet",
+            recipe.kubernetes.pod_subnet.to_string(),
+        ),
+        (
+            "kubernetes.kubeadm",
+            format!(
+                "{:?}",
+                [
+                    &kubeadm.cluster,
+                    &kubeadm.kubelet,
+                    &kubeadm.proxy,
+                    &kubeadm.masters,
+                    &kubeadm.workers
+                ]
+            ),
+        ),
+        (
+            "load-balancer",
+            format!("{:?}", recipe.load_balancer.settings),
+        ),
+    ];
+    all.extend(more.map(|(name, value)| (name.to_owned(), settings::digest(&value))));
+    all
+}
+
+/// The name of a setting that differs. Machines come first, because they change other settings.
+fn difference(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> Option<String> {
+    let differing = one
+        .keys()
+        .chain(other.keys())
+        .filter(|it| one.get(*it) != other.get(*it));
+    differing
+        .min_by_key(|it| (!it.starts_with("machines."), !it.contains('.')))
+        .cloned()
+}
+
+fn exports(testbed: &Testbed) -> Vec<String> {
+    let kubeconfig = testbed.access.kubeconfig();
+    let mut lines = vec![format!(
+        "export KUBECONFIG={}",
+        quote(&kubeconfig.display().to_string())
+    )];
+    let programs = testbed.workloads.programs.iter();
+    lines.extend(
+        programs.map(|it| format!("export PATH=\"$PATH\":{}", quote(&it.display().to_string()))),
+    );
+    if !proxy::variables().is_empty() {
+        let bypass = proxy::bypass(&testbed.scenario.topology);
+        lines.extend(bypass.map(|(name, hosts)| format!("export {name}={}", quote(&hosts))));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use quorate_engine::scenario::load_text;
+
+    use super::*;
+
+    fn of(topology: &str) -> BTreeMap<String, String> {
+        let text = format!("name: a\ntopology: {topology}\nsteps: [hold: 1s]");
+        let loaded = load_text(
+            &text,
+            Path::new("a.yaml"),
+            Path::new(""),
+            &LoadOptions::default(),
+        );
+        identity(&loaded.unwrap().scenario, &Options::default())
+    }
+
+    #[test]
+    fn a_cluster_fits_whatever_its_name_but_not_with_another_setting() {
+        for (keys, expected) in [
+            ("name: other", None),
+            ("network: 172.27.99.0/24", None),
+            ("load-balancer: { fall: 3 }", None),
+            ("load-balancer: { fall: 30 }", Some("load-balancer.fall")),
+            (
+                "machines: { worker1: { role: worker } }",
+                Some("machines.worker1"),
+            ),
+            ("domain: other.test", Some("domain")),
+        ] {
+            let other = of(&format!("{{ extends: stacked-3, {keys} }}"));
+            assert_eq!(
+                difference(&of("stacked-3"), &other).as_deref(),
+                expected,
+                "{keys}"
+            );
+        }
+    }
+}

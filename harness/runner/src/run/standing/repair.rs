@@ -1,0 +1,120 @@
+//! Brings the standing cluster back after a run was killed, or the host was rebooted.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::{Fleet, providers};
+use quorate_model::problem::Error;
+use quorate_model::record::Recorder;
+use quorate_model::{Layout, MachineName, State};
+use quorate_steps::fault::FaultContext;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::Record;
+use crate::run::attach;
+use crate::run::reuse::{Clear, clear_until_done};
+use crate::run::store::{Folder, active_faults, owned_objects};
+use crate::run::workload::owned;
+
+/// How long a run tries to delete its writes. Otherwise, the next one does that.
+const CLEAR_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Starts all machines, reverts the faults in the ledger, and removes its objects. Returns what was done.
+pub(super) async fn run(folder: &Folder, record: &Record) -> Result<Vec<String>, Error> {
+    let site = Site {
+        run: folder.run().to_owned(),
+        folder: folder.path().to_owned(),
+        log: folder.path().join("logs/repair.log"),
+        network: record.network,
+        vm_box: VmBox::default(),
+    };
+    let provider = providers::by_name(&record.provider)?;
+    let fleet = Fleet::built(
+        provider,
+        site,
+        &record.topology()?,
+        folder.sockets(),
+        Recorder::unwritten(),
+    );
+    if let Some(server) = record.server {
+        Record::access(folder).use_server(server)?;
+    }
+    let repaired = repair(&fleet, folder).await;
+    fleet.close().await;
+    repaired
+}
+
+async fn repair(fleet: &Fleet, folder: &Folder) -> Result<Vec<String>, Error> {
+    let cancel = &CancellationToken::new();
+    let access = &Record::access(folder);
+    let ledger = folder.ledger()?;
+    let switched = try_join_all(
+        fleet
+            .machines()
+            .map(|it| switch_on(fleet, &it.name, cancel)),
+    )
+    .await?;
+    let mut notes = Vec::from_iter(switched.into_iter().flatten());
+
+    let faults = active_faults(&ledger);
+    if !faults.is_empty() {
+        fleet.connect(cancel).await?;
+        let context = FaultContext {
+            fleet,
+            access,
+            recorder: &Recorder::unwritten(),
+            cancel,
+            step: None,
+            active: &attach::active(folder.clone(), faults),
+            layout: Layout::KUBEADM,
+            exports: BTreeMap::new(),
+        };
+        let ended = context.end_all(|_, _| true).await;
+        if !ended.failed.is_empty() {
+            return Err(ended.failed.join("; ").into());
+        }
+        notes.extend(ended.reverted.iter().map(|it| format!("reverted {it}")));
+    }
+
+    let objects = owned_objects(&ledger);
+    if !objects.is_empty() {
+        let client = access.through_balancer().await?;
+        let removed = timeout(
+            fleet.timeout(owned::LIMIT),
+            owned::remove(&client, &objects, None, drop),
+        );
+        removed
+            .await
+            .map_err(|_| "the workload of an earlier run cannot be removed")?;
+        notes.push("removed the workload of an earlier run".to_owned());
+    }
+    Ok(notes)
+}
+
+/// Returns what it has done, unless the machine was running.
+async fn switch_on(
+    fleet: &Fleet,
+    machine: &MachineName,
+    cancel: &CancellationToken,
+) -> Result<Option<String>, Error> {
+    match fleet.state(machine, cancel).await?.state {
+        State::Running => return Ok(None),
+        State::Absent => return Err(format!("{machine} no longer exists").into()),
+        State::Paused => fleet.resume(machine, cancel).await?,
+        State::Stopped => {
+            fleet.as_built()?.provider.prepare_again(cancel).await?;
+            fleet.start(machine, cancel).await?;
+        }
+    }
+    Ok(Some(format!("started {machine}")))
+}
+
+/// Deletes what the observers and a test have written, so that the next run can begin at once.
+pub(super) async fn clear_writes(folder: &Folder) {
+    if let Ok(client) = Record::access(folder).through_balancer().await {
+        let _ = timeout(CLEAR_TIMEOUT, clear_until_done(client, Clear::Writes, drop)).await;
+    }
+}

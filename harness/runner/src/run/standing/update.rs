@@ -1,0 +1,172 @@
+//! Brings the workload and the images of the standing cluster up to date.
+
+use futures::future::try_join_all;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
+use kube::{Api, Client, ResourceExt};
+use quorate_engine::failure::{Result, broken, end, within};
+use quorate_machines::artifact::images::Images;
+use quorate_model::event::Phase;
+use quorate_model::problem::Error;
+use quorate_model::{ImageName, Object, Recipe};
+
+use super::Record;
+use crate::run::store::Folder;
+use crate::run::testbed::Testbed;
+use crate::run::workload::{owned, versions};
+use crate::run::{images, workload};
+
+/// Objects of these kinds stay when the workload no longer has them. The user's own would go with them.
+const CONTAINERS: [&str; 2] = ["Namespace", "CustomResourceDefinition"];
+
+/// Installs the workload, and removes the objects that it no longer has.
+pub(in crate::run) async fn apply(
+    testbed: &Testbed,
+    recipe: &Recipe,
+    mut record: Record,
+    folder: &Folder,
+) -> Result<()> {
+    let parts = &testbed.workloads.shared;
+    let objects = Vec::from_iter(parts.iter().flat_map(|it| &it.manifest.objects).cloned());
+    let mut obsolete = record.objects;
+    obsolete.retain(|old| {
+        !CONTAINERS.contains(&old.kind.as_str()) && !objects.iter().any(|new| is_same(old, new))
+    });
+    // If this fails halfway, the record must not claim more than the cluster has.
+    record.objects = [obsolete.as_slice(), &objects].concat();
+    record
+        .parts
+        .retain(|digest, _| parts.iter().any(|it| it.digest() == *digest));
+    record.write(folder).map_err(broken)?;
+
+    let client = testbed.access.through_balancer().await.map_err(broken)?;
+    versions::expect_changes(testbed, &client).await?;
+    if !obsolete.is_empty() {
+        let removal = async {
+            owned::remove(&client, &obsolete, None, drop).await;
+            Ok(())
+        };
+        change(testbed, "remove what the workload no longer has", removal).await?;
+    }
+    workload::install_shared(
+        testbed,
+        recipe,
+        &Vec::from_iter(record.parts.keys().map(String::as_str)),
+    )
+    .await?;
+
+    record.objects = objects;
+    record.parts = parts
+        .iter()
+        .map(|it| (it.digest(), it.part.name.clone()))
+        .collect();
+    record.write(folder).map_err(broken)
+}
+
+/// An object stays the same in another version of its API.
+fn is_same(one: &Object, other: &Object) -> bool {
+    (&one.kind, &one.namespace, &one.name) == (&other.kind, &other.namespace, &other.name)
+}
+
+/// Replaces the pods whose images have changed. Nodes would not pull a name that they have.
+pub(in crate::run) async fn renew_images(
+    testbed: &Testbed,
+    images: &Images,
+    folder: &Folder,
+) -> Result<()> {
+    let used = images::used(folder).map_err(broken)?;
+    let mut changed = images.digests();
+    changed.retain(|name, digest| used.get(name).is_some_and(|it| it != digest));
+    images.adopt(used);
+    for name in changed.keys() {
+        let client = testbed.access.through_balancer().await.map_err(broken)?;
+        versions::expect_changes(testbed, &client).await?;
+        change(
+            testbed,
+            &format!("replace the pods of {name}"),
+            renew(testbed, &client, name),
+        )
+        .await?;
+    }
+    images::save(images, folder).map_err(broken)
+}
+
+async fn renew(testbed: &Testbed, client: &Client, image: &str) -> Result<(), Error> {
+    for node in testbed.scenario.topology.nodes() {
+        let forget = ["ctr", "--namespace=k8s.io", "images", "remove", image];
+        testbed
+            .fleet
+            .ssh(&node.name)?
+            .command(forget)
+            .output()
+            .await?;
+    }
+    let running = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
+    let pods = Api::<Pod>::all(client.clone()).list(&running).await?;
+    let each = pods
+        .into_iter()
+        .filter(|it| uses(it, image))
+        .map(|it| replace(client, it));
+    try_join_all(each).await.map(drop)
+}
+
+fn uses(pod: &Pod, image: &str) -> bool {
+    let containers = pod.spec.iter().flat_map(|it| {
+        it.containers
+            .iter()
+            .chain(it.init_containers.iter().flatten())
+    });
+    let mut names = containers.filter_map(|it| ImageName::parse(it.image.as_ref()?));
+    names.any(|it| it.to_string() == image)
+}
+
+/// Deletes a pod, and creates it again unless a controller does that.
+async fn replace(client: &Client, pod: Pod) -> Result<(), Error> {
+    let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
+    let name = pod.name_any();
+    pods.delete(&name, &DeleteParams::default()).await?;
+    while pods
+        .get_opt(&name)
+        .await?
+        .is_some_and(|it| it.uid() == pod.uid())
+    {
+        tokio::time::sleep(workload::PAUSE).await;
+    }
+    if pod.owner_references().is_empty() {
+        let metadata = ObjectMeta {
+            uid: None,
+            resource_version: None,
+            managed_fields: None,
+            ..pod.metadata
+        };
+        pods.create(
+            &PostParams::default(),
+            &Pod {
+                metadata,
+                spec: pod.spec,
+                status: None,
+            },
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+async fn change(
+    testbed: &Testbed,
+    title: &str,
+    work: impl Future<Output = Result<(), Error>>,
+) -> Result<()> {
+    let span = testbed.recorder.span(Phase::BringUp, title);
+    let work = Box::pin(async { work.await.map_err(broken) });
+    end(
+        &span,
+        within(
+            testbed.fleet.timeout(owned::LIMIT),
+            &span,
+            &testbed.cancel,
+            work,
+        )
+        .await,
+    )
+}
