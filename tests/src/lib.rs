@@ -11,6 +11,7 @@ pub mod fake_run;
 pub mod host;
 pub mod planted;
 pub mod registry;
+pub mod terminal;
 pub mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +75,7 @@ pub struct Bench {
     temp: Option<TempDir>,
     state: PathBuf,
     env: Vec<(OsString, OsString)>,
-    reuses_cluster: bool,
+
     _lock: MutexGuard<'static, ()>,
 }
 
@@ -116,7 +117,7 @@ impl Bench {
             temp: Some(temp),
             state,
             env: Vec::new(),
-            reuses_cluster: false,
+
             _lock: lock,
         }
     }
@@ -143,39 +144,6 @@ impl Bench {
         self
     }
 
-    /// Reuses the cluster of an earlier test, and keeps it for the next one, if
-    /// `QUORATE_TEST_REUSE` is set.
-    ///
-    /// The variable is a path prefix: each slot of nextest's test group has its own state folder
-    /// there. After the last test, the clusters must be removed, as `./quickstart test` does.
-    ///
-    /// Only the profile `scenarios` does this. An idle cluster takes half a core, which other tests
-    /// would lack.
-    #[must_use]
-    pub fn reusing_cluster(mut self) -> Self {
-        let variable = |name| {
-            std::env::var(name)
-                .ok()
-                .filter(|value: &String| !value.is_empty())
-        };
-        if variable("NEXTEST_PROFILE").as_deref() != Some("scenarios") {
-            return self;
-        }
-        let slot = variable("NEXTEST_TEST_GROUP_SLOT");
-        let Some((prefix, slot)) = variable("QUORATE_TEST_REUSE").zip(slot) else {
-            return self;
-        };
-        self.state = PathBuf::from(format!("{prefix}-{slot}")).join("state");
-        self.reuses_cluster = true;
-        std::fs::create_dir_all(&self.state).unwrap();
-        self
-    }
-
-    /// Whether the cluster is kept for other tests.
-    pub fn reuses_cluster(&self) -> bool {
-        self.reuses_cluster
-    }
-
     /// The folder for temporary files of this bench.
     pub fn folder(&self) -> &Path {
         self.temp.as_ref().unwrap().path()
@@ -194,6 +162,37 @@ impl Bench {
             assert_judges_agree(run);
         }
         output
+    }
+
+    /// Runs a command that must succeed, and returns all that it has printed.
+    #[track_caller]
+    pub fn succeed(&self, args: &[&str]) -> String {
+        let Output {
+            status,
+            stdout,
+            stderr,
+        } = self.quorate(args);
+        let printed = String::from_utf8_lossy(&[stderr, stdout].concat()).into_owned();
+        assert!(status.success(), "quorate {args:?}: {status}\n{printed}");
+        printed
+    }
+
+    /// Runs `quorate up` on containers.
+    #[track_caller]
+    pub fn up(&self, file: &Path) -> String {
+        self.succeed(&["up", file.to_str().unwrap(), "--provider", "docker"])
+    }
+
+    /// Runs `quorate down`, and asserts that nothing is left.
+    #[track_caller]
+    pub fn down(&self) {
+        self.succeed(&["down"]);
+        self.wait_for_processes(Duration::from_secs(10));
+        assert!(self.ls().starts_with("nothing"), "{}", self.ls());
+        assert_eq!(
+            host::containers_and_networks(&label(&self.runs()[0])),
+            [""; 0]
+        );
     }
 
     /// The output of `quorate runs --machines`.
@@ -549,6 +548,11 @@ impl Finished {
             "exit code{}",
             self.details()
         );
+        self.assert_verdict(verdict)
+    }
+
+    /// The same without the exit code, which is that of all runs of a command.
+    pub fn assert_verdict(&self, verdict: Verdict) -> &Self {
         match self.events.last().map(|event| &event.what) {
             Some(EventKind::RunEnded {
                 verdict: logged, ..
@@ -636,23 +640,6 @@ impl Finished {
         let listed = bench.ls();
         assert!(
             listed.starts_with("nothing"),
-            "quorate runs --machines lists\n{listed}{}",
-            self.details()
-        );
-    }
-
-    /// Asserts that the run left only its evidence and a cluster for the next run.
-    pub fn assert_only_cluster_left(&self, bench: &Bench) {
-        self.assert_no_processes(bench);
-        let listed = bench.ls();
-        let owners: Vec<&str> = listed
-            .lines()
-            .filter(|line| !line.starts_with(' '))
-            .filter_map(|line| line.split_whitespace().nth(1))
-            .collect();
-        assert_eq!(
-            owners,
-            ["left"],
             "quorate runs --machines lists\n{listed}{}",
             self.details()
         );

@@ -74,16 +74,7 @@ fn assert_passes(file: &Path, provider: &str) {
                 .join(provider)
                 .join(file.file_stem().unwrap()),
         );
-    } else {
-        bench = bench.reusing_cluster();
     }
-    let mut args = vec!["--provider", provider];
-    args.extend(bench.reuses_cluster().then_some("--reuse"));
-    let run = bench.run(file, &args);
-    run.assert(Verdict::Passed);
-    if bench.reuses_cluster() {
-        run.assert_only_cluster_left(&bench);
-    } else {
-        run.assert_clean(&bench);
-    }
+    let run = bench.run(file, &["--provider", provider]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
 }

@@ -70,7 +70,10 @@ mod tests {
         write_manual(&pages).unwrap();
         let overview = std::fs::read_to_string(pages.join("quorate.1")).unwrap();
         assert!(overview.contains("survives failures"), "{overview}");
-        for command in Cli::command().get_subcommands() {
+        for command in Cli::command()
+            .get_subcommands()
+            .filter(|it| !it.is_hide_set())
+        {
             let page = format!("quorate-{}.1", command.get_name());
             assert!(pages.join(&page).exists(), "{page} is missing");
         }

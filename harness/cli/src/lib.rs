@@ -214,7 +214,7 @@ mod tests {
     fn the_help_lists_every_command_with_its_description() {
         let cli = crate::Cli::command();
         cli.clone().debug_assert();
-        for command in cli.get_subcommands() {
+        for command in cli.get_subcommands().filter(|it| !it.is_hide_set()) {
             let line = format!(
                 "  {:<9}  {}\n",
                 command.get_name(),

@@ -38,10 +38,10 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
         shipped.replace("stacked-3-vip-on-masters", topology),
     )
     .unwrap();
-    let built = bench.run(&scenario, &["--provider", "docker", "--keep"]);
-    built.assert(Verdict::Passed);
+    bench.up(&scenario);
+    bench.run(&scenario, &[]).assert(Verdict::Passed);
 
-    let vagrant = built.folder().join("vagrant");
+    let vagrant = bench.runs()[0].join("vagrant");
     bench.quorate(&[
         "attach",
         vagrant.to_str().unwrap(),
@@ -69,7 +69,7 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
         .assert(Verdict::Failed)
         .assert_reason(&["(limit 8s)"])
         .assert_cause("stop-service kube-apiserver");
-    assert!(bench.quorate(&["clean", "--kept"]).status.success());
+    bench.down();
 }
 
 fn run(bench: &Bench, name: &str) -> Finished {

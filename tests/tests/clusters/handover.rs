@@ -1,10 +1,7 @@
 //! Tests that runs can reuse the cluster of an earlier run.
 
 use quorate_model::event::{Event, EventKind, Verdict};
-use quorate_reports::report::Summary;
-use quorate_reports::report::numbers::Name;
 use quorate_scenarios::{Bench, Running, fixture};
-use rustix::process::Signal;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 
@@ -28,59 +25,6 @@ fn has_span(events: &[Event], wanted: &str) -> bool {
     events
         .iter()
         .any(|event| matches!(&event.what, EventKind::SpanStarted { title, .. } if title == wanted))
-}
-
-#[test]
-fn a_kept_cluster_is_reused_and_becomes_orphaned_if_that_run_is_killed() {
-    let bench = Bench::new(QUORATE);
-    let file = fixture("no-write-is-lost.yaml");
-    let args = ["--provider", "docker", "--reuse"];
-    let first = bench.run(&file, &args);
-    first.assert(Verdict::Passed);
-    let numbers = Summary::of(&first.events).numbers;
-    assert!(
-        numbers
-            .iter()
-            .any(|number| number.name == Name::AllWellAgain),
-        "{}",
-        first.details()
-    );
-    let assert_owner = |owner: &str| {
-        let line = format!(
-            "{}  {owner} ",
-            first.folder().file_name().unwrap().to_string_lossy()
-        );
-        assert!(
-            bench.ls().contains(&line),
-            "not {owner}: {}{}",
-            bench.ls(),
-            first.details()
-        );
-    };
-    assert_owner("left");
-
-    let second = bench.run(&file, &args);
-    second.assert(Verdict::Passed);
-    let events = &second.events;
-    assert!(has_span(events, "reuse the cluster") && !has_span(events, "start the machines"));
-    // `clean` without `--kept` must not remove it.
-    bench.quorate(&["clean"]);
-    assert_owner("left");
-
-    let mut third = bench.start(&file, &args);
-    third.wait_for_start("hold for");
-    third.signal(Signal::KILL);
-    let third = third.finish();
-    assert!(
-        has_span(&third.events, "reuse the cluster"),
-        "{}",
-        third.details()
-    );
-    assert_owner("orphaned");
-    bench.quorate(&["clean"]);
-    for run in [&first, &second, &third] {
-        run.assert_clean(&bench);
-    }
 }
 
 /// Only `--profile full` runs these tests.

@@ -15,9 +15,18 @@ fn bench() -> (Bench, Registry) {
     (Bench::new(QUORATE).env(MIRROR, registry.url()), registry)
 }
 
-fn run(bench: &Bench, name: &str) -> Finished {
-    let file = fixture(&format!("yours/{name}.yaml"));
-    bench.run(&file, &["--provider", "docker", "--reuse"])
+/// Runs scenarios with one command. `meanwhile` acts when the first one has got its images.
+fn run<const N: usize>(bench: &Bench, names: [&str; N], meanwhile: impl FnOnce()) -> [Finished; N] {
+    let files = names.map(|name| fixture(&format!("yours/{name}.yaml")));
+    let others = files[1..].iter().map(|it| it.to_str().unwrap());
+    let mut running = bench.start(
+        &files[0],
+        &Vec::from_iter(others.chain(["--provider", "docker"])),
+    );
+    running.wait_for_start("start the machines");
+    meanwhile();
+    let first = running.finish();
+    std::array::from_fn(|index| first.other_run(&bench.runs()[index]))
 }
 
 #[track_caller]
@@ -31,20 +40,17 @@ fn assert_reused(run: &Finished, expected: bool) {
 #[test]
 fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry() {
     let (bench, registry) = bench();
-    let first = run(&bench, "fails");
+    let [first, second, third] = run(&bench, ["fails", "works", "bypassed"], || drop(registry));
     first
-        .assert(Verdict::Failed)
+        .assert_verdict(Verdict::Failed)
         .assert_reason(&["step 2", "does not reach"]);
-    drop(registry);
 
     // It has the same workload of its own, so the first run must have removed that.
-    let second = run(&bench, "works");
-    second.assert(Verdict::Passed);
+    second.assert_verdict(Verdict::Passed);
     assert_reused(&second, true);
 
-    let third = run(&bench, "bypassed");
     third
-        .assert(Verdict::Broken)
+        .assert_verdict(Verdict::Broken)
         .assert_reason(&["the network plugin bypasses the fault"]);
     assert_reused(&third, true);
     for run in [&first, &second, &third] {
@@ -77,10 +83,10 @@ mod full {
     #[test]
     fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words() {
         let (bench, registry) = bench();
-        run(&bench, "works").assert(Verdict::Passed);
         let name = "shop/store:1";
-        registry.push(&busybox(bench.folder(), name, "newer"), name);
-        let second = run(&bench, "crashes");
+        let push = || _ = registry.push(&busybox(bench.folder(), name, "newer"), name);
+        let [first, second] = run(&bench, ["works", "crashes"], push);
+        first.assert_verdict(Verdict::Passed);
         second
             .assert(Verdict::Broken)
             .assert_reason(&["last words of crashing-0", "the disk is on fire"])
@@ -91,8 +97,8 @@ mod full {
     #[test]
     fn a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object() {
         let (bench, _registry) = bench();
-        run(&bench, "scales").assert(Verdict::Passed);
-        let second = run(&bench, "takes-over");
+        let [first, second] = run(&bench, ["scales", "takes-over"], || ());
+        first.assert_verdict(Verdict::Passed);
         assert_reused(&second, false);
         second
             .assert(Verdict::Broken)

@@ -37,11 +37,12 @@ fn open_report() -> (TempDir, Browser) {
     (folder, browser)
 }
 
-/// The start and end of elements on the timeline, in seconds. The run must last 100 s.
+/// The start and end of elements on the timeline, in seconds of the run. Its first step begins at 19 s,
+/// and it ends at 100 s.
 fn positions(browser: &mut Browser, selector: &str) -> Vec<(f64, f64)> {
     let script = format!(
         "(() => {{ const track = document.querySelector('.axis .track').getBoundingClientRect();
-            const at = (x) => 100 * (x - track.left) / track.width;
+            const at = (x) => 19 + 81 * (x - track.left) / track.width;
             return [...document.querySelectorAll({selector:?})].map((it) => it.getBoundingClientRect())
                 .map((it) => [at(it.left), at(it.right)]); }})()"
     );
@@ -70,12 +71,12 @@ fn bars_are_where_the_events_say() {
     assert_positions(
         &mut browser,
         &lane("machine"),
-        &[(5.0, 20.0), (20.0, 60.0), (60.0, 99.75)],
+        &[(19.0, 20.0), (20.0, 60.0), (60.0, 99.75)],
     );
     assert_positions(
         &mut browser,
         &lane("node"),
-        &[(10.0, 20.0), (20.0, 55.0), (55.0, 70.0), (70.0, 99.75)],
+        &[(19.0, 20.0), (20.0, 55.0), (55.0, 70.0), (70.0, 99.75)],
     );
     assert_positions(&mut browser, ".bands .band.fault", &[(19.5, 60.0)]);
     assert_positions(&mut browser, ".chart .outage", &[(20.992, 24.0)]);
@@ -87,28 +88,32 @@ fn bars_are_where_the_events_say() {
     // The path of failed requests starts with the first of them.
     let first = browser.eval(
         "(() => { const path = document.querySelector('.chart .bad');
-            return 100 * parseFloat(path.getAttribute('d').slice(1)) / path.ownerSVGElement.viewBox.baseVal.width; })()",
+            return 19 + 81 * parseFloat(path.getAttribute('d').slice(1)) / path.ownerSVGElement.viewBox.baseVal.width; })()",
     );
     assert!((first.as_f64().unwrap() - 20.992).abs() < 0.2, "{first}");
     assert_eq!(browser.console(), Vec::<String>::new());
 }
 
 #[test]
-fn the_timeline_starts_with_the_scenario() {
-    let (folder, mut browser) = open_report();
-    for screen in [DESKTOP, PHONE] {
-        browser.open(&folder.path().join("report.html"), screen);
-        // The steps last from 19 s to 50 s of 100 s.
-        let zoom = |browser: &mut Browser| {
-            browser.eval("Number(document.querySelector('.plot').style.getPropertyValue('--zoom'))")
-        };
-        assert!(
-            (zoom(&mut browser).as_f64().unwrap() - 100.0 / 31.0).abs() < 0.01,
-            "{screen:?}"
-        );
-        browser.eval("document.querySelector('[data-zoom=all]').click()");
-        assert_eq!(zoom(&mut browser), 1, "{screen:?}");
-    }
+fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
+    let (_folder, mut browser) = open_report();
+    assert_eq!(
+        browser.eval("document.querySelector('.axis .track span').textContent"),
+        "0"
+    );
+    assert_eq!(
+        browser.eval("document.querySelector('.steps .bar').offsetLeft"),
+        0
+    );
+    assert_eq!(
+        browser.eval("document.querySelector('.axis + .row .name').textContent"),
+        "reads of the API"
+    );
+    assert_eq!(
+        browser
+            .eval("document.querySelectorAll('.row:not(.axis):not(:has(.bar)), .row.work').length"),
+        0
+    );
 }
 
 #[test]
@@ -131,7 +136,7 @@ fn mouse_touch_and_keyboard_show_details() {
     let text = panel(&mut browser);
     assert!(
         text.contains("master2 is stopped")
-            && text.contains("20.000 s (06:00:20.000 UTC) to 60.000 s"),
+            && text.contains("1.000 s (06:00:20.000 UTC) to 41.000 s"),
         "{text}"
     );
     let journal = browser.eval("document.querySelector('.panel a').getAttribute('href')");
@@ -157,7 +162,7 @@ fn mouse_touch_and_keyboard_show_details() {
         let focused = browser.eval("document.activeElement.getAttribute('aria-label')");
         assert!(focused.as_str().unwrap().contains(text), "{focused}");
     }
-    assert!(panel(&mut browser).contains("55.000 s"));
+    assert!(panel(&mut browser).contains("36.000 s"));
     browser.press("ArrowUp");
     let focused = browser.eval("document.activeElement.getAttribute('aria-label')");
     assert!(
@@ -277,7 +282,7 @@ fn a_click_on_a_time_shows_it_on_the_timeline() {
         assert!(
             text.as_str()
                 .unwrap()
-                .starts_with("Closest to 55.0 s: node master2"),
+                .starts_with("Closest to 36.0 s: node master2"),
             "{screen:?}: {text}"
         );
         let seen = browser.eval(
@@ -373,7 +378,7 @@ fn the_panel_never_covers_the_focused_bar() {
 #[test]
 fn times_on_the_axis_do_not_overlap() {
     let (folder, mut browser) = open_report();
-    for (screen, last) in [(DESKTOP, "100"), (PHONE, "90")] {
+    for (screen, last) in [(DESKTOP, "80"), (PHONE, "60")] {
         browser.open(&folder.path().join("report.html"), screen);
         browser.eval("document.querySelector('[data-zoom=all]').click()");
         let cut = "(() => { const track = document.querySelector('.axis .track').getBoundingClientRect();

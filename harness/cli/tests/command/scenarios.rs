@@ -180,10 +180,10 @@ fn a_name_never_hides_a_file_of_the_user() {
 fn the_suite_ignores_files_of_the_user() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("kill-one-master.yaml"), "mine").unwrap();
-    // `--keep` stops the command after it has read all scenarios.
-    let printed = error(&folder, &["run", "--suite", "--keep"]);
+    // `--baseline` stops the command after it has read all scenarios.
+    let printed = error(&folder, &["run", "--suite", "--baseline", "none"]);
     assert!(
-        printed.starts_with("error: `--keep` and `--baseline` work with one scenario only"),
+        printed.starts_with("error: `--console` and `--baseline` work with one scenario only"),
         "{printed}"
     );
 }

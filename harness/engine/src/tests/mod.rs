@@ -4,6 +4,7 @@
 mod applications;
 mod attacks;
 mod clients;
+mod console;
 mod generator;
 mod known_failures;
 mod language;
@@ -63,13 +64,16 @@ fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
 
 /// Runs a scenario in the scripted world, and returns its event log.
 fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
-    events_of(scenario, timeline, async |engine| engine.take_all().await)
+    events_of(scenario, timeline, None, async |engine| {
+        engine.take_all().await
+    })
 }
 
 /// The same with other steps.
 fn events_of(
     scenario: &Scenario,
     timeline: &Timeline,
+    console: Option<&dyn crate::console::Console>,
     steps: impl AsyncFnOnce(&Engine<'_>) -> Result<(), Failure>,
 ) -> Vec<Event> {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -83,7 +87,8 @@ fn events_of(
         let cancel = CancellationToken::new();
         let monitor = Monitor::new(&recorder, &scenario.topology);
         let world = Script::new(scenario, timeline, &recorder, &cancel);
-        let engine = Engine::new(scenario, &world, &monitor, &recorder, &cancel, 1);
+        let engine =
+            Engine::new(scenario, &world, &monitor, &recorder, &cancel, 1).with_console(console);
         record_plan(scenario, &recorder);
         let run = async {
             engine.prove().await?;

@@ -102,7 +102,7 @@ fn assert_verdict<T>(
         .load("rust", &LoadOptions::default())
         .unwrap()
         .scenario;
-    let events = events_of(&scenario, timeline, async |engine| {
+    let events = events_of(&scenario, timeline, None, async |engine| {
         let (requests, received) = mpsc::unbounded_channel();
         let test = async {
             let test = Code(requests);

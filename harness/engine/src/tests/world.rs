@@ -908,12 +908,13 @@ impl World for Script<'_> {
     }
 
     async fn revert(&self, on: &[MachineName]) -> Ended {
-        let faults = self.faults.borrow();
+        let faults = self.faults.borrow().clone();
         let reverted = on
             .iter()
             .flat_map(|name| faults.on(name))
             .map(|verb| verb.as_str().to_owned())
             .collect();
+        let _ = self.restore(0, on, None).await;
         Ended {
             reverted,
             ..Ended::default()

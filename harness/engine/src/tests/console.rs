@@ -1,0 +1,211 @@
+//! The verdicts of sessions in the console, and the scenarios that they save.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::path::Path;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use quorate_cluster::topology::LoadOptions;
+use quorate_model::Topology;
+use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::history::History;
+use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::report::Summary;
+use tokio::time::{Instant, sleep_until};
+
+use super::world::Timeline;
+use super::world::Trouble::{ApiDown, WriteLost};
+use super::{events_of, play};
+use crate::console::Console;
+use crate::plan;
+use crate::scenario::{Scenario, StepSource, load_for_console};
+
+/// Types each line after thinking for so many seconds.
+#[derive(Debug, Default)]
+struct Typist {
+    lines: RefCell<VecDeque<(u64, String)>>,
+    due: RefCell<Option<Instant>>,
+    is_script: bool,
+    heard: RefCell<String>,
+}
+
+#[async_trait(?Send)]
+impl Console for Typist {
+    fn open(&self, _: &Topology) -> std::io::Result<()> {
+        Ok(())
+    }
+
+    fn close(&self) {}
+
+    fn is_attended(&self) -> bool {
+        !self.is_script
+    }
+
+    fn show(&self, _: &Topology, _: &History) {}
+
+    fn say(&self, text: &str) {
+        self.heard.borrow_mut().extend([text, "\n"]);
+    }
+
+    async fn read(&self) -> Option<String> {
+        let pause = Duration::from_secs(self.lines.borrow().front()?.0);
+        let due = *self.due.borrow_mut().get_or_insert(Instant::now() + pause);
+        sleep_until(due).await;
+        self.due.take();
+        Some(self.lines.borrow_mut().pop_front()?.1)
+    }
+
+    async fn interruption(&self) {
+        std::future::pending::<()>().await;
+    }
+}
+
+impl Typist {
+    fn new(lines: &[(u64, &str)]) -> Self {
+        let lines = lines
+            .iter()
+            .map(|(pause, line)| (*pause, (*line).to_owned()));
+        Self {
+            lines: RefCell::new(lines.collect()),
+            ..Self::default()
+        }
+    }
+
+    fn works_on(&self, scenario: &Scenario, timeline: &Timeline) -> Summary {
+        Summary::of(&events_of(scenario, timeline, Some(self), async |engine| {
+            engine.take_all().await
+        }))
+    }
+}
+
+fn cluster() -> Scenario {
+    load_for_console(Path::new("stacked-3"), &LoadOptions::default())
+        .unwrap()
+        .scenario
+}
+
+/// The scenario that is saved a minute after these lines.
+fn saved(lines: &[(u64, &str)], timeline: &Timeline) -> Scenario {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("My Test.yaml");
+    let typist = Typist::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
+    typist.works_on(&cluster(), timeline);
+    assert!(
+        !typist.heard.borrow().contains("error:"),
+        "{}",
+        typist.heard.borrow()
+    );
+    plan::load(&file, &LoadOptions::default()).unwrap().scenario
+}
+
+#[test]
+fn a_mistake_never_ends_a_session_but_breaks_a_script() {
+    let lines = [
+        "kil: master2",
+        "kill master2",
+        "{",
+        "start: master2",
+        "retry",
+        "kill: master2",
+    ]
+    .map(|it| (1, it));
+    for (is_script, verdict) in [(false, Passed), (true, Broken)] {
+        let summary = Typist {
+            is_script,
+            ..Typist::new(&lines)
+        }
+        .works_on(&cluster(), &[]);
+        assert_eq!(summary.verdict, verdict, "{}", summary.reason);
+        let faults = Vec::from_iter(summary.faults.iter().map(|it| it.title.as_str()));
+        assert_eq!(faults, ["kill master2", "start master2"]);
+        assert!(Baseline::of([&summary]).is_err());
+    }
+}
+
+#[test]
+fn a_false_check_or_a_lost_write_fails_a_session_at_its_end() {
+    let false_check = (1, "expect: { api: unreachable, within: 30s }");
+    let summary =
+        Typist::new(&[false_check, false_check, (1, "hold: 1s")]).works_on(&cluster(), &[]);
+    assert_eq!((summary.verdict, summary.steps.len()), (Failed, 3));
+    assert_eq!(summary.failure.unwrap().step, Some(0));
+
+    let summary = Typist::new(&[(1, "hold: 20s")]).works_on(&cluster(), &[(5.0..900.0, WriteLost)]);
+    assert_eq!(summary.verdict, Failed);
+}
+
+#[test]
+fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
+    for (attached, minutes) in [(true, 30), (false, 32)] {
+        let mut scenario = cluster();
+        scenario.scope.attached = attached;
+        let summary =
+            Typist::new(&[(1, "isolate: master2"), (32 * 60, "quit")]).works_on(&scenario, &[]);
+        assert_eq!(
+            (summary.faults[1].begun - summary.faults[0].begun) as u32 / 60,
+            minutes
+        );
+    }
+}
+
+#[test]
+fn a_corrected_step_passes_but_its_run_stays_failed() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("a.yaml");
+    let text = "name: a\ntopology: stacked-3\nsteps:\n- kill: one-master\n- expect: { node: chosen, is: not-ready, within: 20s }\n- start: chosen";
+    std::fs::write(&file, text).unwrap();
+    let mut scenario = plan::load(&file, &LoadOptions::default()).unwrap().scenario;
+    scenario.steps_from = StepSource::FileThenConsole;
+    std::fs::write(&file, text.replace("20s", "2m")).unwrap();
+    let summary = Typist::new(&[(1, "retry"), (1, "continue")]).works_on(&scenario, &[]);
+    let outcomes = Vec::from_iter(summary.steps.iter().map(|it| it.outcome.as_str()));
+    assert_eq!(outcomes[3..], ["passed", "passed"], "{outcomes:?}");
+    assert_eq!(
+        (summary.verdict, summary.failure.unwrap().step),
+        (Failed, Some(1))
+    );
+}
+
+#[test]
+fn a_saved_session_passes_on_the_same_cluster_and_fails_on_a_worse_one() {
+    let scenario = saved(
+        &[
+            (1, "http: http://shop.test/"),
+            (9, "kill: etcd-leader"),
+            (400, "start: master1"),
+        ],
+        &[(12.0..15.0, ApiDown)],
+    );
+    insta::assert_snapshot!(scenario.text);
+    assert_eq!(play(&scenario, &[(2.0..5.0, ApiDown)]).verdict, Passed);
+    assert_eq!(play(&scenario, &[(2.0..20.0, ApiDown)]).verdict, Failed);
+}
+
+#[test]
+fn saved_steps_stay_on_the_same_machines_as_each_other() {
+    let sessions: [&[&str]; 3] = [
+        &[
+            "pause: etcd-leader",
+            "restore: chosen",
+            "isolate: one-master",
+        ],
+        &["kill: etcd-leader", "kill: master3", "start: chosen"],
+        &[
+            "kill: master2",
+            "expect: { node: master2, is: not-ready, within: 2m }",
+            "expect: { nodes: ready, within: 20s }",
+        ],
+    ];
+    let texts = sessions.map(|lines| {
+        let scenario = saved(&Vec::from_iter(lines.iter().map(|it| (20, *it))), &[]);
+        assert_eq!(
+            play(&scenario, &[]).reason,
+            "all checks passed",
+            "{}",
+            scenario.text
+        );
+        scenario.text
+    });
+    insta::assert_snapshot!(texts.join("---\n"));
+}

@@ -1,0 +1,225 @@
+//! `quorate up`, the console in a real terminal, and `quorate down`. The parts share one cluster.
+
+use std::path::PathBuf;
+
+use quorate_model::event::Verdict;
+use quorate_scenarios::registry::{MIRROR, Registry, busybox};
+use quorate_scenarios::terminal::{Terminal, eventually};
+use quorate_scenarios::{Bench, fixture, host, label};
+use rustix::process::{Signal, kill_process};
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+const IMAGE: &str = "shop/by-hand:dev";
+const PROMPT: &str = "Tab completes";
+const FAULT: &str = "stop-service: { service: haproxy, on: balancer }";
+
+#[test]
+fn a_cluster_stays_until_down_whatever_happens_to_its_consoles() {
+    let registry = Registry::start();
+    registry.push_busybox("shop/later:1");
+    let desk = Desk(Bench::new(QUORATE).env(MIRROR, registry.url()));
+    for name in ["shop.yaml", "pods.yaml"] {
+        std::fs::copy(fixture("by-hand").join(name), desk.file(name)).unwrap();
+    }
+    // Only in a repository may a scenario name files outside of its folder.
+    std::fs::create_dir(desk.file(".git")).unwrap();
+    busybox(desk.0.folder(), IMAGE, "old");
+    assert!(
+        desk.0
+            .up(&desk.file("shop.yaml"))
+            .contains("export KUBECONFIG=")
+    );
+
+    desk.up_applies_changes();
+    desk.a_session_becomes_a_test();
+    desk.a_failed_run_goes_on_after_a_correction();
+    desk.faults_end_with_the_console();
+    desk.images_can_be_pulled_and_runs_notice_the_new_pod();
+    desk.up_starts_the_machines_after_a_reboot();
+    desk.0.down();
+}
+
+struct Desk(Bench);
+
+impl Desk {
+    fn file(&self, name: &str) -> PathBuf {
+        self.0.folder().join(name)
+    }
+
+    fn edit(&self, name: &str, old: &str, new: &str) {
+        let text = std::fs::read_to_string(self.file(name)).unwrap();
+        assert!(text.contains(old), "{text}");
+        std::fs::write(self.file(name), text.replace(old, new)).unwrap();
+    }
+
+    fn kubectl(&self, command: &str) -> String {
+        self.0.succeed(&[
+            "ssh",
+            "master1",
+            "sudo kubectl --kubeconfig /etc/kubernetes/admin.conf",
+            command,
+        ])
+    }
+
+    /// Runs a scenario on the cluster, and returns what its notes say about changes.
+    fn changes_seen_by(&self, name: &str) -> String {
+        let run = self.0.run(&self.file(name), &[]);
+        run.assert(Verdict::Passed);
+        assert!(
+            run.output.contains("using the cluster of `quorate up`"),
+            "{}",
+            run.output
+        );
+        run.summary()
+            .caveats
+            .into_iter()
+            .filter(|it| it.contains("quorate up"))
+            .collect()
+    }
+
+    fn up_applies_changes(&self) {
+        busybox(self.0.folder(), IMAGE, "new");
+        self.edit("pods.yaml", "first", "second");
+        self.0.succeed(&["up"]);
+        assert!(
+            self.kubectl("exec deployment/shop -- busybox cat /www/index.html")
+                .contains("new")
+        );
+        let maps = self.kubectl("get configmaps");
+        assert!(maps.contains("second") && !maps.contains("first"), "{maps}");
+
+        let other = self.0.quorate(&["up", "stacked-5"]);
+        assert!(
+            String::from_utf8_lossy(&other.stderr).contains("run `quorate down` first"),
+            "{other:?}"
+        );
+    }
+
+    fn a_session_becomes_a_test(&self) {
+        let terminal = Terminal::open(&self.0);
+        terminal
+            .enter("quorate console")
+            .shows(PROMPT)
+            .shows("master1 on Ready leader ready");
+        terminal.enter("kil: master1").shows("did you mean `kill`?");
+        terminal
+            .enter("http: http://master1:30080/")
+            .shows("✓ step 1");
+        terminal
+            .enter(FAULT)
+            .shows("FAULTS stop-service haproxy on balancer")
+            .shows("DOWN for");
+        terminal
+            .resize(40, 12)
+            .shows("of them in trouble")
+            .resize(120, 40)
+            .shows(&"─".repeat(120));
+        terminal
+            .enter("hold: 1h")
+            .shows("Working for 1 s")
+            .press("C-c")
+            .shows("interrupted: step 3")
+            .shows(PROMPT);
+        terminal
+            .enter("resto\tbal\t")
+            .shows("FAULTS none")
+            .shows("ok, was down");
+        terminal.enter("save tests/saved.yaml").shows("Saved.");
+        terminal
+            .enter("quit")
+            .shows("exit code 0")
+            .shows("PASSED")
+            .assert_restored();
+        assert_eq!(self.changes_seen_by("tests/saved.yaml"), "");
+    }
+
+    fn a_failed_run_goes_on_after_a_correction(&self) {
+        std::fs::copy(self.file("shop.yaml"), self.file("wrong.yaml")).unwrap();
+        let steps =
+            format!("steps:\n  - {FAULT}\n  - run: {{ command: exit 1 }}\n  - restore: balancer");
+        self.edit("wrong.yaml", "steps:", &steps);
+        let terminal = Terminal::open(&self.0);
+        terminal
+            .enter("quorate run --console wrong.yaml")
+            .shows(PROMPT)
+            .shows("FAULTS stop-service");
+        self.edit("wrong.yaml", "exit 1", "exit 0");
+        terminal.enter("retry").shows("✓ step 5 run `exit 0`");
+        terminal
+            .enter("continue")
+            .shows("exit code 1")
+            .shows("went on by hand");
+    }
+
+    fn faults_end_with_the_console(&self) {
+        let with_fault = || {
+            let terminal = Terminal::open(&self.0);
+            terminal.enter("quorate console").shows(PROMPT);
+            terminal.enter(FAULT).shows("✓ step 1").shows(PROMPT);
+            assert!(self.is_whole().is_err());
+            terminal
+        };
+        with_fault()
+            .press("C-c")
+            .shows("exit code 0")
+            .assert_restored();
+        self.is_whole().unwrap();
+
+        drop(with_fault());
+        eventually(|| self.is_whole());
+        let hung_up = self.0.runs().pop().unwrap();
+        eventually(|| {
+            hung_up
+                .join("report.html")
+                .metadata()
+                .map(drop)
+                .map_err(|it| it.to_string())
+        });
+
+        with_fault().kill_console();
+        eventually(|| self.is_whole());
+    }
+
+    fn is_whole(&self) -> Result<(), String> {
+        let output = self
+            .0
+            .quorate(&["ssh", "balancer", "systemctl is-active haproxy"]);
+        output
+            .status
+            .success()
+            .then_some(())
+            .ok_or(format!("{output:?}"))
+    }
+
+    fn images_can_be_pulled_and_runs_notice_the_new_pod(&self) {
+        self.kubectl("set image deployment/shop shop=registry.invalid/shop/later:1");
+        self.kubectl("rollout status deployment/shop --timeout 2m");
+        self.0.succeed(&[
+            "ssh",
+            "balancer",
+            "echo | sudo tee -a /etc/haproxy/haproxy.cfg",
+        ]);
+        let changes = self.changes_seen_by("shop.yaml");
+        for change in [
+            "the Deployment `default/shop` has changed",
+            "haproxy.cfg on balancer has changed",
+        ] {
+            assert!(changes.contains(change), "{changes}");
+        }
+    }
+
+    fn up_starts_the_machines_after_a_reboot(&self) {
+        let built = &self.0.runs()[0];
+        let state = built.ancestors().nth(2).unwrap();
+        for (process, _) in host::processes_with(&format!("QUORATE_STATE={}", state.display())) {
+            let _ = kill_process(process, Signal::KILL);
+        }
+        for container in host::containers(&label(built)) {
+            host::output("docker", &["kill", &container]);
+        }
+        std::fs::remove_dir_all(format!("/tmp/{}", label(built))).unwrap();
+        let printed = self.0.succeed(&["up"]);
+        assert!(printed.contains("started master1"), "{printed}");
+        assert!(self.kubectl("get deployment/shop -o wide").contains(IMAGE));
+    }
+}
