@@ -498,6 +498,15 @@ impl Finished {
         Summary::of(&self.events)
     }
 
+    /// What a step has restarted. Steps count from 1.
+    pub fn restarts(&self, step: usize) -> Vec<String> {
+        self.summary().steps[step - 1]
+            .restarts
+            .iter()
+            .map(ToString::to_string)
+            .collect()
+    }
+
     /// The reason for its verdict.
     pub fn reason(&self) -> String {
         self.summary().reason

@@ -57,15 +57,6 @@ fn haproxy_errors_in_a_template_are_shown() {
 }
 
 #[test]
-fn killing_a_process_that_is_not_running_breaks_the_run() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("no-such-process.yaml"), &["--provider", "docker"]);
-    run.assert(Verdict::Broken)
-        .assert_reason(&["step 1", "no calico-node process is running here"])
-        .assert_clean(&bench);
-}
-
-#[test]
 fn an_unknown_provider_gets_a_list_of_known_ones() {
     let bench = Bench::new(QUORATE);
     let output = bench.quorate(&["run", "kill-one-master", "--provider", "dokcer"]);

@@ -23,25 +23,21 @@ fn with_redis() -> (Bench, Registry) {
 }
 
 #[test]
-fn a_power_cut_loses_unsynced_writes_and_no_others() {
+fn volumes_can_be_slow_and_full_and_a_power_cut_loses_only_their_unsynced_writes() {
     let (bench, _registry) = with_redis();
-    let run = bench.run(&fixture("power/unsynced.yaml"), &["--provider", "docker"]);
+    bench.up("single".as_ref());
+    bench
+        .run(&fixture("power/volumes.yaml"), &[])
+        .assert(Verdict::Broken)
+        .assert_reason(&["step 9", "has no volume"]);
+    let run = bench.run(&fixture("power/unsynced.yaml"), &[]);
+    bench.down();
     run.assert(Verdict::Failed)
         .assert_reason(&["acknowledged writes to careless"])
         .assert_clean(&bench);
     let careful = &run.summary().applications[0];
     assert_eq!(careful.name, "careful");
     assert_eq!(careful.read_back.as_ref().unwrap().lost, 0);
-}
-
-#[test]
-fn volumes_are_disks_that_can_be_slow_and_full() {
-    let (bench, _registry) = with_redis();
-    bench
-        .run(&fixture("power/volumes.yaml"), &["--provider", "docker"])
-        .assert(Verdict::Broken)
-        .assert_reason(&["step 9", "has no volume"])
-        .assert_clean(&bench);
 }
 
 #[test]
@@ -61,5 +57,8 @@ fn all_kinds_of_clients_outlast_their_node_and_one_lost_write_is_found() {
         [("built-in", 0), ("in-pod", 0), ("on-host", 1)]
     );
     let page = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
-    assert!(page.contains("the client of built-in on worker1") && page.contains("its lost writes"));
+    assert!(
+        page.contains("the client of built-in on worker1")
+            && page.contains("lost by the client of on-host")
+    );
 }

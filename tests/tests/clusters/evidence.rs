@@ -18,15 +18,6 @@ fn assert_verdict(name: &str, verdict: Verdict, reason: &[&str]) {
         .assert_clean(&bench);
 }
 
-#[test]
-fn quorate_looks_past_its_own_faults_and_its_own_errors_prove_nothing() {
-    assert_verdict(
-        "past-the-faults",
-        Broken,
-        &["step 10", "nobody could tell", "nsenter"],
-    );
-}
-
 /// Only `--profile full` runs these tests.
 mod full {
     use super::*;

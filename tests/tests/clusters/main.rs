@@ -21,6 +21,7 @@ mod meddling;
 mod negative;
 mod operations;
 mod patroni;
+mod reasons;
 mod secrets;
 mod series;
 mod workload;

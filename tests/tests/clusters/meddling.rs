@@ -50,23 +50,6 @@ fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks
     );
 }
 
-#[test]
-fn losing_an_acknowledged_write_fails_the_run() {
-    let bench = Bench::new(QUORATE);
-    let mut run = bench.start(&fixture("no-write-is-lost.yaml"), &["--provider", "docker"]);
-    run.wait_for_start("hold for");
-    let deleted = exec_script(
-        &mut run,
-        "lose-a-write.sh",
-        "/registry/configmaps/quorate-writes/w-1",
-    );
-    assert_eq!(deleted.trim(), "1");
-    let run = run.finish();
-    run.assert(Verdict::Failed)
-        .assert_reason(&["1 lost of ", "(write 1)"])
-        .assert_clean(&bench);
-}
-
 /// Only `--profile full` runs these tests.
 mod full {
     use super::*;

@@ -30,47 +30,6 @@ fn the_users_own_checks_pass_until_an_open_connection_hangs() {
 }
 
 #[test]
-fn with_a_stopped_balancer_and_after_other_failures_on_one_cluster_each_reason_is_named() {
-    let bench = Bench::new(QUORATE);
-    let cases: [(&str, &[&str]); 4] = [
-        (
-            "leader-in-spite-of-all.yaml",
-            &["step 1", "the etcd member on master1 leads"],
-        ),
-        (
-            "balancer-stopped.yaml",
-            &[
-                "step 3",
-                "the API does not answer through the balancer",
-                "efused",
-            ],
-        ),
-        (
-            "watch-cut-for-long.yaml",
-            &[
-                "the watch through the balancer delivered nothing for",
-                "(limit 5s)",
-            ],
-        ),
-        (
-            "procedure-fails.yaml",
-            &["step 5 (line 15, ", "there is no member master9"],
-        ),
-    ];
-    let files = cases.map(|(file, _)| fixture(file));
-    let others = files[1..].iter().map(|it| it.to_str().unwrap());
-    let first = bench.run(&files[0], &others.chain(DOCKER).collect::<Vec<_>>());
-    assert_eq!(bench.runs().len(), cases.len(), "{}", first.details());
-    for (folder, (_, reason)) in bench.runs().iter().zip(cases) {
-        first
-            .other_run(folder)
-            .assert(Verdict::Failed)
-            .assert_reason(reason)
-            .assert_clean(&bench);
-    }
-}
-
-#[test]
 fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault() {
     let reason = [
         "% of the attempts to use http://master1:30081/ failed (limit 1 %)",

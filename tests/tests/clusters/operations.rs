@@ -35,36 +35,6 @@ fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_d
     assert!(notices.max() > Some(1000), "{}", run.details());
 }
 
-#[test]
-fn a_fault_that_ends_before_its_command_breaks_the_run() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("fault-ends-too-early.yaml"), &DOCKER);
-    let reason = ["step 2", "the fault did not last: unit haproxy is active"];
-    run.assert(Verdict::Broken)
-        .assert_reason(&reason)
-        .assert_clean(&bench);
-}
-
-#[test]
-fn commands_run_at_once_report_what_they_restart_and_must_fail_if_they_say_so() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("error-expected.yaml"), &DOCKER);
-    run.assert(Verdict::Failed)
-        .assert_reason(&["step 3", "exit 0 succeeded, but it must fail"])
-        .assert_clean(&bench);
-    assert_eq!(restarts(&run, 1), [""; 0]);
-    assert_eq!(restarts(&run, 2), ["kubelet on master1"]);
-}
-
-/// What a step has restarted. Steps count from 1.
-fn restarts(run: &Finished, step: usize) -> Vec<String> {
-    run.summary().steps[step - 1]
-        .restarts
-        .iter()
-        .map(ToString::to_string)
-        .collect()
-}
-
 /// Only `--profile full` runs these tests. Upgrades need two releases of Kubernetes, which a Debian
 /// mirror does not have.
 mod full {
@@ -83,7 +53,8 @@ mod full {
             assert!(log.contains(&format!("{master} runs v1.")), "{log}");
             for service in ["kube-apiserver", "kubelet"] {
                 assert!(
-                    restarts(&run, step).contains(&format!("{service} on {master}")),
+                    run.restarts(step)
+                        .contains(&format!("{service} on {master}")),
                     "{}",
                     run.details()
                 );

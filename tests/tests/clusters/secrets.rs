@@ -18,6 +18,7 @@ fn no_secret_is_in_the_evidence_however_a_run_ends() {
         .env("DEPLOY_TOKEN", "Planted-variable")
         .env("HTTPS_PROXY", "http://ada:Planted-proxy@127.0.0.1:1")
         .env("QUORATE_LOG", "quorate_machines=debug");
+    planted::assert_not_in("the output", &bench.up(&fixture("secrets/topology.yaml")));
     for (name, verdict) in [
         ("passes", Verdict::Passed),
         ("fails", Verdict::Failed),
@@ -25,15 +26,19 @@ fn no_secret_is_in_the_evidence_however_a_run_ends() {
     ] {
         let scenario = fixture(&format!("secrets/{name}.yaml"));
         let run = bench.run(&scenario, &["--provider", "docker"]);
-        run.assert(verdict).assert_clean(&bench);
+        run.assert(verdict);
         assert!(
             verdict == Verdict::Passed || run.reason().contains("(secret)"),
             "{}",
             run.details()
         );
         planted::assert_not_in("the output", &run.output);
-        planted::assert_not_below(run.folder());
     }
+    bench.down();
+    bench
+        .runs()
+        .iter()
+        .for_each(|it| planted::assert_not_below(it));
 }
 
 #[test]
