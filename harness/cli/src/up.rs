@@ -10,7 +10,7 @@ use quorate_runner::run::Ending;
 use quorate_runner::run::standing::Standing;
 
 use crate::cluster::Subject;
-use crate::{Exit, down, driver, print_text};
+use crate::{Exit, driver, print_text};
 
 /// Build a cluster that stays, or update its workload
 ///
@@ -37,7 +37,11 @@ pub(crate) async fn run(args: Args) -> Exit {
     let _only_one = lock()?;
     driver::clean_up_after_consoles().await;
     if Standing::find()?.is_some_and(|it| it.record().is_none()) {
-        down::run().await?;
+        return Err(Problem::new(
+            "machines are up, but Quorate cannot use their cluster",
+            "run `quorate down` first",
+        )
+        .into());
     }
     let code = driver::run_once(&scenario.into_cluster(), &options).await?;
     let mut out = output::stderr();

@@ -17,7 +17,7 @@ use quorate_steps::check::{Invariant, Traffic};
 use tokio::time::timeout;
 
 use crate::Engine;
-use crate::failure::{Failure, Result, end};
+use crate::failure::{Failure, Result, end, unseen};
 use crate::invariants::Watched;
 use crate::tracker::{Breach, Tracker};
 
@@ -183,6 +183,14 @@ impl Engine<'_> {
             Unread::new()
         });
         let mut reasons = Vec::new();
+        for name in self
+            .added
+            .take()
+            .iter()
+            .filter(|_| has_verdict(&closing.ended))
+        {
+            reasons.extend(self.read_back_added(name, &closing.span).await);
+        }
         for (index, watched) in self.invariants.iter().enumerate() {
             let is_first = closing.ended.as_ref().err() == watched.failure().as_ref()
                 && closing.ended.is_err();
@@ -246,6 +254,30 @@ impl Engine<'_> {
             .unwrap_or(Err(Failure::Interrupted))
     }
 
+    /// Reads back the writes to an application that was added in the console, which has no invariant.
+    async fn read_back_added(&self, name: &str, span: &Span) -> Option<(Rank, Failure)> {
+        match self
+            .cancel
+            .run_until_cancelled(self.audit(Some(name), span))
+            .await
+        {
+            None => Some((Rank::NotJudged, Failure::Interrupted)),
+            Some(Err(doubt)) => Some((
+                Rank::NotJudged,
+                unseen(&format!("cannot read back the writes to {name}"), doubt),
+            )),
+            Some(Ok(())) => {
+                let lost = self.monitor.history().audit(Some(name))?.lost;
+                (lost > 0).then(|| {
+                    (
+                        Rank::LostWrites,
+                        Failure::Failed(format!("{name} has lost {lost} acknowledged writes")),
+                    )
+                })
+            }
+        }
+    }
+
     /// Gives the API time to come back. Until then, the watch cannot deliver the last writes.
     async fn await_write(&self) {
         let since = self.recorder.now();
@@ -263,11 +295,17 @@ impl Engine<'_> {
     async fn audit(&self, of: Option<&str>, span: &Span) -> Result<(), Doubt> {
         let mut all = self.scenario.always.iter();
         let is_needed = all.any(|always| always.invariant.needs_audit(of));
+        let is_added = of.is_some_and(|of| self.scenario.clients.iter().all(|it| it.name != of));
         let limit = of.map_or(API_AUDIT_TIMEOUT, |_| APPLICATION_AUDIT_TIMEOUT);
         let end = self.recorder.now() + (limit * slowness()).as_secs_f64();
         loop {
             match self.world.audit(of).await {
-                Err(doubt) if is_needed && self.recorder.now() < end => span.progress(doubt.reason),
+                Err(doubt)
+                    if (is_needed || is_added && doubt.obstacle == Obstacle::Cluster)
+                        && self.recorder.now() < end =>
+                {
+                    span.progress(doubt.reason)
+                }
                 audited => return audited,
             }
             tokio::time::sleep(PAUSE).await;

@@ -80,13 +80,22 @@ impl Desk {
     fn up_applies_changes(&self) {
         busybox(self.0.folder(), IMAGE, "new");
         self.edit("pods.yaml", "first", "second");
-        self.0.succeed(&["up"]);
+        let printed = self.0.succeed(&["up"]);
+        // It may hold data, so only the user deletes it.
+        assert!(
+            printed.contains("the ConfigMap `default/first` is new"),
+            "{printed}"
+        );
+        self.kubectl("delete configmap first");
         assert!(
             self.kubectl("exec deployment/shop -- busybox cat /www/index.html")
                 .contains("new")
         );
-        let maps = self.kubectl("get configmaps");
-        assert!(maps.contains("second") && !maps.contains("first"), "{maps}");
+        let services = self.kubectl("get services");
+        assert!(
+            services.contains("second") && !services.contains("first"),
+            "{services}"
+        );
 
         let other = self.0.quorate(&["up", "stacked-5"]);
         assert!(

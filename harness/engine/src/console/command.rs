@@ -33,14 +33,15 @@ impl Command {
     /// Reads a line. An error is ready to be shown.
     pub(super) fn parse(line: &str, folder: &Path) -> Result<Self, String> {
         let line = line.trim();
-        let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
+        let command = line.split(" #").next().unwrap_or(line);
+        let (word, rest) = command.split_once(' ').unwrap_or((command, ""));
         Ok(match (word.trim_end_matches(':'), rest.trim()) {
             _ if line.is_empty() || line.starts_with('#') => Self::Nothing,
             ("help" | "?", _) => Self::Help,
             ("quit" | "exit", "") => Self::Quit,
             ("continue", "") => Self::Continue,
             ("save", "") => return Err(error("`save` needs a file", "write `save my-test.yaml`")),
-            ("save", file) => Self::Save(file.into()),
+            ("save", file) => Self::Save(path(file)),
             ("retry", "") => Self::Retry(None),
             ("retry", number) => match number.parse() {
                 Ok(number) => Self::Retry(Some(number)),
@@ -78,6 +79,15 @@ impl Command {
             }
             _ => Self::Step(node),
         })
+    }
+}
+
+/// A path as a shell would read it.
+fn path(text: &str) -> PathBuf {
+    let text = text.trim_matches(['"', '\'']);
+    match text.strip_prefix("~/").zip(std::env::home_dir()) {
+        Some((rest, home)) => home.join(rest),
+        None => text.into(),
     }
 }
 

@@ -15,6 +15,8 @@ pub(super) struct Diary {
     pub(super) entries: Vec<Entry>,
     /// The entries of `clients` that were added.
     pub(super) clients: Vec<MapEntry>,
+    /// Whether one of them was added after a `run` step.
+    pub(super) clients_follow_command: bool,
 }
 
 impl Diary {

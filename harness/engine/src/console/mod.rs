@@ -60,11 +60,14 @@ pub trait Console: Debug {
 /// Takes typed steps until the person quits, and then ends all faults. Fails if a step has failed.
 pub(crate) async fn instead_of_steps(engine: &Engine<'_>, console: &dyn Console) -> Result<()> {
     let mut session = Session::new(engine, console);
-    session
+    let ended = match session
         .run("Type a step, such as `kill: etcd-leader`, or `help`.")
-        .await?;
-    let finished = session.finish().await;
-    session.result.and(finished.map_err(broken))
+        .await
+    {
+        Ok(()) => session.restore().await,
+        Err(failure) => Err(failure),
+    };
+    session.result.and(ended)
 }
 
 /// Lets the person look around after a failure. Nothing that they do makes the run pass.
@@ -206,7 +209,8 @@ impl<'a> Session<'a> {
             format!("{step}{origin}"),
             NO_LINE,
             step.expects(),
-            step.known_failure.as_deref(),
+            // The session goes on after a failure, so a known one must not excuse it.
+            None,
         );
         let mut entry = Entry::begin(node, step.clone(), &self.scope, engine);
         let work = engine.as_step(&heading, async |span| {
@@ -277,6 +281,15 @@ impl<'a> Session<'a> {
             () = self.console.interruption() => return Ok(()),
         }
         self.scope = scope;
+        self.engine
+            .added
+            .borrow_mut()
+            .extend(specs.into_iter().map(|it| it.name));
+        self.diary.clients_follow_command |= self
+            .diary
+            .entries
+            .iter()
+            .any(|it| matches!(it.step.action, Action::Run(_)));
         self.diary
             .clients
             .extend_from_slice(node.entries().unwrap_or_default());
@@ -400,24 +413,13 @@ impl<'a> Session<'a> {
             .any(|it| it.over.is_none())
     }
 
-    /// Ends all faults, and reads back what added clients have written.
-    async fn finish(&mut self) -> Result<(), Refusal> {
-        let restore = self.has_faults().then(|| "restore: machines".to_owned());
-        let read_back = self.diary.clients.iter().map(|it| {
-            format!(
-                "expect: {{ writes: {{ of: {}, is: present }}, within: 5m }}",
-                it.key
-            )
-        });
-        for line in Vec::from_iter(restore.into_iter().chain(read_back)) {
-            let ended = self
-                .take(yaml(&line, Path::new(""))?, "")
-                .await?
-                .result
-                .clone();
-            self.result = self.result.clone().and(ended);
+    /// Ends all faults as a step, so that the recovery is checked.
+    async fn restore(&mut self) -> Result<()> {
+        if !self.has_faults() {
+            return Ok(());
         }
-        Ok(())
+        let step = yaml("restore: machines", Path::new("")).map_err(broken)?;
+        self.take(step, "").await.map_err(broken)?.result.clone()
     }
 }
 

@@ -59,7 +59,7 @@ fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Opt
     };
     let mut scenario = decode_scenario(&node, StepSource::Console, options, problems)?;
     // Commands run in the current folder.
-    scenario.path = scenario.name.clone().into();
+    scenario.path = subject.file_name().unwrap_or_default().into();
     scenario.text = BARE
         .replace("single", &scenario.topology.name)
         .replace(" [hold: 1s]", "");

@@ -15,7 +15,7 @@ use quorate_reports::report::Summary;
 use tokio::time::{Instant, sleep_until};
 
 use super::world::Timeline;
-use super::world::Trouble::{ApiDown, WriteLost};
+use super::world::Trouble::{ApiDown, Interrupt, WriteLost};
 use super::{events_of, play};
 use crate::console::Console;
 use crate::plan;
@@ -208,4 +208,23 @@ fn saved_steps_stay_on_the_same_machines_as_each_other() {
         scenario.text
     });
     insta::assert_snapshot!(texts.join("---\n"));
+}
+
+#[test]
+fn neither_a_hangup_nor_a_known_failure_excuses_a_false_check() {
+    let known =
+        "{ expect: { api: unreachable, within: 30s }, known-failure: 'https://example.com/1' }";
+    let summary =
+        Typist::new(&[(1, known), (600, "quit")]).works_on(&cluster(), &[(99.0..999.0, Interrupt)]);
+    assert_eq!((summary.verdict, summary.known_failure), (Failed, None));
+}
+
+#[test]
+fn the_writes_of_added_clients_must_not_be_lost() {
+    let mut scenario = cluster();
+    scenario.always.clear();
+    let add = (1, "clients: { db: { redis: 'redis://master1' } }");
+    assert_eq!(Typist::new(&[add]).works_on(&scenario, &[]).verdict, Passed);
+    let summary = Typist::new(&[add]).works_on(&scenario, &[(0.0..999.0, WriteLost)]);
+    assert_eq!(summary.reason, "db has lost 1 acknowledged writes");
 }

@@ -811,9 +811,7 @@ fn script_error() -> Doubt {
 #[async_trait(?Send)]
 impl World for Script<'_> {
     async fn add_clients(&self, _: &[quorate_observe::client::ClientSpec]) -> Result<()> {
-        Err(crate::failure::broken(
-            "the scripted world has no more clients",
-        ))
+        Ok(())
     }
 
     async fn admit(&self, _: &crate::scenario::Step) -> Result<()> {

@@ -225,6 +225,7 @@ fn id(folder: &Path) -> Option<String> {
 }
 
 fn command_in(folder: &Path, verb: &str) -> Command {
+    let folder = &std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
     command(verb).dir(folder).env("VAGRANT_CWD", folder)
 }
 

@@ -106,7 +106,7 @@ pub(super) fn move_commands(node: &mut Node, from: &Path, to: &Path) {
                         Value::Scalar(text),
                         Some(way),
                     ) => {
-                        *text = moved_command(text, is_on_machine, from, &way);
+                        *text = moved_command(text, is_on_machine, &way);
                     }
                     _ => move_commands(&mut entry.value, from, to),
                 }
@@ -116,15 +116,12 @@ pub(super) fn move_commands(node: &mut Node, from: &Path, to: &Path) {
     }
 }
 
-fn moved_command(text: &str, is_on_machine: bool, from: &Path, way: &Path) -> String {
+fn moved_command(text: &str, is_on_machine: bool, way: &Path) -> String {
     let way = command::quote(&way.display().to_string());
-    let mut words = text
-        .split([' ', '\n', '=', '"', '\''])
-        .filter(|it| !it.is_empty() && !it.starts_with('/'));
     match text.strip_prefix("./") {
         // Quorate copies this script to the machine.
         Some(script) if is_on_machine => format!("./{way}/{script}"),
-        _ if !is_on_machine && words.any(|it| from.join(it).exists()) => {
+        _ if !is_on_machine => {
             format!("cd {way}; {text}")
         }
         _ => text.to_owned(),

@@ -11,7 +11,9 @@ use super::replay::rounded_up;
 use crate::console::diary::{Diary, Entry};
 use crate::scenario::{Action, Scenario};
 
-pub(super) const MARGIN: &str = "A proposed limit is twice the measured value, plus 5 s or 3 %.";
+pub(super) const MARGIN: &str = "\
+# A proposed limit is twice the measured value, plus 5 s or 3 %, rounded up.
+# Pauses of writes to the API and of its reused connection have none: they vary too much.";
 
 /// The invariants that the session had, and new ones for each client without a limit.
 pub(super) fn propose<'a>(

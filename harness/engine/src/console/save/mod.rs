@@ -13,6 +13,7 @@ use std::path::Path;
 
 use quorate_cluster::topology::LoadOptions;
 use quorate_model::history::History;
+use quorate_model::secret;
 use quorate_syntax::{Node, Rendering, flow};
 use replay::Replay;
 
@@ -82,6 +83,13 @@ pub(super) fn write(
                 "choose another folder",
             )
         })?;
+    let mut warnings = String::new();
+    if secret::mask(&text) != text {
+        warnings += "warning: the file has your secrets in clear text.\n";
+    }
+    if diary.clients_follow_command {
+        warnings += "warning: its clients start before the first step. If they need what a `run` step has created, move that to `workload`.\n";
+    }
     let cluster = scenario.options.cluster.clone();
     let option = cluster
         .as_ref()
@@ -94,7 +102,7 @@ pub(super) fn write(
         },
     ) {
         Ok(_) => Ok(format!(
-            "{text}Saved. To run it, quit and type `quorate run {name}{}`.",
+            "{text}{warnings}Saved. To run it, quit and type `quorate run {name}{}`.",
             option.unwrap_or_default()
         )),
         Err(problems) => Err(format!(
@@ -118,7 +126,7 @@ fn text(path: &Path, scenario: &Scenario, diary: &Diary, history: &History) -> S
         flow::scalar(&description(diary))
     );
     text += &head::text(scenario, diary, folder);
-    text += &format!("# {}\nalways:\n", limits::MARGIN);
+    text += &format!("{}\nalways:\n", limits::MARGIN);
     text.extend(always.iter().map(Item::line));
     text.extend(choices.map(|it| format!("# {it}\n")));
     text += "steps:\n";
@@ -136,7 +144,9 @@ fn name(path: &Path) -> String {
     let words = stem
         .split(|c: char| !c.is_ascii_alphanumeric())
         .filter(|it| !it.is_empty());
-    Vec::from_iter(words).join("-")
+    Some(Vec::from_iter(words).join("-"))
+        .filter(|it| !it.is_empty())
+        .unwrap_or("saved".to_owned())
 }
 
 fn description(diary: &Diary) -> String {

@@ -70,7 +70,7 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
         Some(Bar {
             from: *begun,
             to: *at,
-            ..bar("failed", &always.invariant, title)
+            ..bar("failed", &format!("violated: {}", always.invariant), title)
         })
     });
     let restarts = summary

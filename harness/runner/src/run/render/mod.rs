@@ -169,7 +169,7 @@ impl Renderer<'_> {
         };
         let content = match &part.source {
             WorkloadSource::Chart(chart) => self.identify(chart, part).await?,
-            WorkloadSource::Command { command, .. } => command.clone(),
+            WorkloadSource::Command { command, folder } => identify_command(command, folder),
             _ => manifest.text.clone(),
         };
         Ok(Rendered {
@@ -234,6 +234,15 @@ impl Renderer<'_> {
         let output = command.deadline(LIMIT).run_async(self.cancel).await;
         Ok(output.map_err(explain)?.stdout)
     }
+}
+
+/// Identifies a command by its text, and by the files in its folder that it names.
+fn identify_command(command: &str, folder: &Path) -> String {
+    let words = command.split(|c: char| !c.is_alphanumeric() && !"./-_".contains(c));
+    let files = words
+        .filter(|it| !it.starts_with('/'))
+        .filter_map(|it| Source::open(&folder.join(it), folder).ok());
+    files.fold(command.to_owned(), |identity, file| identity + &file.text)
 }
 
 /// Adds the content of a file, or the names and the content of all files in a folder.

@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::run::render::{Rendered, Workloads};
 use crate::run::store::{Folder, StoreError};
 use crate::run::testbed::Testbed;
+use crate::run::workload::owned;
 use crate::run::{Options, balancer, settings};
 
 /// What the cluster of `quorate up` was built from.
@@ -33,7 +34,7 @@ pub struct Record {
     pub exports: Vec<String>,
     pub(in crate::run) provider: String,
     pub(in crate::run) network: Ipv4Net,
-    /// The objects of its workload.
+    /// The objects of its workload, and those that earlier workloads have left.
     pub(in crate::run) objects: Vec<Object>,
     /// The parts of its workload that are known to be installed: their names by their digests.
     pub(super) parts: BTreeMap<String, String>,
@@ -167,8 +168,7 @@ impl Record {
     /// The same for its workload. A run can add the parts of its scenario, unless others are in their way.
     pub(in crate::run) fn other_workload(&self, workloads: &Workloads) -> Option<String> {
         let clashing = workloads.own.iter().filter(|it| {
-            it.manifest
-                .objects
+            owned::created_by(&it.part, &it.manifest)
                 .iter()
                 .any(|it| self.objects.contains(it))
         });

@@ -16,10 +16,17 @@ use crate::run::testbed::Testbed;
 use crate::run::workload::{owned, versions};
 use crate::run::{images, workload};
 
-/// Objects of these kinds stay when the workload no longer has them. The user's own would go with them.
-const CONTAINERS: [&str; 2] = ["Namespace", "CustomResourceDefinition"];
+/// The kinds that hold no data, besides those that run pods.
+const STATELESS: [&str; 5] = [
+    "CronJob",
+    "Ingress",
+    "NetworkPolicy",
+    "PodDisruptionBudget",
+    "Service",
+];
 
-/// Installs the workload, and removes the objects that it no longer has.
+/// Installs the workload. Of the objects that it no longer has, this removes those that hold no data. The
+/// others count as changes to the cluster.
 pub(in crate::run) async fn apply(
     testbed: &Testbed,
     recipe: &Recipe,
@@ -27,11 +34,13 @@ pub(in crate::run) async fn apply(
     folder: &Folder,
 ) -> Result<()> {
     let parts = &testbed.workloads.shared;
-    let objects = Vec::from_iter(parts.iter().flat_map(|it| &it.manifest.objects).cloned());
+    let objects = Vec::from_iter(
+        parts
+            .iter()
+            .flat_map(|it| owned::created_by(&it.part, &it.manifest)),
+    );
     let mut obsolete = record.objects;
-    obsolete.retain(|old| {
-        !CONTAINERS.contains(&old.kind.as_str()) && !objects.iter().any(|new| is_same(old, new))
-    });
+    obsolete.retain(|old| !objects.iter().any(|new| is_same(old, new)));
     // If this fails halfway, the record must not claim more than the cluster has.
     record.objects = [obsolete.as_slice(), &objects].concat();
     record
@@ -41,12 +50,16 @@ pub(in crate::run) async fn apply(
 
     let client = testbed.access.through_balancer().await.map_err(broken)?;
     versions::expect_changes(testbed, &client).await?;
-    if !obsolete.is_empty() {
+    versions::forget(testbed, &obsolete)?;
+    for object in obsolete.extract_if(.., |it| is_disposable(it)) {
+        testbed.recorder.notice(format!(
+            "the workload no longer has {object}, so it is removed"
+        ));
         let removal = async {
-            owned::remove(&client, &obsolete, None, drop).await;
+            owned::remove(&client, std::slice::from_ref(&object), None, drop).await;
             Ok(())
         };
-        change(testbed, "remove what the workload no longer has", removal).await?;
+        change(testbed, &format!("remove {object}"), removal).await?;
     }
     workload::install_shared(
         testbed,
@@ -55,12 +68,19 @@ pub(in crate::run) async fn apply(
     )
     .await?;
 
-    record.objects = objects;
+    record.objects = [obsolete, objects].concat();
     record.parts = parts
         .iter()
         .map(|it| (it.digest(), it.part.name.clone()))
         .collect();
     record.write(folder).map_err(broken)
+}
+
+/// A workload may only have changed an object of Kubernetes itself.
+fn is_disposable(object: &Object) -> bool {
+    let holds_no_data =
+        object.has_pods() || !object.is_custom() && STATELESS.contains(&object.kind.as_str());
+    holds_no_data && object.namespace != "kube-system"
 }
 
 /// An object stays the same in another version of its API.

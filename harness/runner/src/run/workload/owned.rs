@@ -43,7 +43,8 @@ pub(in crate::run) fn describe(rendered: &Rendered) -> Vec<String> {
     lines
 }
 
-fn created_by(part: &WorkloadPart, manifest: &Manifest) -> Vec<Object> {
+/// All objects that come with a part.
+pub(in crate::run) fn created_by(part: &WorkloadPart, manifest: &Manifest) -> Vec<Object> {
     let release = release_secret(part);
     [release.as_slice(), &manifest.companions, &manifest.objects].concat()
 }

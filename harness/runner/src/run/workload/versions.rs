@@ -13,6 +13,7 @@ use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken};
+use quorate_model::Object;
 use quorate_model::event::EventKind;
 use quorate_observe::probe;
 use serde_json::{Value as Json, json};
@@ -91,6 +92,33 @@ pub(in crate::run) async fn expect_changes(testbed: &Testbed, client: &Client) -
     Versions::current(testbed, client)
         .await?
         .save(&file_before(testbed))
+}
+
+/// These objects and their pods no longer belong to the cluster as it was built.
+pub(in crate::run) fn forget(testbed: &Testbed, objects: &[Object]) -> Result<()> {
+    let Ok(mut installed) = Versions::load(&file(testbed)) else {
+        return Ok(());
+    };
+    installed
+        .0
+        .retain(|description, _| !objects.iter().any(|it| is_about(description, it)));
+    installed.save(&file(testbed))
+}
+
+fn is_about(description: &str, object: &Object) -> bool {
+    let Object {
+        kind,
+        namespace,
+        name,
+        ..
+    } = object;
+    let replica_set = format!("a pod of the ReplicaSet `{}-", object.qualified_name());
+    let hash = description
+        .strip_prefix(&replica_set)
+        .and_then(|it| it.split('`').next());
+    description == format!("the {kind} `{namespace}/{name}`")
+        || description.contains(&object.to_string())
+        || kind == "Deployment" && hash.is_some_and(|it| !it.contains('-'))
 }
 
 /// Fails unless the workload is as it was installed.
