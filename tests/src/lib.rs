@@ -323,6 +323,8 @@ impl Drop for Bench {
             return;
         }
         // Remove the machines, so that they do not affect other tests. The evidence stays.
+        // `down` waits for a console that is still reverting its faults.
+        let _ = host::capture(&self.command(&["down"], &[]));
         let clean = self.command(&["clean", "--kept"], &[]);
         let cleaned = host::capture(&clean);
         let folder = self.temp.take().map(TempDir::keep).unwrap_or_default();

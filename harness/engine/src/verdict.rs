@@ -148,7 +148,7 @@ impl Engine<'_> {
         }
         let allowed = self.scenario.always.iter().map(|always| {
             let plus = always.except.iter().map(|it| it.plus).max();
-            always.invariant.longest_outage().unwrap_or_default() + plus.unwrap_or_default()
+            always.invariant.allowed_time() + plus.unwrap_or_default()
         });
         // A write that hangs is recorded when its client gives up.
         let write = self.scenario.clients.iter().map(|it| it.timeout).max();
@@ -304,7 +304,7 @@ impl Engine<'_> {
                     if (is_needed || is_added && doubt.obstacle == Obstacle::Cluster)
                         && self.recorder.now() < end =>
                 {
-                    span.progress(doubt.reason)
+                    span.progress(doubt.reason);
                 }
                 audited => return audited,
             }

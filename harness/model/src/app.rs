@@ -18,6 +18,8 @@ pub enum App {
     ApiFromWorker(MachineName),
     /// Writes to the application with this name, from a node or from this host.
     Client(String, Option<MachineName>),
+    /// Reads those writes back all the time, from the same place.
+    Reader(String, Option<MachineName>),
 }
 
 /// A client that sends the same request again and again.
@@ -105,6 +107,7 @@ impl App {
         text.rsplit_once(" from a pod on ")
             .or_else(|| text.rsplit_once(" through the balancer on "))
             .or_else(|| text.strip_prefix("the client of ")?.rsplit_once(" on "))
+            .or_else(|| text.strip_prefix("the reader of ")?.rsplit_once(" on "))
             .map(|(_, machine)| machine)
     }
 
@@ -112,7 +115,9 @@ impl App {
     pub fn machine(&self) -> Option<&MachineName> {
         match self {
             Self::ApiFromWorker(on) => Some(on),
-            Self::Client(_, from) | Self::Probe(Probe { from, .. }) => from.as_ref(),
+            Self::Client(_, from) | Self::Reader(_, from) | Self::Probe(Probe { from, .. }) => {
+                from.as_ref()
+            }
         }
     }
 
@@ -138,6 +143,8 @@ impl fmt::Display for App {
         match self {
             Self::Probe(probe) => probe.fmt(f),
             Self::ApiFromWorker(machine) => write!(f, "the API through the balancer on {machine}"),
+            Self::Reader(name, None) => write!(f, "the reader of {name}"),
+            Self::Reader(name, Some(node)) => write!(f, "the reader of {name} on {node}"),
             Self::Client(name, None) => write!(f, "the client of {name}"),
             Self::Client(name, Some(node)) => write!(f, "the client of {name} on {node}"),
         }

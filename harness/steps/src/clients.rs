@@ -40,7 +40,12 @@ const ADDRESS: Field = Field::optional(
     "Host and port of the application. The client finds them in `$HOST` and `$PORT`",
     text_schema,
 );
-const COMMON: [Field; 4] = [
+const COMMON: [Field; 5] = [
+    Field::optional(
+        "read-address: db-ro.default.svc:5432",
+        "Host and port of the reads for `staleness-below`. Default: those of the writes",
+        text_schema,
+    ),
     Field::optional(
         "from: workers",
         "Nodes that have a client each. Default: this host has one",
@@ -184,6 +189,7 @@ fn decode_one(
         name: name.to_owned(),
         kind,
         address,
+        read_address: fields.read("read-address", problems, decode_address),
         from: from.unwrap_or_default(),
         rate: rate.unwrap_or(DEFAULT_WRITES),
         timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
@@ -192,6 +198,12 @@ fn decode_one(
     if let Some((problem, fix)) = cannot_reach(&spec, fields.get("from").is_some(), scope) {
         let at = node.get("address").or(node.get(key))?;
         problems.error(&at.place, problem).fix(fix);
+    } else if let Some((problem, fix)) =
+        cannot_reach(&spec.for_reads(), fields.get("from").is_some(), scope)
+    {
+        problems
+            .error(&node.get("read-address")?.place, problem)
+            .fix(fix);
     }
     Some(spec)
 }
@@ -424,6 +436,13 @@ impl written::Clients {
         self.with("from", nodes.into())
     }
 
+    /// Reads from this `HOST:PORT` during the steps, for a limit on staleness.
+    ///
+    /// YAML: `{ redis: "redis://master1", read-address: "master2:6379" }`
+    pub fn read_address(self, address: &str) -> Self {
+        self.with("read-address", address)
+    }
+
     /// Takes the password from a key of a Secret. Write `NAMESPACE/NAME` for one outside the
     /// `default` namespace.
     ///
@@ -463,6 +482,7 @@ mod tests {
             Clients::command("cat", "master1:30700"),
             Clients::image("kv-client:dev", "kv.default.svc:7000", Target::Workers),
             Clients::redis("redis://cache.default.svc").from(Target::Workers),
+            redis().read_address("master2:6379"),
             redis().password_from("cache", "password"),
             redis().rate(Rate::per_second(200)),
             redis().timeout(Duration::from_secs(30)),

@@ -14,6 +14,9 @@ pub const LIMITS: [(&str, &[&str]); 7] = [
         &[
             "none-lost",
             "refused-absent",
+            "none-repeated",
+            "one-primary",
+            "staleness-below",
             "outage-below",
             "latency-p99-below",
         ],

@@ -81,11 +81,20 @@ impl Limit<'_> {
         if self.key == "none-crashed" {
             return self.crashes();
         }
-        let clients = self.log.clients(self.subject, &self.entry[self.subject])?;
+        let mut clients = self.log.clients(self.subject, &self.entry[self.subject])?;
+        for client in clients.iter_mut().filter(|_| self.key == "staleness-below") {
+            client.name = client.name.replace("the client", "the reader");
+        }
         let is_statistic = matches!(self.key, "error-share-below" | "latency-p99-below");
         let mut value: f64 = 0.0;
         let mut evidence = Evidence::Complete;
         let mut has_requests = false;
+        let mut has_new_reads = false;
+        let first_write = self
+            .opposite()
+            .acknowledged()
+            .first()
+            .map_or(FOREVER, |it| it.1.end);
         for client in &clients {
             let traffic = self.traffic(client)?;
             // The lenient reading has the fewest requests that do harm, and the most that help.
@@ -116,6 +125,16 @@ impl Limit<'_> {
                     let is_too_short = self.is_lenient && longest < MIN_OUTAGE + self.favor();
                     Some(if is_too_short { 0.0 } else { longest })
                 }
+                "staleness-below" => {
+                    has_new_reads |= helping
+                        .iter()
+                        .any(|it| it.ok && it.time.start + self.favor() >= first_write);
+                    if !self.is_lenient && self.is_still_behind(client) {
+                        evidence = evidence.max(Evidence::Pending);
+                    }
+                    Some(self.staleness(client, &traffic))
+                }
+                "one-primary" => self.split_brains(&clients),
                 _ => self.wrong_writes(),
             };
             match own {
@@ -123,7 +142,9 @@ impl Limit<'_> {
                 None => evidence = Evidence::Missing,
             }
         }
-        if self.is_about_outages() && !has_requests {
+        if self.is_about_outages() && !has_requests
+            || self.key == "staleness-below" && !has_new_reads
+        {
             evidence = Evidence::Missing;
         }
         if self.subject == "watch" && !self.is_lenient && !self.watch_has_caught_up() {
@@ -290,6 +311,76 @@ impl Limit<'_> {
             && at(last) >= self.log.steps_ended()
     }
 
+    fn staleness(&self, reader: &Client, traffic: &Traffic) -> f64 {
+        let window = self.window();
+        let reads = self.log.all("stale-read").iter().filter(|it| {
+            let time = Period::new(float(&it["began"]), at(it));
+            it["reader"] == reader.name
+                && window.contains(time.start)
+                && window.contains(time.end)
+                && !traffic.left_out.touch(time)
+        });
+        reads
+            .map(|it| float(&it["began"]) - float(&it["acknowledged"]))
+            .fold(0.0, f64::max)
+    }
+
+    fn is_still_behind(&self, reader: &Client) -> bool {
+        self.log.all("stale-read").iter().any(|it| {
+            it["reader"] == reader.name
+                && at(it) >= self.log.measured().end - 1.0
+                && float(&it["acknowledged"]) <= self.log.steps_ended()
+        })
+    }
+
+    /// The primary and the time of each acknowledged write to the application, in the order of their ends.
+    fn acknowledged(&self) -> Vec<(&Json, Period)> {
+        let window = self.window();
+        let writes =
+            self.log.all("client-write").iter().filter(|it| {
+                it["of"] == self.entry["writes"]["of"] && it["outcome"] == "acknowledged"
+            });
+        let writes = writes.map(|it| {
+            (
+                &it["server"],
+                Period::new(at(it) - float(&it["latency-ms"]) / 1e3, at(it)),
+            )
+        });
+        writes
+            .filter(|(_, it)| window.contains(it.start) && window.contains(it.end))
+            .collect()
+    }
+
+    /// Looks for a write of one primary between two of another. The lenient reading needs all three within
+    /// two seconds, and counts one split at most. None if a primary is unknown.
+    fn split_brains(&self, clients: &[Client]) -> Option<f64> {
+        let mut writes = self.acknowledged();
+        let blind = clients
+            .iter()
+            .fold(self.log.stalls(), |all, it| all.and(&self.faults.off(it)))
+            .widened(self.favor());
+        writes.retain(|(_, it)| !self.is_lenient || !blind.touch(*it));
+        let mut count = 0.0;
+        for (index, (primary, time)) in writes.iter().enumerate() {
+            primary.as_str()?;
+            let is_near =
+                |it: &&(&Json, Period)| !self.is_lenient || (it.1.end - time.end).abs() < 1.0;
+            let before =
+                writes[..index].iter().rev().take_while(is_near).find(|it| {
+                    it.0 != *primary && (!self.is_lenient || it.1.end + 1e-3 < time.start)
+                });
+            let mut later = writes[index..].iter().take_while(is_near);
+            if before.is_some_and(|before| {
+                later.any(|it| {
+                    it.0 == before.0 && (!self.is_lenient || it.1.start > time.end + 1e-3)
+                })
+            }) {
+                count = if self.is_lenient { 1.0 } else { count + 1.0 };
+            }
+        }
+        Some(count)
+    }
+
     /// None if nobody has read the writes back after the last step.
     fn wrong_writes(&self) -> Option<f64> {
         let judged = at(self.log.last("judged"));
@@ -310,6 +401,7 @@ impl Limit<'_> {
             "none-lost" => Some(
                 float(&audit["lost"]) + float(&audit["disordered"]) + float(&audit["leftover"]),
             ),
+            "none-repeated" => audit["repeated"].as_f64(),
             _ => audit["refused-present"].as_f64(),
         }
     }

@@ -70,7 +70,12 @@ impl Log {
         for line in lines.lines() {
             if let Some((client, request)) = request(line, !log.all("measured").is_empty()) {
                 log.requests.entry(client).or_default().push(request);
-            } else if let Ok(event) = serde_json::from_str::<Json>(line) {
+                // Its primary matters too.
+                if !line.contains("client-write") {
+                    continue;
+                }
+            }
+            if let Ok(event) = serde_json::from_str::<Json>(line) {
                 let kind = text(&event["kind"]).to_owned();
                 log.events.entry(kind).or_default().push(event);
             }

@@ -44,11 +44,21 @@ fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault() {
 }
 
 #[test]
-fn a_killed_etcd_machine_is_named() {
-    let run = assert_fails(
-        "etcd-machine-killed.yaml",
-        &["step 3", "expect etcd healthy with 3 members", "etcd2"],
-    );
+fn an_etcd_machine_that_is_cut_off_gives_stale_reads_and_a_killed_one_is_named() {
+    let bench = Bench::new(QUORATE);
+    let killed = fixture("etcd-machine-killed.yaml");
+    bench.up(&killed);
+    bench
+        .run(&fixture("clients/stale.yaml"), &[])
+        .assert_known_failure()
+        .assert_reason(&["the reader of serializable was", "behind"]);
+    let run = bench.run(&killed, &[]);
+    bench.down();
+    run.assert(Verdict::Failed).assert_reason(&[
+        "step 3",
+        "expect etcd healthy with 3 members",
+        "etcd2",
+    ]);
     assert!(
         !run.reason().contains("on etcd1") && !run.reason().contains("on etcd3"),
         "{}",

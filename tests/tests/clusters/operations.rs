@@ -2,7 +2,7 @@
 //! runs at the end.
 
 use quorate_model::event::{EventKind, Verdict};
-use quorate_scenarios::{Bench, Finished, fixture, workspace};
+use quorate_scenarios::{Bench, fixture, workspace};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 const DOCKER: [&str; 2] = ["--provider", "docker"];

@@ -3,7 +3,9 @@
 use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 
-use super::world::Trouble::{ApiDown, AppDown, NotReady, ScriptsFail, TestsFail};
+use super::world::Trouble::{
+    ApiDown, AppDown, NotReady, ReplicaStuck, ScriptsFail, TestsFail, TwoPrimaries, WriteRepeated,
+};
 use super::{assert_verdict, events, scenario};
 use crate::scenario::Scenario;
 
@@ -158,4 +160,29 @@ fn an_invariant_about_an_object_that_a_command_creates_applies_once_it_is_true()
     let text = "always: [{ object: cluster/db, has: condition=Ready, except: { during: start-up } }]\nsteps: [{ run: { command: sleep 30, within: 1m } }]";
     assert_verdict(text, &[(0.0..15.0, TestsFail)], Passed, "");
     assert_verdict(text, &[(20.0..25.0, TestsFail)], Failed, "at all times");
+}
+
+#[test]
+fn stale_reads_duplicates_and_two_primaries_each_fail_their_own_limit() {
+    let text = "
+        clients: { db: { redis: 'redis://db.default.svc', from: workers } }
+        always: [writes: { of: db, none-lost: true, none-repeated: true, one-primary: true, staleness-below: 8s }]
+        steps: [hold: 30s]";
+    for (trouble, verdict, reason) in [
+        ((5.0..11.0, ReplicaStuck), Passed, ""),
+        ((5.0..25.0, AppDown), Passed, ""),
+        (
+            (5.0..15.0, ReplicaStuck),
+            Failed,
+            "behind (limit 8s): write 7",
+        ),
+        // It reaches the limit only after the last step.
+        ((29.0..99.0, ReplicaStuck), Failed, "behind (limit 8s)"),
+        ((5.0..6.0, TwoPrimaries), Failed, "two primaries of db"),
+        ((FOREVER, WriteRepeated), Failed, "more than once"),
+    ] {
+        assert_verdict(text, &[trouble], verdict, reason);
+    }
+    let error = scenario(&text.replace("workers", "worker1")).unwrap_err();
+    assert!(error.contains("a single client"), "{error}");
 }

@@ -13,7 +13,7 @@ use crate::Inspection;
 const KNOWN: &str = ", known-failure: 'https://example.com/1'";
 
 /// `#` stands for the number of the limit.
-pub(super) const LIMITS: [&str; 25] = [
+pub(super) const LIMITS: [&str; 28] = [
     "api: { outage-below: #s }",
     "api: { outage-below: #s, connection: reused }",
     "api: { outage-below: #s, from: worker1 }",
@@ -33,6 +33,9 @@ pub(super) const LIMITS: [&str; 25] = [
     "writes: { of: db, outage-below: #s, refused-absent: true, none-lost: true }",
     "writes: { of: db, none-lost: true }",
     "writes: { of: db, refused-absent: true }",
+    "writes: { of: db, none-repeated: true }",
+    "writes: { of: db, one-primary: true }",
+    "writes: { of: db, staleness-below: #s }",
     "watch: { outage-below: #s }",
     "watch: { none-missed: true }",
     "watch: { none-repeated: true }",
@@ -65,7 +68,7 @@ const FALSE_CHECKS: [&str; 5] = [
     "not: { controllers: working }",
 ];
 
-const TROUBLES: [Trouble; 22] = [
+const TROUBLES: [Trouble; 25] = [
     Trouble::ApiDown,
     Trouble::ApiDown,
     Trouble::ApiFrozen,
@@ -79,6 +82,9 @@ const TROUBLES: [Trouble; 22] = [
     Trouble::WatchErrs,
     Trouble::WriteLost,
     Trouble::RefusedPresent,
+    Trouble::WriteRepeated,
+    Trouble::ReplicaStuck,
+    Trouble::TwoPrimaries,
     Trouble::WritesUnlisted,
     Trouble::Exits("worker1"),
     Trouble::Exits("master2"),
@@ -285,7 +291,7 @@ impl Generator {
         let trouble = self.pick(&TROUBLES);
         let start = f64::from(self.0.random_range(0..24)) / 2.0 + 0.1;
         let seconds = match trouble {
-            Trouble::WriteLost | Trouble::RefusedPresent => 1000.0,
+            Trouble::WriteLost | Trouble::RefusedPresent | Trouble::WriteRepeated => 1000.0,
             _ if self.one_in(80) => 1000.0,
             _ if self.one_in(20) => 36.0,
             _ => self.pick(&[0.25, 1.25, 2.5, 3.75, 5.25, 7.5, 12.0]),

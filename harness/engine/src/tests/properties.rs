@@ -234,6 +234,9 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
         Invariant::WatchNoneRepeated => watch.repeated > 0,
         Invariant::WritesNoneLost(_)
         | Invariant::RefusedAbsent(_)
+        | Invariant::WritesNoneRepeated(_)
+        | Invariant::OnePrimary(_)
+        | Invariant::StalenessBelow(..)
         | Invariant::NoneCrashed
         | Invariant::Stays(_) => false,
     }

@@ -57,6 +57,12 @@ pub(super) enum Trouble {
     Exits(&'static str),
     /// An application has stored a write that it has refused.
     RefusedPresent,
+    /// An application has stored a write twice.
+    WriteRepeated,
+    /// Readers get no new writes.
+    ReplicaStuck,
+    /// The client on worker2 has another primary than the rest.
+    TwoPrimaries,
     /// The long watch delivers nothing.
     WatchStalls,
     /// The long watch misses a write, and repeats another one.
@@ -111,6 +117,8 @@ pub(super) struct Script<'a> {
     scenario: &'a Scenario,
     /// The clients of its applications.
     clients: &'a [App],
+    /// When readers last got new writes.
+    replicated: Cell<f64>,
     timeline: &'a Timeline,
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
@@ -142,9 +150,25 @@ impl<'a> Script<'a> {
         recorder: &'a Recorder,
         cancel: &'a CancellationToken,
     ) -> Self {
+        let mut clients = Vec::new();
+        for spec in &scenario.clients {
+            clients.extend(spec.clients());
+            if scenario
+                .always
+                .iter()
+                .any(|it| it.invariant.needs_readers(&spec.name))
+            {
+                clients.extend(
+                    spec.places()
+                        .into_iter()
+                        .map(|it| App::Reader(spec.name.clone(), it)),
+                );
+            }
+        }
         Self {
             scenario,
-            clients: Vec::from_iter(scenario.clients.iter().flat_map(|it| it.clients())).leak(),
+            clients: clients.leak(),
+            replicated: Cell::default(),
             timeline,
             recorder,
             cancel,
@@ -345,7 +369,7 @@ impl<'a> Script<'a> {
             .borrow()
             .clone()
             .into_iter()
-            .filter(|app| !matches!(app, App::Client(..)))
+            .filter(|app| !matches!(app, App::Client(..) | App::Reader(..)))
             .chain(self.clients)
             .map(Client::App);
         for client in [Client::Api, Client::Writer].into_iter().chain(apps) {
@@ -362,7 +386,7 @@ impl<'a> Script<'a> {
                 }
                 Client::App(app) if app.is_reused() => tick.is_multiple_of(4),
                 Client::App(app)
-                    if (app.is_in_pod() || matches!(app, App::Client(..)))
+                    if (app.is_in_pod() || matches!(app, App::Client(..) | App::Reader(..)))
                         && self.has(Trouble::ScriptsFail) =>
                 {
                     self.recorder.record(EventKind::Unsent {
@@ -392,7 +416,7 @@ impl<'a> Script<'a> {
         waited: f64,
         number: usize,
     ) -> Option<Result<(), &'static str>> {
-        let is_app = matches!(client, Client::App(app) if !app.address().is_empty() || matches!(app, App::Client(..)));
+        let is_app = matches!(client, Client::App(app) if !app.address().is_empty() || matches!(app, App::Client(..) | App::Reader(..)));
         let is_cut_off =
             matches!(client, Client::App(App::Client(_, Some(on))) if !self.can_write(on));
         Some(match () {
@@ -417,6 +441,22 @@ impl<'a> Script<'a> {
         })
     }
 
+    fn record_staleness(&self, reader: &App, has_read: bool) {
+        let began = self.recorder.now();
+        if !self.has(Trouble::ReplicaStuck) {
+            self.replicated.set(began);
+        } else if has_read {
+            self.recorder
+                .record(EventKind::StaleRead(quorate_model::event::StaleRead {
+                    reader: reader.to_string(),
+                    began,
+                    write: 7,
+                    writer: "a client".to_owned(),
+                    acknowledged: self.replicated.get(),
+                }));
+        }
+    }
+
     fn record_request(
         &self,
         client: Client<'_>,
@@ -427,6 +467,9 @@ impl<'a> Script<'a> {
         let ok = answer.is_ok();
         let error = answer.err().map(str::to_owned);
         let latency_ms = waited * 1e3;
+        if let Client::App(reader @ App::Reader(..)) = client {
+            self.record_staleness(reader, ok);
+        }
         self.recorder.record(match client {
             Client::Api => {
                 let masters = self
@@ -469,8 +512,13 @@ impl<'a> Script<'a> {
                 } else {
                     WriteOutcome::Unknown
                 },
-                latency_ms,
-                server: None,
+                // A write without any latency stands for one whose start is unknown.
+                latency_ms: latency_ms.max(0.001),
+                server: ok.then(|| {
+                    let is_split = self.has(Trouble::TwoPrimaries)
+                        && from.as_ref().is_some_and(|it| it.as_str() == "worker2");
+                    format!("db-{}", u8::from(is_split))
+                }),
                 error,
             },
             Client::App(app) => EventKind::AppSample {
@@ -1042,6 +1090,7 @@ impl World for Script<'_> {
             acknowledged,
             of: of.map(str::to_owned),
             lost,
+            repeated: usize::from(of.is_some() && self.has(Trouble::WriteRepeated)),
             refused_present: usize::from(of.is_some() && self.has(Trouble::RefusedPresent)),
             ..WritesAudit::default()
         };

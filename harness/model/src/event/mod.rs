@@ -344,6 +344,35 @@ pub struct WritesAudit {
     /// Some of those.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused_examples: Vec<String>,
+    /// How many writes an application has stored more than once.
+    #[serde(default)]
+    pub repeated: usize,
+    /// Some of those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repeated_examples: Vec<String>,
+}
+
+/// A read that lacks a write which was acknowledged before the read began. Times are in seconds since the
+/// run started.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct StaleRead {
+    /// The client that has read.
+    pub reader: String,
+    /// When the read began.
+    pub began: f64,
+    /// The number of the oldest such write.
+    pub write: u64,
+    /// The client that has written it.
+    pub writer: String,
+    /// When it was acknowledged.
+    pub acknowledged: f64,
+}
+
+impl StaleRead {
+    /// How old the write was when the read began.
+    pub fn seconds(&self) -> f64 {
+        rounded(self.began - self.acknowledged)
+    }
 }
 
 impl WritesAudit {
@@ -762,6 +791,8 @@ pub enum EventKind {
         /// What went wrong, if anything.
         error: Option<String>,
     },
+    /// A read has missed a write. The [`EventKind::AppSample`] of that read follows.
+    StaleRead(StaleRead),
     /// The writes were compared with what the cluster has stored.
     WritesAudit(WritesAudit),
     /// The watch of all writes through the balancer changed its state, or missed or repeated a

@@ -6,6 +6,7 @@ mod api;
 mod faults;
 pub mod log;
 mod periods;
+mod primaries;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -15,10 +16,11 @@ pub(crate) use faults::ActiveFault;
 use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
 pub use periods::Periods;
+pub use primaries::SplitBrain;
 
 use crate::event::{
-    Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, Test,
-    WritesAudit,
+    Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StaleRead, StreamState,
+    Test, WritesAudit,
 };
 use crate::{App, Doubt, Judgement, Part, Peers, State, Verb};
 
@@ -64,6 +66,8 @@ pub struct History {
     audits: BTreeMap<Option<String>, Seen<WritesAudit>>,
     /// The clients that have written to each application.
     clients: BTreeMap<String, BTreeSet<App>>,
+    /// The reads that have missed a write to an application, in the order in which they ended.
+    pub stale_reads: Vec<Seen<StaleRead>>,
     /// The long watch of these writes.
     pub stream: WatchDeliveries,
     /// The latest test for each check that needs one.
@@ -455,6 +459,7 @@ impl History {
                 self.app_request(event, &client.to_string());
                 self.clients.entry(of.clone()).or_default().insert(client);
             }
+            EventKind::StaleRead(read) => self.stale_reads.push(Seen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {
                 self.audits
                     .insert(audit.of.clone(), Seen::new(event.at, audit));

@@ -6,6 +6,7 @@
 //! every client, over a new connection.
 
 use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
 use std::fs::File;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
@@ -23,8 +24,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::Endpoint;
 use super::writer::{Unread, Write, Writer};
+use super::{Endpoint, reader};
 use crate::probe::chain;
 
 /// The pause before a client is asked again at the start.
@@ -49,6 +50,8 @@ pub struct Application {
     /// Where it was when its clients started.
     pub endpoint: Endpoint,
     writers: Vec<Arc<Writer>>,
+    /// Clients that only read.
+    readers: Vec<Arc<Writer>>,
     /// The next number. Applications share it, because they may share a store.
     next: Arc<AtomicU64>,
     recorder: Recorder,
@@ -72,12 +75,20 @@ impl Application {
             name: name.to_owned(),
             endpoint,
             writers: writers.into_iter().map(Arc::new).collect(),
+            readers: Vec::new(),
             next: Arc::clone(next),
             recorder: recorder.clone(),
             tasks: RefCell::default(),
             crash: watch::Sender::default(),
             lag: Cell::new(1),
         }
+    }
+
+    /// Adds clients that read all the time, to find stale reads.
+    #[must_use]
+    pub fn read_by(mut self, readers: Vec<Writer>) -> Self {
+        self.readers = readers.into_iter().map(Arc::new).collect();
+        self
     }
 
     /// Starts the clients, and waits until each has read and written. Their logs go into `folder`.
@@ -99,9 +110,17 @@ impl Application {
             self.spawn(writer, folder)?;
         }
         tokio::select! {
-            why = self.crashed() => Err(why),
-            () = self.await_first_writes(span) => Ok(()),
+                    why = self.crashed() => return Err(why),
+        () = self.await_first_writes(span) => {}
         }
+        for client in &self.readers {
+            let client = Arc::clone(client);
+            let writers = self.writers.clone();
+            self.supervise(client.name(), async move {
+                reader::run(&client, &writers).await
+            });
+        }
+        Ok(())
     }
 
     fn spawn(&self, writer: &Arc<Writer>, folder: &Path) -> Result<(), String> {
@@ -113,22 +132,29 @@ impl Application {
         self.recorder.log_file(path, FileRole::Log, node);
         let writer = Arc::clone(writer);
         let next = Arc::clone(&self.next);
+        self.supervise(writer.name(), async move { writer.run(&next, log).await });
+        Ok(())
+    }
+
+    /// Runs the client with this name in the background, and notes its crash.
+    fn supervise(
+        &self,
+        name: String,
+        run: impl Future<Output = Result<Infallible, String>> + Send + 'static,
+    ) {
         let crash = self.crash.clone();
         self.tasks.borrow_mut().spawn(async move {
-            let run = AssertUnwindSafe(writer.run(&next, log));
-            let Err(why) = run
-                .catch_unwind()
-                .await
-                .unwrap_or_else(|_| Err(format!("{} has panicked", writer.name())));
+            let ended = AssertUnwindSafe(run).catch_unwind().await;
+            let Err(why) = ended.unwrap_or_else(|_| Err(format!("{name} has panicked")));
             crash.send_replace(Some(why));
         });
-        Ok(())
     }
 
     /// Waits until each client finds a write of its own. One that reads from another place than it
     /// writes to would seem to lose everything.
     async fn await_first_writes(&self, span: &Span) {
-        for writer in &self.writers {
+        let themselves = self.writers.iter().zip(&self.writers);
+        for (writer, reader) in themselves.chain(self.writers.iter().zip(&self.readers)) {
             loop {
                 sleep(PAUSE).await;
                 let first = writer.writes().iter().copied().find(is_acknowledged);
@@ -137,7 +163,7 @@ impl Application {
                     span.progress(format!("{} cannot write: {why}", writer.name()));
                     continue;
                 };
-                match self.read(writer).await {
+                match self.read(reader).await {
                     Ok(found) if self.finds_any(writer, &found) => break,
                     Ok(_) => span.progress(format!(
                         "{} does not find what it has written, such as {}",
@@ -232,12 +258,15 @@ impl Application {
         let mut reads = reads.into_iter();
         let first = reads.next().transpose()?.unwrap_or_default();
         let mut found = Found {
+            repeated: repeated(&first).collect(),
             by_all: first.clone(),
             by_any: first,
         };
         for read in reads {
             let read = read?;
             found.by_all.retain(|it| read.binary_search(it).is_ok());
+            found.repeated.extend(repeated(&read));
+            found.repeated.sort_unstable();
             found.by_any.extend(read);
             found.by_any.sort_unstable();
             found.by_any.dedup();
@@ -256,6 +285,10 @@ impl Application {
             let mut losses: Vec<Loss> = Vec::new();
             let mut follows_loss = false;
             for write in &writer.writes()[..*ended] {
+                if is_among(write, &found.repeated) {
+                    audit.repeated += 1;
+                    add_example(&mut audit.repeated_examples, write);
+                }
                 match write.outcome {
                     WriteOutcome::Acknowledged => {
                         let is_lost = !is_among(write, &found.by_all);
@@ -303,6 +336,15 @@ impl Application {
 struct Found {
     by_all: Vec<u64>,
     by_any: Vec<u64>,
+    /// Those that one client has found more than once.
+    repeated: Vec<u64>,
+}
+
+fn repeated(sorted: &[u64]) -> impl Iterator<Item = u64> {
+    sorted
+        .windows(2)
+        .filter(|it| it[0] == it[1])
+        .map(|it| it[0])
 }
 
 fn is_acknowledged(write: &Write) -> bool {

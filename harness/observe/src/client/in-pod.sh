@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts the program of a client's pod once more inside that pod, as `kubectl exec` would: in-pod.sh APPLICATION HOST
+# Starts the program of a client's pod once more inside that pod, as `kubectl exec` would: in-pod.sh APPLICATION HOST PORT
 # The API is not involved, because a fault may cut this node off from it. Exits with 255 if there is no such pod.
 set -uo pipefail
 while read -r environment; do
@@ -19,7 +19,7 @@ nsenter=$(command -v nsenter) || exit
   # Passwords must not appear in a command line.
   mapfile -t inherited < <(compgen -e)
   export -n "${inherited[@]}"
-  export -- "${variables[@]}" HOST="$2" 2> /dev/null
+  export -- "${variables[@]}" HOST="$2" PORT="$3" 2> /dev/null
   exec "$nsenter" --target "${found#/proc/}" --mount --uts --ipc --net --pid --root --wd --setuid "$user" --setgid "$group" -- "${words[@]}"
 ) < <(cat 2> /dev/null; kill -KILL 0)
 status=$?

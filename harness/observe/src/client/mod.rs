@@ -3,13 +3,15 @@
 //!
 //! A [`Client`] talks to one kind of store: `postgres`, `redis`, or the user's own `program`. A
 //! `writer` keeps one busy and remembers the outcomes. An `application` has a writer for each node,
-//! and compares what it finds with their outcomes. A `tunnel` makes connections come from a node.
+//! and compares what it finds with their outcomes. A `reader` does that all the time.
+//! A `tunnel` makes connections come from a node.
 //!
 //! Pauses and losses are judged like those of the writes to the API, in the crate `steps`.
 
 mod application;
 mod postgres;
 mod program;
+mod reader;
 mod redis;
 mod spec;
 #[cfg(test)]
@@ -35,8 +37,8 @@ pub type ReadError = Box<dyn std::error::Error + Send + Sync>;
 /// A client of your application that stores numbers.
 ///
 /// Connect in the first call, keep the connection open, and connect again after an error. If a call
-/// takes too long, Quorate drops the client and creates a new one. It also creates a new one for
-/// each read.
+/// takes too long, Quorate drops the client and creates a new one. It also creates a new one to
+/// read all writes back.
 ///
 /// Clients run on the thread that observes the cluster, so they must not block.
 pub trait Client: Send + 'static {

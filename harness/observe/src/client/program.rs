@@ -38,7 +38,16 @@ pub fn in_pod(name: &str, node: MachineName, fleet: Arc<Fleet>) -> Factory {
     let name = name.to_owned();
     Factory(Arc::new(move |endpoint: Endpoint| {
         let script = include_str!("in-pod.sh");
-        let words = ["bash", "-c", script, "in-pod.sh", &name, &endpoint.host];
+        let port = endpoint.port.to_string();
+        let words = [
+            "bash",
+            "-c",
+            script,
+            "in-pod.sh",
+            &name,
+            &endpoint.host,
+            &port,
+        ];
         let command = match fleet.ssh(&node) {
             Ok(ssh) => Ok(ssh.command(words).label("its program")),
             Err(error) => Err(error.to_string()),

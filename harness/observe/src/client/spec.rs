@@ -18,6 +18,8 @@ pub struct ClientSpec {
     pub kind: Kind,
     /// Where the application listens, if the scenario says so.
     pub address: Option<Address>,
+    /// Where they read during the steps, if not at `address`.
+    pub read_address: Option<Address>,
     /// The nodes that have a client. Without any, this host has one.
     pub from: Vec<MachineName>,
     /// The most writes that each client sends in a second.
@@ -78,9 +80,23 @@ impl ClientSpec {
         self.places().into_iter().map(client).collect()
     }
 
+    /// The same clients at the address that they read from during the steps.
+    #[must_use]
+    pub fn for_reads(&self) -> Self {
+        Self {
+            address: self.read_address.clone().or(self.address.clone()),
+            ..self.clone()
+        }
+    }
+
     /// Whether its clients look up names in the cluster's DNS.
     pub fn needs_dns(&self) -> bool {
-        matches!(self.kind, Kind::Image) && self.address.iter().any(Address::is_in_cluster)
+        matches!(self.kind, Kind::Image)
+            && self
+                .address
+                .iter()
+                .chain(&self.read_address)
+                .any(Address::is_in_cluster)
     }
 
     /// The name of the table or the key that a run writes to.

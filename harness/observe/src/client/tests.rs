@@ -1,6 +1,5 @@
 //! Clients of stores that misbehave in one way each.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,7 +13,7 @@ use tokio::time::sleep;
 
 use super::*;
 
-type Numbers = Arc<Mutex<BTreeSet<u64>>>;
+type Numbers = Arc<Mutex<Vec<u64>>>;
 /// What a store does with a number: whether it keeps it, and what it answers, if anything.
 type Behavior = fn(u64) -> (bool, Option<Outcome>);
 
@@ -39,7 +38,7 @@ impl Client for Store {
     }
 
     async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
-        Ok(self.numbers.lock().unwrap().iter().copied().collect())
+        Ok(self.numbers.lock().unwrap().clone())
     }
 }
 
@@ -60,10 +59,15 @@ struct Bench {
 impl Bench {
     /// A client on worker1, worker2 and so on.
     fn new(factories: &[Factory], rate: u32) -> Self {
+        Self::with_readers(factories, &[], rate)
+    }
+
+    fn with_readers(factories: &[Factory], readers: &[Factory], rate: u32) -> Self {
         let spec = ClientSpec {
             name: "db".to_owned(),
             kind: Kind::Image,
             address: None,
+            read_address: None,
             from: Vec::new(),
             rate,
             timeout: Duration::from_secs(10),
@@ -86,7 +90,8 @@ impl Bench {
                 writers,
                 &Arc::new(AtomicU64::new(1)),
                 &recorder,
-            ),
+            )
+            .read_by((1..).zip(readers).map(writer).collect()),
             recorder,
             folder: tempfile::tempdir().unwrap(),
         }
@@ -206,7 +211,7 @@ async fn a_store_whose_reads_lag_by_twenty_seconds_is_not_accused() {
             let numbers = Arc::clone(&self.0);
             tokio::spawn(async move {
                 sleep(Duration::from_secs(20)).await;
-                numbers.lock().unwrap().insert(number);
+                numbers.lock().unwrap().push(number);
             });
             Outcome::Acknowledged { primary: None }
         }
@@ -310,4 +315,50 @@ async fn a_program_that_ends_or_says_something_else_has_crashed() {
             "{error}"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_is_there_twice_is_found_unless_an_earlier_run_has_made_it() {
+    let numbers = Arc::new(Mutex::new(vec![1, 1]));
+    let bench = Bench::new(
+        &[
+            store(&numbers, |_| (true, OK)),
+            store(&numbers, |_| (true, OK)),
+        ],
+        4,
+    );
+    bench.start().await.unwrap();
+    assert_eq!(bench.audit().await.unwrap().repeated, 0);
+    numbers.lock().unwrap().extend([3, 3]);
+    assert_eq!(bench.audit().await.unwrap().repeated_examples, ["write 3"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_missing_write_that_was_acknowledged_makes_a_read_stale() {
+    let clients = [store(&Numbers::default(), |number| match number {
+        10 => (false, Some(Outcome::Unknown(String::new()))),
+        _ => (number < 20, OK),
+    })];
+    let bench = Bench::with_readers(&clients, &clients, 4);
+    let mut events = bench.recorder.follow();
+    bench.start().await.unwrap();
+    sleep(Duration::from_secs(15)).await;
+    let history = quorate_model::history::History::of(&Vec::from_iter(std::iter::from_fn(|| {
+        events.try_recv().ok()
+    })));
+    assert!(history.stale_reads.iter().all(|it| it.write == 20));
+    assert!((9.5..11.0).contains(&history.stale_reads.last().unwrap().seconds()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_of_another_store_is_a_mistake_and_not_stale() {
+    let [written, other] = [(); 2].map(|()| store(&Numbers::default(), |_| (true, OK)));
+    let error = Bench::with_readers(&[written], &[other], 4)
+        .start()
+        .await
+        .unwrap_err();
+    assert!(
+        error.contains("does not find what it has written"),
+        "{error}"
+    );
 }

@@ -23,7 +23,7 @@ use crate::probe::chain;
 /// Acknowledged writes that follow an event within this many seconds get none.
 const SAMPLE: f64 = 0.2;
 /// The pause after a write that has failed. The next one usually needs a new connection.
-const BACK_OFF: Duration = Duration::from_millis(400);
+pub(super) const BACK_OFF: Duration = Duration::from_millis(400);
 /// The time limit for reading all numbers.
 const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -38,14 +38,14 @@ pub(super) struct Write {
 
 /// One client of an application.
 pub struct Writer {
-    application: String,
+    pub(super) application: String,
     pub(super) node: Option<MachineName>,
     factory: Factory,
     endpoint: Endpoint,
     tunnel: Option<Tunnel>,
     interval: Duration,
-    timeout: Duration,
-    recorder: Recorder,
+    pub(super) timeout: Duration,
+    pub(super) recorder: Recorder,
     /// Oldest first.
     writes: Mutex<Vec<Write>>,
     /// Why its latest write has failed.
@@ -178,7 +178,15 @@ impl Writer {
     /// Reads all numbers over a new connection, and sorts them.
     pub(super) async fn read(&self) -> Result<Vec<u64>, Unread> {
         let limit = self.timeout.max(READ_TIMEOUT * slowness());
-        let mut client = self.new_client();
+        self.read_with(&mut *self.new_client(), limit).await
+    }
+
+    /// The same with a client that may be connected already.
+    pub(super) async fn read_with(
+        &self,
+        client: &mut dyn AnyClient,
+        limit: Duration,
+    ) -> Result<Vec<u64>, Unread> {
         let (obstacle, why) = match self.call(limit, client.read()).await {
             (Some(Ok(Ok(mut numbers))), _) => {
                 numbers.sort_unstable();

@@ -55,7 +55,7 @@ impl AppClients {
                 self.script(app.clone(), address, fleet)
             }
             // They start when the workload is ready.
-            App::Client(..) => return Ok(()),
+            App::Client(..) | App::Reader(..) => return Ok(()),
         };
         let task = AbortOnDropHandle::new(tokio::spawn(client));
         self.tasks().insert(app.clone(), task);

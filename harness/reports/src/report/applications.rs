@@ -1,18 +1,12 @@
 //! What the clients of the user's applications have written, and what became of it.
 
-use quorate_model::event::{Loss, rounded};
-use quorate_model::history::{History, Request, between};
+use quorate_model::event::Loss;
+use quorate_model::history::{History, SplitBrain};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::observed::last_audit;
 use super::requests::{App, Requests};
-
-/// Acknowledgements that are further apart than this many seconds do not show that the server
-/// accepted writes in between.
-const STEADY: f64 = 2.0;
-/// A shorter overlap, in seconds, can come from the time that answers take.
-const OVERLAP: f64 = 1.0;
 
 /// An application that has clients.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -43,24 +37,6 @@ pub struct ReadBack {
     pub refused_present: usize,
 }
 
-/// A time in which two clients were acknowledged by different primaries.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub struct SplitBrain {
-    /// When it began, in seconds since the start of the run.
-    pub start: f64,
-    /// When it ended.
-    pub end: f64,
-    /// The primaries, as the clients name them.
-    pub primaries: [String; 2],
-}
-
-impl SplitBrain {
-    pub(super) fn seconds(&self) -> f64 {
-        rounded(self.end - self.start)
-    }
-}
-
 /// All applications that have clients, with their writes between `from` and `to`.
 pub(super) fn applications(
     history: &History,
@@ -80,9 +56,6 @@ pub(super) fn applications(
                 )?,
             })
         };
-        let terms = history
-            .clients(name)
-            .map(|it| terms(history.app(it), from, to));
         Application {
             name: name.to_owned(),
             clients: history.clients(name).filter_map(client).collect(),
@@ -92,63 +65,10 @@ pub(super) fn applications(
                 losses: audit.losses.clone(),
                 refused_present: audit.refused_present,
             }),
-            split_brains: split_brains(&terms.collect::<Vec<_>>()),
+            split_brains: history.split_brains(name, from, to),
         }
     };
     history.applications().map(application).collect()
-}
-
-/// A time in which one server has acknowledged all writes of a client.
-struct Term<'a> {
-    server: &'a str,
-    start: f64,
-    end: f64,
-}
-
-fn terms<'a>(writes: &'a [Request], from: f64, to: f64) -> Vec<Term<'a>> {
-    let writes: Vec<&Request> = between(writes, from, to).collect();
-    let continues = |one: &&Request, next: &&Request| {
-        one.server == next.server && next.done - one.done <= STEADY
-    };
-    let term = |writes: &[&'a Request]| {
-        Some(Term {
-            server: writes.first()?.server.as_deref()?,
-            start: writes.first()?.done,
-            end: writes.last()?.sent,
-        })
-    };
-    writes.chunk_by(continues).filter_map(term).collect()
-}
-
-fn split_brains(clients: &[Vec<Term<'_>>]) -> Vec<SplitBrain> {
-    let mut overlaps = Vec::new();
-    for (index, terms) in clients.iter().enumerate() {
-        for one in terms {
-            let others = clients[..index].iter().flatten();
-            overlaps.extend(others.filter_map(|other| overlap(one, other)));
-        }
-    }
-    overlaps.sort_by(|one, other| one.start.total_cmp(&other.start));
-    // With more than two clients, several pairs see the same.
-    overlaps.dedup_by(|later, earlier| {
-        let is_same = later.primaries == earlier.primaries && later.start <= earlier.end;
-        if is_same {
-            earlier.end = earlier.end.max(later.end);
-        }
-        is_same
-    });
-    overlaps
-}
-
-fn overlap(one: &Term<'_>, other: &Term<'_>) -> Option<SplitBrain> {
-    let mut primaries = [one.server, other.server].map(str::to_owned);
-    primaries.sort();
-    let both = SplitBrain {
-        start: one.start.max(other.start),
-        end: one.end.min(other.end),
-        primaries,
-    };
-    (one.server != other.server && both.seconds() >= OVERLAP).then_some(both)
 }
 
 #[cfg(test)]
@@ -173,7 +93,7 @@ mod tests {
                         true => WriteOutcome::Acknowledged,
                         false => WriteOutcome::Unknown,
                     },
-                    latency_ms: 0.0,
+                    latency_ms: 0.01,
                     server: is_acknowledged.then(|| server.to_string()),
                     error: None,
                 };
@@ -195,6 +115,7 @@ mod tests {
             split_brains(&["aaaaaaab", "aa--bbbb", "aa-bbbbb"]),
             [(4.0, 7.0)]
         );
+        assert_eq!(split_brains(&["aababa"]), [(3.0, 5.0)]);
         assert_eq!(split_brains(&["aaa--bbb", "aa--bbbb"]), []);
         assert_eq!(split_brains(&["aaaabbbb", "aaabbbbb"]), []);
         assert_eq!(split_brains(&["aa----aa", "a-bbbb-a"]), []);

@@ -19,6 +19,9 @@ use super::{clients, regression};
 
 /// How many problems that Kubernetes reported are shown.
 const WARNINGS: usize = 5;
+/// kubelet reports these whenever its machine starts, so they explain nothing.
+const ROUTINE_WARNINGS: [&str; 2] = ["CgroupV1", "InvalidDiskCapacity"];
+
 /// The label of the line about a known failure.
 pub(super) const KNOWN_BUG: &str = "known bug";
 
@@ -345,7 +348,7 @@ fn warnings(symptom: &Symptom<'_>, from: f64) -> Vec<String> {
             }
             Verdict::Passed | Verdict::Interrupted => false,
         };
-        if is_shown {
+        if is_shown && !ROUTINE_WARNINGS.contains(&reason.as_str()) {
             let message = first_line(message);
             found.push((
                 (!is_named, !pending, Reverse(since)),

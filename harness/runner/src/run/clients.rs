@@ -69,6 +69,7 @@ pub(super) async fn start(
         for spec in specs {
             let endpoint = endpoint(testbed, api, spec, &span).await?;
             let writers = writers(testbed, spec, &endpoint).await?;
+            let readers = readers(testbed, api, spec, &span).await?;
             if !testbed.fleet.is_built() {
                 let entry = Entry::Writes {
                     application: spec.name.clone(),
@@ -76,13 +77,16 @@ pub(super) async fn start(
                 };
                 testbed.folder.enter(&entry).map_err(broken)?;
             }
-            applications.push(Rc::new(Application::new(
-                &spec.name,
-                endpoint,
-                writers,
-                &started.next,
-                &testbed.recorder,
-            )));
+            applications.push(Rc::new(
+                Application::new(
+                    &spec.name,
+                    endpoint,
+                    writers,
+                    &started.next,
+                    &testbed.recorder,
+                )
+                .read_by(readers),
+            ));
         }
         // In the console, an earlier attempt with the same name may have failed.
         let replaced = Vec::from_iter(
@@ -234,6 +238,25 @@ async fn writers(testbed: &Testbed, spec: &ClientSpec, endpoint: &Endpoint) -> R
         ));
     }
     Ok(writers)
+}
+
+/// The clients that read all the time, if a limit needs them.
+async fn readers(
+    testbed: &Testbed,
+    api: &Client,
+    spec: &ClientSpec,
+    span: &Span,
+) -> Result<Vec<Writer>> {
+    if !testbed
+        .scenario
+        .always
+        .iter()
+        .any(|it| it.invariant.needs_readers(&spec.name))
+    {
+        return Ok(Vec::new());
+    }
+    let spec = &spec.for_reads();
+    writers(testbed, spec, &endpoint(testbed, api, spec, span).await?).await
 }
 
 fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> Result<Factory> {

@@ -5,7 +5,7 @@ use quorate_model::text::quoted;
 use quorate_model::{App, MachineName, Role, Target};
 use quorate_syntax::table::{Field, Table, Words, number_schema, text_schema};
 use quorate_syntax::{
-    MapEntry, Node, Problems, Scope, Value, did_you_mean, duration, name, share, target, text,
+    Node, Problems, Scope, did_you_mean, duration, flow, name, share, target, text,
 };
 use serde_json::{Value as Json, json};
 
@@ -40,6 +40,21 @@ const REFUSED_ABSENT: Field = Field::optional(
     true_schema,
 );
 
+const NONE_REPEATED: Field = Field::optional(
+    "none-repeated: true",
+    "With `of`: no write is stored more than once",
+    true_schema,
+);
+const ONE_PRIMARY: Field = Field::optional(
+    "one-primary: true",
+    "With `of`: two primaries never acknowledge writes at the same time",
+    true_schema,
+);
+const STALENESS: Field = Field::optional(
+    "staleness-below: 5s",
+    "With `of`: no read misses a write that was acknowledged this long before the read began",
+    duration::schema,
+);
 const FROM: Field = Field::optional(
     "from: worker1",
     "Nodes that have a client each, in a pod. A node that is off sends nothing. Default: this host has one",
@@ -198,7 +213,17 @@ pub(super) static WRITES: Shape = Shape {
     },
     limits: Table {
         what: "`writes`",
-        fields: &[NONE_LOST, REFUSED_ABSENT, OUTAGE, LATENCY, OF, WRITERS],
+        fields: &[
+            NONE_LOST,
+            REFUSED_ABSENT,
+            NONE_REPEATED,
+            ONE_PRIMARY,
+            STALENESS,
+            OUTAGE,
+            LATENCY,
+            OF,
+            WRITERS,
+        ],
     },
 };
 
@@ -285,7 +310,7 @@ pub(super) fn check_nesting(node: &Node, problems: &mut Problems) -> Option<()> 
     if all.iter().any(|it| !shape.check.has(&it.key)) {
         all.retain(|it| it.key != "is");
     }
-    let all: Vec<String> = all.iter().map(in_one_line).collect();
+    let all: Vec<String> = all.iter().map(flow::entry).collect();
     problems
         .error(
             &first.place,
@@ -293,14 +318,6 @@ pub(super) fn check_nesting(node: &Node, problems: &mut Problems) -> Option<()> 
         )
         .fix(format!("write `{}: {{ {} }}`", client.key, all.join(", ")));
     None
-}
-
-fn in_one_line(MapEntry { key, value, .. }: &MapEntry) -> String {
-    match &value.value {
-        Value::Scalar(text) if text.contains([':', ',']) => format!("{key}: {text:?}"),
-        Value::Scalar(text) => format!("{key}: {text}"),
-        _ => format!("{key}: …"),
-    }
 }
 
 /// Reads the nodes of clients that run from the first step on.

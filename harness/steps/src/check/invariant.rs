@@ -68,6 +68,12 @@ pub enum Invariant {
     WritesNoneLost(Traffic),
     /// This application has stored no write that it has refused.
     RefusedAbsent(Traffic),
+    /// This application has stored no write more than once.
+    WritesNoneRepeated(Traffic),
+    /// Two primaries of this application never acknowledge writes at the same time.
+    OnePrimary(Traffic),
+    /// These readers miss no write that was acknowledged this long before.
+    StalenessBelow(Traffic, Duration),
     /// The watch through the balancer delivers every acknowledged write.
     WatchNoneMissed,
     /// The watch through the balancer delivers nothing twice.
@@ -108,11 +114,19 @@ pub enum Traffic {
     Watch,
     /// Attempts to use an application.
     App(App),
-    /// The writes of these clients to the application with this name.
+    /// These clients of the application with this name.
     Clients(String, Vec<App>),
     /// The same requests from several nodes, with a name for all of them.
     Several(String, Vec<App>),
 }
+
+/// The limits that are about all clients of an application.
+const OF_APPLICATIONS: [&str; 4] = [
+    "refused-absent",
+    "none-repeated",
+    "one-primary",
+    "staleness-below",
+];
 
 static TRUE: Words<()> = Words {
     what: "`true`",
@@ -213,7 +227,9 @@ pub fn examples() -> Vec<String> {
             .map(|it| format!("{}, ", it.example))
             .chain([String::new()])
         {
-            for limit in limits(table).filter(|it| it.name != "refused-absent") {
+            for limit in limits(table)
+                .filter(|it| key.name != "writes" || !OF_APPLICATIONS.contains(&it.name))
+            {
                 examples.push(format!(
                     "{}: {{ {required}{client}{} }}",
                     key.name, limit.example
@@ -381,7 +397,7 @@ fn decode_writers(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -
     let Some(of) = fields.get("of") else {
         refuse(
             fields,
-            &["from", "refused-absent"],
+            &[&["from"][..], &OF_APPLICATIONS].concat(),
             "this works only for writes to an application",
             "add `of`, or remove it",
             problems,
@@ -401,7 +417,7 @@ fn decode_writers(fields: &Fields<'_>, scope: &Scope, problems: &mut Problems) -
     };
     refuse(
         fields,
-        &["none-lost", "refused-absent"],
+        &[&["none-lost"][..], &OF_APPLICATIONS].concat(),
         "this applies to the writes of all clients",
         "give it an entry of its own, without `from`",
         problems,
@@ -476,6 +492,25 @@ fn decode_limit(
             TRUE.decode(node, problems)?;
             Invariant::RefusedAbsent(on)
         }
+        "none-repeated" if on != Traffic::Watch => {
+            TRUE.decode(node, problems)?;
+            Invariant::WritesNoneRepeated(on)
+        }
+        "one-primary" => {
+            TRUE.decode(node, problems)?;
+            if matches!(&on, Traffic::Clients(_, all) if all.len() == 1) {
+                problems
+                    .error(
+                        &node.place,
+                        "a single client stays with its primary, and would not see a second one",
+                    )
+                    .fix("give the application several under `clients`, as with `from: nodes`");
+            }
+            Invariant::OnePrimary(on)
+        }
+        "staleness-below" => {
+            Invariant::StalenessBelow(on.readers(), duration::decode(node, problems)?)
+        }
         "none-crashed" => TRUE
             .decode(node, problems)
             .map(|()| Invariant::NoneCrashed)?,
@@ -513,7 +548,10 @@ impl Invariant {
             | Self::ErrorShareBelow(on, _)
             | Self::LatencyBelow(on, _)
             | Self::WritesNoneLost(on)
-            | Self::RefusedAbsent(on) => Some(on),
+            | Self::RefusedAbsent(on)
+            | Self::WritesNoneRepeated(on)
+            | Self::OnePrimary(on)
+            | Self::StalenessBelow(on, _) => Some(on),
             Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
             Self::NoneCrashed | Self::Stays(_) => None,
         }
@@ -538,6 +576,8 @@ impl Invariant {
             self,
             Self::WritesNoneLost(_)
                 | Self::RefusedAbsent(_)
+                | Self::WritesNoneRepeated(_)
+                | Self::OnePrimary(_)
                 | Self::WatchNoneMissed
                 | Self::WatchNoneRepeated
         )
@@ -545,7 +585,20 @@ impl Invariant {
 
     /// Whether it needs the writes to this application, or to the API, to be read back.
     pub fn needs_audit(&self, of: Option<&str>) -> bool {
-        matches!(self, Self::WritesNoneLost(on) | Self::RefusedAbsent(on) if on.application() == of)
+        matches!(self, Self::WritesNoneLost(on) | Self::RefusedAbsent(on) | Self::WritesNoneRepeated(on) if on.application() == of)
+    }
+
+    /// Whether it needs clients that read from this application all the time.
+    pub fn needs_readers(&self, of: &str) -> bool {
+        matches!(self, Self::StalenessBelow(on, _) if on.application() == Some(of))
+    }
+
+    /// For how long it lets something go on, such as an outage.
+    pub fn allowed_time(&self) -> Duration {
+        match self {
+            Self::OutageBelow(_, limit) | Self::StalenessBelow(_, limit) => *limit,
+            _ => Duration::ZERO,
+        }
     }
 
     /// Why an exception makes no sense for it, with the fix.
@@ -588,6 +641,18 @@ impl Invariant {
 }
 
 impl Traffic {
+    /// The readers beside these clients of an application.
+    fn readers(self) -> Self {
+        let Self::Clients(of, all) = self else {
+            return self;
+        };
+        let readers = all
+            .iter()
+            .map(|it| App::Reader(of.clone(), it.machine().cloned()))
+            .collect();
+        Self::Clients(of, readers)
+    }
+
     /// The name of the application, if these are its clients.
     pub(super) fn application(&self) -> Option<&str> {
         match self {
@@ -681,6 +746,13 @@ impl fmt::Display for Invariant {
             Self::WritesNoneLost(Traffic::Clients(of, _)) => {
                 write!(f, "no acknowledged write to {of} is lost")
             }
+            Self::WritesNoneRepeated(of) => write!(f, "no write to {of} is stored twice"),
+            Self::OnePrimary(of) => write!(f, "{of} has one primary at a time"),
+            Self::StalenessBelow(of, bound) => write!(
+                f,
+                "reads of {of} are less than {} behind",
+                format_duration(*bound)
+            ),
             Self::RefusedAbsent(of) => write!(f, "no refused write to {of} is stored"),
             Self::WritesNoneLost(_) => write!(
                 f,

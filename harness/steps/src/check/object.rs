@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use kube::core::DynamicObject;
 use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement};
 use quorate_observe::probe::object::{Kind, Which};
-use quorate_syntax::table::{Field, text_schema};
+use quorate_syntax::table::{Field, number, number_schema, text_schema};
 use quorate_syntax::{Problems, name, selector};
 use serde_json::{Value as Json, json};
 
@@ -16,6 +16,8 @@ use super::key::{CheckFields, Key};
 use super::statement::Check;
 use super::wanted::Wanted;
 use crate::written;
+
+const MOST_OBJECTS: u32 = 10_000;
 
 pub(super) static KEY: Key = Key {
     fields: &[
@@ -34,6 +36,11 @@ pub(super) static KEY: Key = Key {
             "Namespace of the object. Default: `default`",
             name::label_schema,
         ),
+        Field::optional(
+            "at-most: 1",
+            "With labels: no more than this many of the objects have it. Default: all must have it",
+            || number_schema(0, MOST_OBJECTS),
+        ),
     ],
     decode,
 };
@@ -50,12 +57,24 @@ fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
     let namespace = given.read("namespace", problems, |node, problems| {
         name::decode_label(node, "a namespace", problems)
     });
+    let at_most = given.read("at-most", problems, |n, p| number(n, 0, MOST_OBJECTS, p));
     let (kind, which) = object?;
+    if let Some(node) = given.get("at-most")
+        && (matches!(which, Which::Named(_)) || wanted == Some(Wanted::Delete))
+    {
+        problems
+            .error(
+                &node.place,
+                "`at-most` counts objects with labels that exist",
+            )
+            .fix("write for example `{ object: pods app=job, has: condition=Ready, at-most: 1 }`");
+    }
     Some(Check::new(ObjectHas {
         kind,
         which,
         namespace: namespace.unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()),
         wanted: wanted?,
+        at_most,
         discovered: OnceLock::new(),
     }))
 }
@@ -86,6 +105,8 @@ struct ObjectHas {
     which: Which,
     namespace: String,
     wanted: Wanted,
+    /// How many may have it, unless all must.
+    at_most: Option<u32>,
     /// Discovery takes dozens of requests, so it is not repeated once it has found the kind.
     discovered: OnceLock<Kind>,
 }
@@ -93,9 +114,13 @@ struct ObjectHas {
 #[async_trait(?Send)]
 impl Definition for ObjectHas {
     fn spec(&self) -> CheckSpec<'_> {
+        let count = self
+            .at_most
+            .map(|it| format!("at most {it} of the "))
+            .unwrap_or_default();
         CheckSpec {
             is_tested: true,
-            ..CheckSpec::new(format!("{} {}", self.subject(), self.wanted))
+            ..CheckSpec::new(format!("{count}{} {}", self.subject(), self.wanted))
         }
     }
 
@@ -135,14 +160,32 @@ impl ObjectHas {
     }
 
     fn judge_all(&self, objects: &[DynamicObject], are_secret: bool) -> Judgement {
+        let each = objects.iter().map(|object| {
+            let name = format!("{}/{}", self.kind, object.name_any());
+            (self.wanted.judge(&name, &json!(object), are_secret), name)
+        });
+        if let Some(most) = self.at_most {
+            return at_most(most as usize, each);
+        }
         if objects.is_empty() && self.wanted != Wanted::Delete {
             return Judgement::False(format!("the API has no {}", self.subject()));
         }
-        Judgement::all(objects.iter().map(|object| {
-            let name = format!("{}/{}", self.kind, object.name_any());
-            self.wanted.judge(&name, &json!(object), are_secret)
-        }))
+        Judgement::all(each.map(|(judgement, _)| judgement))
     }
+}
+
+/// Whether no more than so many objects have what is wanted. Each comes with its name.
+fn at_most(most: usize, each: impl Iterator<Item = (Judgement, String)>) -> Judgement {
+    let possible = each.filter(|(it, _)| !matches!(it, Judgement::False(_)));
+    let (certain, unknown): (Vec<_>, Vec<_>) = possible.partition(|(it, _)| *it == Judgement::True);
+    if certain.len() > most {
+        let names = Vec::from_iter(certain.iter().take(most + 1).map(|(_, name)| name.as_str()));
+        return Judgement::False(format!("there are {}: {}", certain.len(), names.join(", ")));
+    }
+    unknown
+        .into_iter()
+        .nth(most - certain.len())
+        .map_or(Judgement::True, |(doubt, _)| doubt)
 }
 
 impl written::Check {
@@ -164,6 +207,20 @@ impl written::Check {
         has: impl Into<String>,
     ) -> Self {
         Self(json!({ "object": object.into(), "namespace": namespace.into(), "has": has.into() }))
+    }
+
+    /// No more than `count` of the objects with some labels have a condition or a value.
+    ///
+    /// YAML: `{ object: pods app=job, namespace: shop, has: condition=Ready, at-most: 1 }`
+    pub fn at_most(
+        count: u32,
+        namespace: impl Into<String>,
+        objects: impl Into<String>,
+        has: impl Into<String>,
+    ) -> Self {
+        let mut check = Self::object_in(namespace, objects, has);
+        check.0["at-most"] = count.into();
+        check
     }
 }
 
@@ -188,6 +245,7 @@ mod tests {
                 which,
                 namespace: "shop".to_owned(),
                 wanted: Wanted::parse(wanted).unwrap(),
+                at_most: None,
                 discovered: OnceLock::new(),
             };
             let expected = Judgement::unless(problem.map(str::to_owned));
@@ -200,7 +258,30 @@ mod tests {
         let values = [
             written::Check::object("deployment/web", "condition=Available"),
             written::Check::object_in("shop", "pods app=db", "delete"),
+            written::Check::at_most(1, "shop", "pods app=job", "condition=Ready"),
         ];
         assert_documented(include_str!("object.rs"), &values);
+    }
+
+    #[test]
+    fn an_object_that_nobody_can_judge_matters_only_if_it_could_be_one_too_many() {
+        let unknown = || Judgement::unknown(quorate_model::Obstacle::Cluster, "outdated");
+        for (objects, expected) in [
+            ("", Judgement::True),
+            ("ynn", Judgement::True),
+            ("?n", Judgement::True),
+            ("y?", unknown()),
+            ("y?y", Judgement::False("there are 2: y, y".to_owned())),
+        ] {
+            let each = objects.chars().map(|it| match it {
+                '?' => unknown(),
+                _ => Judgement::unless((it == 'n').then(String::new)),
+            });
+            assert_eq!(
+                at_most(1, each.zip(objects.chars().map(String::from))),
+                expected,
+                "{objects}"
+            );
+        }
     }
 }

@@ -215,6 +215,27 @@ impl Writes<kind::Application> {
     pub fn refused_absent(self) -> Limit {
         limit(self.0, "refused-absent", true)
     }
+
+    /// The application has stored no write more than once.
+    ///
+    /// YAML: `writes: { of: db, none-repeated: true }`
+    pub fn none_repeated(self) -> Limit {
+        limit(self.0, "none-repeated", true)
+    }
+
+    /// Two primaries never acknowledge writes at the same time. This needs several clients.
+    ///
+    /// YAML: `writes: { of: db, one-primary: true }`
+    pub fn one_primary(self) -> Limit {
+        limit(self.0, "one-primary", true)
+    }
+
+    /// No read misses a write that was acknowledged this long before the read began.
+    ///
+    /// YAML: `writes: { of: db, staleness-below: 2s }`
+    pub fn staleness_below(self, time: Duration) -> Limit {
+        limit(self.0, "staleness-below", format_duration(time))
+    }
 }
 
 impl<K: kind::AllWrites> Writes<K> {
@@ -339,6 +360,11 @@ mod tests {
             Writes::to("db").none_lost().sample(),
             Writes::to("db").from("worker1").outage_below(time).sample(),
             Writes::to("db").refused_absent().sample(),
+            Writes::to("db").none_repeated().sample(),
+            Writes::to("db").one_primary().sample(),
+            Writes::to("db")
+                .staleness_below(Duration::from_secs(2))
+                .sample(),
             Writes::to_api().none_lost().sample(),
             Writes::to_api().present().sample(),
             Writes::to("db").from("worker1").acknowledged().sample(),

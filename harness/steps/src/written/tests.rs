@@ -167,6 +167,7 @@ fn combinations() -> Vec<Json> {
     ] {
         let clients = clients
             .from(Target::Workers)
+            .read_address("master2:1")
             .password_from("db", "password");
         let clients = clients
             .rate(Rate::per_second(1))

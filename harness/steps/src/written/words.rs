@@ -86,6 +86,7 @@ fn the_rust_on_the_page_equals_its_yaml() {
         Check::deployment_ready("web", 4),
         Check::statefulset_ready("db", 2),
         Check::object("deployment/web", "condition=Available"),
+        Check::at_most(1, "default", "pods app=job", "condition=Ready"),
         Check::lease_moved("kube-scheduler"),
         Check::pods_connected("sh-cgi"),
         Check::controllers_working(),
@@ -111,6 +112,8 @@ fn the_rust_on_the_page_equals_its_yaml() {
             .latency_p99_below(secs(1)),
         Writes::to_api().none_lost(),
         Writes::to("db").refused_absent(),
+        Writes::to("db").one_primary(),
+        Writes::to("db").staleness_below(secs(5)),
         Watch::none_missed(),
         Containers::none_crashed(),
     ];

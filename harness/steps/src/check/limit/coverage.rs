@@ -62,6 +62,7 @@ impl Limit<'_> {
                 };
                 return Err(Doubt::new(Obstacle::TooEarly, reason));
             }
+            self.has_caught_up(client, last)?;
             self.has_enough_requests(client)?;
             // A request that hangs looks like a silence until it is recorded.
             let window = Window {
@@ -119,7 +120,9 @@ impl Limit<'_> {
             self.was_looking(client)?;
         }
         let lack = match &self.always.invariant {
-            Invariant::WritesNoneLost(on) | Invariant::RefusedAbsent(on) => self
+            Invariant::WritesNoneLost(on)
+            | Invariant::RefusedAbsent(on)
+            | Invariant::WritesNoneRepeated(on) => self
                 .audit(on)
                 .is_none()
                 .then_some("the writes were not read back"),
@@ -127,6 +130,8 @@ impl Limit<'_> {
                 (self.history.stream.reported < self.window.to)
                     .then_some("the watch has not reported what it delivered")
             }
+            Invariant::OnePrimary(_) => self.lacks_primaries(&clients),
+            Invariant::StalenessBelow(on, _) => return self.has_read_new_writes(on, &clients),
             Invariant::NoneCrashed | Invariant::Stays(_) => None,
             Invariant::OutageBelow(..)
             | Invariant::ErrorShareBelow(..)

@@ -1,6 +1,8 @@
 //! Judges a limit in two parts: `number` measures its one number, and `coverage` says whether a
 //! violation could have gone unnoticed. This file says which clients and which times count.
+//! `consistency` has both parts for stale reads and for two primaries.
 
+mod consistency;
 mod coverage;
 mod number;
 

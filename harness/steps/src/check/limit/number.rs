@@ -30,12 +30,12 @@ impl Number {
     }
 
     /// The number of something that must never happen.
-    fn count(count: u64, name: &str, explain: impl FnOnce(&str) -> Violation) -> Self {
+    pub(super) fn count(count: u64, name: &str, explain: impl FnOnce(&str) -> Violation) -> Self {
         Self::new(measurement(name, Unit::Count, count as f64, 1.0), explain)
     }
 }
 
-fn measurement(name: &str, unit: Unit, value: f64, limit: f64) -> Measurement {
+pub(super) fn measurement(name: &str, unit: Unit, value: f64, limit: f64) -> Measurement {
     Measurement {
         name: name.to_owned(),
         unit,
@@ -56,6 +56,7 @@ impl Limit<'_> {
     pub fn violation_since(&self, checked: f64) -> Option<Violation> {
         match self.always.invariant {
             Invariant::OutageBelow(..)
+            | Invariant::StalenessBelow(..)
             | Invariant::WatchNoneMissed
             | Invariant::WatchNoneRepeated
             | Invariant::NoneCrashed => self.measure_since(checked)?.violation,
@@ -78,6 +79,11 @@ impl Limit<'_> {
             Invariant::LatencyBelow(_, bound) => self.worst(|it| latency(it, *bound)),
             Invariant::WritesNoneLost(on) => self.audit(on).map(lost),
             Invariant::RefusedAbsent(on) => self.audit(on).map(refused_present),
+            Invariant::WritesNoneRepeated(on) => self.audit(on).map(repeated),
+            Invariant::OnePrimary(on) => Some(self.split_brains(on.application()?)),
+            Invariant::StalenessBelow(_, bound) => {
+                self.worst(|it| Some(self.staleness(it, *bound, checked)))
+            }
             Invariant::WatchNoneMissed => Some(Number::count(stream.missed, "missed", |count| {
                 format!("{WATCH} did not deliver {count} acknowledged writes to the API").into()
             })),
@@ -274,6 +280,17 @@ fn lost(audit: &WritesAudit) -> Number {
             began: audit.losses.iter().map(|it| it.start).reduce(f64::min),
         },
     )
+}
+
+fn repeated(audit: &WritesAudit) -> Number {
+    Number::count(audit.repeated as u64, "repeated", |count| {
+        format!(
+            "{} has stored {count} of the writes more than once ({})",
+            audit.subject(),
+            audit.repeated_examples.join(", ")
+        )
+        .into()
+    })
 }
 
 fn refused_present(audit: &WritesAudit) -> Number {

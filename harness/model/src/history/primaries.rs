@@ -1,0 +1,87 @@
+//! Finds the times in which two primaries of an application have acknowledged writes.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{History, Request, between};
+use crate::event::rounded;
+
+/// If a server gets no write for this many seconds after an acknowledgement, another one may have
+/// taken over and handed back in between.
+const STEADY: f64 = 2.0;
+
+/// A time in which two primaries have acknowledged writes. Each has acknowledged a write that was sent
+/// after an acknowledgement of the other.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct SplitBrain {
+    /// When the second primary first acknowledged a write, in seconds since the start of the run.
+    pub start: f64,
+    /// Until when both took writes.
+    pub end: f64,
+    /// The first primary and the second, as the clients name them.
+    pub primaries: [String; 2],
+}
+
+impl SplitBrain {
+    /// Its length.
+    pub fn seconds(&self) -> f64 {
+        rounded(self.end - self.start)
+    }
+}
+
+/// A time in which one server has steadily acknowledged writes.
+struct Term<'a> {
+    server: &'a str,
+    first_acknowledged: f64,
+    last_sent: f64,
+}
+
+impl History {
+    /// The split brains of an application between two times, in order.
+    pub fn split_brains(&self, application: &str, from: f64, to: f64) -> Vec<SplitBrain> {
+        let writes = self
+            .clients(application)
+            .flat_map(|it| between(self.app(it), from, to));
+        // Of a write that has outlasted a stall or a pause, nobody knows when it was sent.
+        let terms = terms(writes.filter(|it| it.ok && it.latency_ms > 0.0).collect());
+        let mut splits = Vec::new();
+        for (index, second) in terms.iter().enumerate() {
+            for first in terms[..index]
+                .iter()
+                .filter(|it| it.server != second.server)
+            {
+                let start = second.first_acknowledged;
+                if first.last_sent > start && second.last_sent > first.first_acknowledged {
+                    let end = first.last_sent.min(second.last_sent).max(start);
+                    splits.push(SplitBrain {
+                        start,
+                        end,
+                        primaries: [first.server, second.server].map(str::to_owned),
+                    });
+                }
+            }
+        }
+        splits
+    }
+}
+
+/// The terms of all servers, in the order in which they began.
+fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
+    writes.sort_by(|one, other| {
+        one.server
+            .cmp(&other.server)
+            .then(one.done.total_cmp(&other.done))
+    });
+    let chunks =
+        writes.chunk_by(|one, next| one.server == next.server && next.sent - one.done <= STEADY);
+    let mut terms = Vec::from_iter(chunks.filter_map(|writes| {
+        Some(Term {
+            server: writes[0].server.as_deref()?,
+            first_acknowledged: writes[0].done,
+            last_sent: writes.iter().map(|it| it.sent).reduce(f64::max)?,
+        })
+    }));
+    terms.sort_by(|one, other| one.first_acknowledged.total_cmp(&other.first_acknowledged));
+    terms
+}

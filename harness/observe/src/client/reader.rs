@@ -1,0 +1,70 @@
+//! Reads all numbers again and again, and records each read that misses an acknowledged write.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use quorate_model::event::{EventKind, StaleRead, WriteOutcome};
+use quorate_model::{App, Obstacle};
+use tokio::time::sleep;
+
+use super::writer::{BACK_OFF, Unread, Writer};
+
+/// Lets a client read what the `writers` write. Returns only if it crashes.
+pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infallible, String> {
+    let recorder = &reader.recorder;
+    let name = App::Reader(reader.application.clone(), reader.node.clone()).to_string();
+    let mut connected = None;
+    loop {
+        let mut client = connected.take().unwrap_or_else(|| reader.new_client());
+        let began = recorder.now();
+        let read = reader.read_with(&mut *client, reader.timeout).await;
+        if let Ok(numbers) = &read {
+            connected = Some(client);
+            if let Some(stale) = oldest_missing(&name, began, numbers, writers) {
+                recorder.record(EventKind::StaleRead(stale));
+            }
+        }
+        let doubt = match read {
+            Ok(_) => None,
+            Err(Unread::Doubt(doubt)) => Some(doubt),
+            Err(Unread::Crashed(why)) => return Err(why),
+        };
+        recorder.record(match doubt {
+            Some(doubt) if doubt.obstacle == Obstacle::Quorate => EventKind::Unsent {
+                client: name.clone(),
+                doubt,
+            },
+            _ => EventKind::AppSample {
+                app: name.clone(),
+                ok: doubt.is_none(),
+                latency_ms: ((recorder.now() - began) * 1e4).round() / 10.0,
+                error: doubt.map(|it| it.reason),
+            },
+        });
+        sleep(BACK_OFF).await;
+    }
+}
+
+/// The oldest write that was acknowledged before a read began, and is not among its sorted numbers.
+fn oldest_missing(
+    reader: &str,
+    began: f64,
+    numbers: &[u64],
+    writers: &[Arc<Writer>],
+) -> Option<StaleRead> {
+    let each = writers.iter().filter_map(|writer| {
+        let writes = writer.writes();
+        let mut earlier = writes.iter().take_while(|it| it.at < began);
+        let missing = earlier.find(|it| {
+            it.outcome == WriteOutcome::Acknowledged && numbers.binary_search(&it.number).is_err()
+        })?;
+        Some(StaleRead {
+            reader: reader.to_owned(),
+            began,
+            write: missing.number,
+            writer: writer.name(),
+            acknowledged: missing.at,
+        })
+    });
+    each.min_by(|one, other| one.acknowledged.total_cmp(&other.acknowledged))
+}

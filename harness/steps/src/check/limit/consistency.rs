@@ -1,0 +1,134 @@
+//! The numbers and the evidence of `staleness-below` and `one-primary`.
+
+use std::time::Duration;
+
+use quorate_model::event::{StaleRead, Unit};
+use quorate_model::history::{Request, Seen, SplitBrain, between};
+use quorate_model::text::{format_duration, time};
+use quorate_model::{Doubt, Obstacle};
+
+use super::number::{Number, measurement};
+use super::{Client, Limit};
+use crate::check::invariant::{Traffic, Violation};
+
+impl Limit<'_> {
+    /// The stale reads of a client that count, and have ended at this time or later.
+    fn stale_reads(
+        &self,
+        reader: &Client<'_>,
+        since: f64,
+    ) -> impl Iterator<Item = &Seen<StaleRead>> {
+        let name = reader.traffic.to_string();
+        let recent = self
+            .history
+            .stale_reads
+            .iter()
+            .rev()
+            .take_while(move |it| it.at >= since);
+        recent.filter(move |it| {
+            it.reader == name
+                && it.began >= self.window.from
+                && it.at <= self.window.to
+                && !reader.left_out.overlaps(it.began, it.at)
+        })
+    }
+
+    pub(super) fn staleness(&self, reader: &Client<'_>, bound: Duration, checked: f64) -> Number {
+        let worst = self
+            .stale_reads(reader, checked)
+            .max_by(|one, other| one.seconds().total_cmp(&other.seconds()));
+        let seconds = worst.map_or(0.0, |it| it.seconds());
+        let measurement = measurement(
+            "oldest missed write",
+            Unit::Seconds,
+            seconds,
+            bound.as_secs_f64(),
+        );
+        let violation = worst.filter(|_| measurement.is_violation()).map(|read| {
+            let StaleRead { reader, began, write, writer, acknowledged } = &**read;
+            Violation {
+                message: format!(
+                    "{reader} was {} behind (limit {}): write {write} of {writer} was acknowledged at {acknowledged:.2} s, \
+                     and a read that began at {began:.2} s did not find it",
+                    measurement.amount(),
+                    format_duration(bound)
+                ),
+                began: Some(*acknowledged),
+            }
+        });
+        Number {
+            measurement,
+            violation,
+        }
+    }
+
+    /// Fails while the `last` read of a client misses a write from the steps. It may yet reach the limit.
+    pub(super) fn has_caught_up(&self, reader: &Client<'_>, last: &Request) -> Result<(), Doubt> {
+        match self
+            .stale_reads(reader, last.sent)
+            .find(|it| it.acknowledged <= self.window.steps_ended)
+        {
+            Some(read) => Err(Doubt::new(
+                Obstacle::TooEarly,
+                format!("{} still misses write {}", read.reader, read.write),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails unless a read has succeeded after a new write. Otherwise, none could have been stale.
+    pub(super) fn has_read_new_writes(
+        &self,
+        on: &Traffic,
+        readers: &[Client<'_>],
+    ) -> Result<(), Doubt> {
+        let writers = self.history.clients(on.application().unwrap_or_default());
+        let writes = writers.filter_map(|it| {
+            between(self.history.app(it), self.window.from, self.window.to).find(|it| it.ok)
+        });
+        let written = writes.map(|it| it.done).fold(f64::INFINITY, f64::min);
+        let mut reads = readers.iter().flat_map(Client::counted).peekable();
+        if reads.peek().is_none() {
+            return Err(Doubt::new(
+                Obstacle::Quorate,
+                "all of its requests are left out",
+            ));
+        }
+        if !reads.any(|it| it.ok && it.sent >= written) {
+            return Err(Doubt::new(
+                Obstacle::Quorate,
+                "no read has succeeded after a new write",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn split_brains(&self, of: &str) -> Number {
+        let splits = self
+            .history
+            .split_brains(of, self.window.from, self.window.to);
+        Number::count(splits.len() as u64, "times with two", |_| {
+            let SplitBrain {
+                start,
+                end,
+                primaries: [first, second],
+            } = &splits[0];
+            Violation {
+                message: format!(
+                    "two primaries of {of} acknowledged writes for {}: {second} acknowledged one at {start:.2} s, \
+                     and {first} still acknowledged one that was sent at {end:.2} s or later",
+                    time(splits[0].seconds())
+                ),
+                began: Some(*start),
+            }
+        })
+    }
+
+    /// Why the clients could not have seen two primaries, if that is so.
+    pub(super) fn lacks_primaries(&self, clients: &[Client<'_>]) -> Option<&'static str> {
+        let mut writes = clients.iter().flat_map(|it| it.requests);
+        writes
+            .any(|it| it.ok && it.server.is_none())
+            .then_some("a client has not named the primary of a write, as in `ok db-1`")
+    }
+}
