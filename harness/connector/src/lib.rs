@@ -30,6 +30,12 @@ use tokio_rustls::client::TlsStream;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode;
 
+/// Lets rustls use ring, unless the program has chosen otherwise. Without a choice, rustls panics as soon as
+/// any crate of the user's enables aws-lc too.
+pub fn choose_crypto_provider() {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+}
+
 /// A complete response body with its trailers.
 pub type Collected = http_body_util::Collected<Bytes>;
 

@@ -130,6 +130,8 @@ pub struct Access {
 impl Access {
     /// The credentials in `folder`, which need not exist yet. The API servers listen on `api_port`.
     pub fn new(folder: PathBuf, api_port: u16) -> Self {
+        // All TLS to a cluster, and to what runs on it, begins here.
+        quorate_connector::choose_crypto_provider();
         Self { folder, api_port }
     }
 

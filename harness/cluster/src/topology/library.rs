@@ -124,6 +124,11 @@ fn move_addresses(base: &mut Node, network: Ipv4Net) {
     }
 }
 
+/// Whether a topology with this name ships with Quorate.
+pub fn has(name: &str) -> bool {
+    TOPOLOGIES.shipped(name).is_some()
+}
+
 /// The file of the default topology.
 pub fn default() -> Option<Arc<Source>> {
     TOPOLOGIES.shipped(DEFAULT)

@@ -34,7 +34,9 @@ pub fn load_for_console(subject: &Path, options: &LoadOptions) -> Result<Loaded,
 
 fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Option<Scenario> {
     let name = subject.display().to_string();
-    if name.contains(['/', '.']) || Shipped::all().any(|it| it.name == name) {
+    if name.contains(['/', '.'])
+        || Shipped::all().any(|it| it.name == name) && !topology::library::has(&name)
+    {
         let node = foreign::parse(&shipped::read(subject, problems)?, problems)?;
         if attached::is_cluster(&node) {
             problems

@@ -59,6 +59,7 @@ pub(super) fn with_retries<T>(
 }
 
 pub(super) fn get(url: &str) -> RequestBuilder<WithoutBody> {
+    quorate_connector::choose_crypto_provider();
     let config = Agent::config_builder()
         .http_status_as_error(false)
         .timeout_connect(Some(CONNECT_TIMEOUT))

@@ -230,7 +230,7 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
         ("load.database", format!("{:?}", scenario.load.database)),
         ("domain", recipe.domain.clone()),
         (
-            "network",
+            "ip",
             format!(
                 "{:?}",
                 Vec::from_iter(addresses.map(|it| relocate(it, DEFAULT_NETWORK)))

@@ -107,7 +107,12 @@ impl Limit<'_> {
         let splits = self
             .history
             .split_brains(of, self.window.from, self.window.to);
-        Number::count(splits.len() as u64, "times with two", |_| {
+        let name = if splits.len() == 1 {
+            "split brain"
+        } else {
+            "split brains"
+        };
+        Number::count(splits.len() as u64, name, |_| {
             let SplitBrain {
                 start,
                 end,
