@@ -32,6 +32,10 @@ use x509_cert::der::Decode;
 
 /// Lets rustls use ring, unless the program has chosen otherwise. Without a choice, rustls panics as soon as
 /// any crate of the user's enables aws-lc too.
+#[allow(
+    deprecated,
+    reason = "newer releases prefer aws-lc, which takes a minute to compile"
+)]
 pub fn choose_crypto_provider() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }

@@ -71,6 +71,8 @@ fi
 
 # Other distributions may lack the tools, and a fault may have stopped the container runtime.
 type crictl jq > /dev/null 2>&1 || exit 0
+# Without one, as on a balancer, crictl would wait for ten seconds.
+ps -C containerd,crio > /dev/null || exit 0
 ids=$(crictl ps --all --quiet 2> /dev/null) || exit 0
 # Newer versions of crictl print a list.
 containers=$(xargs --no-run-if-empty crictl inspect <<< "$ids" | jq --slurp 'flatten | map(.status)')
