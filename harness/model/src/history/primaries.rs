@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{History, Request, between};
 use crate::event::rounded;
 
-/// If a server gets no write for this many seconds after an acknowledgement, another one may have
+/// If a server acknowledges no write for this many seconds, another one may have
 /// taken over and handed back in between.
 const STEADY: f64 = 2.0;
 
@@ -74,7 +74,7 @@ fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
             .then(one.done.total_cmp(&other.done))
     });
     let chunks =
-        writes.chunk_by(|one, next| one.server == next.server && next.sent - one.done <= STEADY);
+        writes.chunk_by(|one, next| one.server == next.server && next.done - one.done <= STEADY);
     let mut terms = Vec::from_iter(chunks.filter_map(|writes| {
         Some(Term {
             server: writes[0].server.as_deref()?,

@@ -204,6 +204,9 @@ impl Application {
         &self,
         cut_off: impl Fn(&MachineName) -> bool,
     ) -> Result<WritesAudit, Doubt> {
+        if let Some(why) = self.crash.borrow().clone() {
+            return Err(Doubt::new(Obstacle::Quorate, why));
+        }
         let is_connected = |writer: &&Writer| !writer.node.as_ref().is_some_and(&cut_off);
         let readers: Vec<&Writer> = self.writers().filter(is_connected).collect();
         if readers.is_empty() {

@@ -45,6 +45,14 @@ impl Postgres {
         }
     }
 
+    /// The open connection, or a new one. The caller gives it back unless it fails.
+    async fn connection(&mut self) -> Result<Connection, ReadError> {
+        match self.connection.take() {
+            Some(connection) => Ok(connection),
+            None => self.connect().await,
+        }
+    }
+
     async fn connect(&self) -> Result<Connection, ReadError> {
         let Endpoint { host, port, .. } = &self.endpoint;
         let stream = TcpStream::connect((host.as_str(), *port)).await?;
@@ -96,12 +104,9 @@ fn is_without_table(error: &Error) -> bool {
 
 impl Client for Postgres {
     async fn write(&mut self, number: u64) -> Outcome {
-        let connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => match self.connect().await {
-                Ok(connection) => connection,
-                Err(error) => return Outcome::Refused(chain(&*error)),
-            },
+        let connection = match self.connection().await {
+            Ok(connection) => connection,
+            Err(error) => return Outcome::Refused(chain(&*error)),
         };
         match self.insert(&connection, number).await {
             Ok(primary) => {
@@ -117,10 +122,12 @@ impl Client for Postgres {
 
     async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
         let select = format!("SELECT string_agg(number::text, ' ') FROM {}", self.table);
-        let numbers = match self.connect().await?.value(&select).await {
+        let connection = self.connection().await?;
+        let numbers = match connection.value(&select).await {
             Err(error) if is_without_table(&error) => None,
             numbers => numbers?,
         };
+        self.connection = Some(connection);
         let numbers = numbers.unwrap_or_default();
         let numbers = numbers.split_whitespace().map(str::parse);
         Ok(numbers.collect::<Result<_, _>>()?)

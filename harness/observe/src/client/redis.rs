@@ -42,6 +42,14 @@ impl Redis {
         }
     }
 
+    /// The open connection, or a new one. The caller gives it back unless it fails.
+    async fn connection(&mut self) -> RedisResult<Connection> {
+        match self.connection.take() {
+            Some(connection) => Ok(connection),
+            None => self.connect().await,
+        }
+    }
+
     async fn connect(&self) -> RedisResult<Connection> {
         // The caller has the time limit.
         let config = AsyncConnectionConfig::new()
@@ -64,12 +72,9 @@ impl Redis {
 
 impl Client for Redis {
     async fn write(&mut self, number: u64) -> Outcome {
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => match self.connect().await {
-                Ok(connection) => connection,
-                Err(error) => return Outcome::Refused(error.to_string()),
-            },
+        let mut connection = match self.connection().await {
+            Ok(connection) => connection,
+            Err(error) => return Outcome::Refused(error.to_string()),
         };
         let mut append = cmd("APPEND");
         append.arg(&self.key).arg(format!("{number} "));
@@ -87,8 +92,12 @@ impl Client for Redis {
     }
 
     async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
-        let mut commands = self.connect().await?.commands;
-        let numbers: Option<String> = cmd("GET").arg(&self.key).query_async(&mut commands).await?;
+        let mut connection = self.connection().await?;
+        let numbers: Option<String> = cmd("GET")
+            .arg(&self.key)
+            .query_async(&mut connection.commands)
+            .await?;
+        self.connection = Some(connection);
         let numbers = numbers.unwrap_or_default();
         let numbers = numbers.split_whitespace().map(str::parse);
         Ok(numbers.collect::<Result<_, _>>()?)

@@ -362,3 +362,22 @@ async fn a_reader_of_another_store_is_a_mistake_and_not_stale() {
         "{error}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_concluded_after_a_client_has_crashed() {
+    let crashes = |number| {
+        assert!(number < 20);
+        (true, OK)
+    };
+    let bench = Bench::new(&[store(&Numbers::default(), crashes)], 4);
+    bench.start().await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    assert!(
+        bench
+            .audit()
+            .await
+            .unwrap_err()
+            .reason
+            .contains("has crashed")
+    );
+}

@@ -1,11 +1,13 @@
 //! Whether objects of any kind have a condition or a value, exist, or are gone.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
-use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement};
+use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, State};
+use quorate_observe::probe;
 use quorate_observe::probe::object::{Kind, Which};
 use quorate_syntax::table::{Field, number, number_schema, text_schema};
 use quorate_syntax::{Problems, name, selector};
@@ -76,6 +78,7 @@ fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
         wanted: wanted?,
         at_most,
         discovered: OnceLock::new(),
+        has_matched: AtomicBool::default(),
     }))
 }
 
@@ -109,6 +112,8 @@ struct ObjectHas {
     at_most: Option<u32>,
     /// Discovery takes dozens of requests, so it is not repeated once it has found the kind.
     discovered: OnceLock<Kind>,
+    /// Whether any object has ever had it. Otherwise, a typo would satisfy `at-most`.
+    has_matched: AtomicBool,
 }
 
 #[async_trait(?Send)]
@@ -152,9 +157,17 @@ impl ObjectHas {
                 self.discovered.get_or_init(|| kind)
             }
         };
-        let objects = kind.read(client, &self.namespace, &self.which).await?;
+        let mut objects = kind.read(client, &self.namespace, &self.which).await?;
         if objects.is_empty() {
             kind.require_namespace(client, &self.namespace).await?;
+        }
+        if self.at_most.is_some() && kind.resource.kind == "Pod" {
+            // The API goes on reporting the pods of a dead node.
+            objects.retain(|pod| {
+                let node =
+                    probe::machine(pod.data["spec"]["nodeName"].as_str().unwrap_or_default());
+                context.history.halted(&node) != Some(State::Stopped)
+            });
         }
         Ok(self.judge_all(&objects, kind.resource.kind == "Secret"))
     }
@@ -165,6 +178,15 @@ impl ObjectHas {
             (self.wanted.judge(&name, &json!(object), are_secret), name)
         });
         if let Some(most) = self.at_most {
+            let matches = each.clone().any(|(it, _)| it == Judgement::True);
+            if !self.has_matched.fetch_or(matches, Ordering::Relaxed) && !matches && most > 0 {
+                let reason = format!(
+                    "there have never been {} {}; if they come later, add `except: {{ during: start-up }}`",
+                    self.subject(),
+                    self.wanted
+                );
+                return Judgement::unknown(Obstacle::Quorate, reason);
+            }
             return at_most(most as usize, each);
         }
         if objects.is_empty() && self.wanted != Wanted::Delete {
@@ -247,6 +269,7 @@ mod tests {
                 wanted: Wanted::parse(wanted).unwrap(),
                 at_most: None,
                 discovered: OnceLock::new(),
+                has_matched: AtomicBool::default(),
             };
             let expected = Judgement::unless(problem.map(str::to_owned));
             assert_eq!(check.judge_all(&[], false), expected);
@@ -265,7 +288,7 @@ mod tests {
 
     #[test]
     fn an_object_that_nobody_can_judge_matters_only_if_it_could_be_one_too_many() {
-        let unknown = || Judgement::unknown(quorate_model::Obstacle::Cluster, "outdated");
+        let unknown = || Judgement::unknown(Obstacle::Cluster, "outdated");
         for (objects, expected) in [
             ("", Judgement::True),
             ("ynn", Judgement::True),
@@ -283,5 +306,23 @@ mod tests {
                 "{objects}"
             );
         }
+    }
+
+    #[test]
+    fn at_most_one_proves_nothing_until_there_has_been_one() {
+        let (kind, which) = parse("pods app=job").unwrap();
+        let check = ObjectHas {
+            kind,
+            which,
+            namespace: "shop".to_owned(),
+            wanted: Wanted::parse("create").unwrap(),
+            at_most: Some(1),
+            discovered: OnceLock::new(),
+            has_matched: AtomicBool::default(),
+        };
+        let pod = serde_json::from_value(json!({ "metadata": { "name": "job-1" } })).unwrap();
+        assert!(matches!(check.judge_all(&[], false), Judgement::Unknown(_)));
+        assert_eq!(check.judge_all(&[pod], false), Judgement::True);
+        assert_eq!(check.judge_all(&[], false), Judgement::True);
     }
 }

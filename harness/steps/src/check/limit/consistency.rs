@@ -132,6 +132,15 @@ impl Limit<'_> {
     /// Why the clients could not have seen two primaries, if that is so.
     pub(super) fn lacks_primaries(&self, clients: &[Client<'_>]) -> Option<&'static str> {
         let mut writes = clients.iter().flat_map(|it| it.requests);
+        if writes
+            .clone()
+            .filter_map(|it| it.server.as_ref())
+            .any(|it| it.starts_with("127.") || it == "::1")
+        {
+            return Some(
+                "the primary has a loopback address, as every server has behind its own proxy",
+            );
+        }
         writes
             .any(|it| it.ok && it.server.is_none())
             .then_some("a client has not named the primary of a write, as in `ok db-1`")
