@@ -72,7 +72,7 @@ impl View {
         }
     }
 
-    /// The view in at most so many rows. If that is too few, those in trouble come first.
+    /// Fits the view into the given number of rows. If space is short, rows with problems come first.
     pub(crate) fn lines(&self, width: usize, height: usize) -> Vec<Line<'static>> {
         let rows = height.saturating_sub(3);
         let for_machines = self

@@ -113,7 +113,7 @@ impl Scenario {
         folder.unwrap_or(Path::new(""))
     }
 
-    /// The scenario of `quorate up`: only its cluster, of which its workload becomes a part.
+    /// Keeps only what `quorate up` builds: the cluster and its workload.
     #[must_use]
     pub fn into_cluster(mut self) -> Self {
         if let Origin::Built(recipe) = &mut self.topology.origin {

@@ -21,7 +21,7 @@ use crate::console::Console;
 use crate::plan;
 use crate::scenario::{Scenario, StepSource, load_for_console};
 
-/// Types each line after thinking for so many seconds.
+/// Types each line after its delay in seconds.
 #[derive(Debug, Default)]
 struct Typist {
     lines: RefCell<VecDeque<(u64, String)>>,

@@ -43,7 +43,7 @@ impl History {
         let writes = self
             .clients(application)
             .flat_map(|it| between(self.app(it), from, to));
-        // Of a write that has outlasted a stall or a pause, nobody knows when it was sent.
+        // If a write spans a stall or a pause, we cannot tell when it was sent.
         let terms = terms(writes.filter(|it| it.ok && it.latency_ms > 0.0).collect());
         let mut splits = Vec::new();
         for (index, second) in terms.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! What a run has asked, and of which cluster: for readers who have not seen its scenario.
+//! Summarizes the scenario and the cluster for readers who have not seen the scenario file.
 
 use quorate_model::Role;
 

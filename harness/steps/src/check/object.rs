@@ -196,7 +196,7 @@ impl ObjectHas {
     }
 }
 
-/// Whether no more than so many objects have what is wanted. Each comes with its name.
+/// Checks that the number of matching objects is within the limit.
 fn at_most(most: usize, each: impl Iterator<Item = (Judgement, String)>) -> Judgement {
     let possible = each.filter(|(it, _)| !matches!(it, Judgement::False(_)));
     let (certain, unknown): (Vec<_>, Vec<_>) = possible.partition(|(it, _)| *it == Judgement::True);

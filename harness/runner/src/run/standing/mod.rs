@@ -19,11 +19,11 @@ pub(super) use update::{apply, renew_images};
 
 use super::store::{Alive, Entry, Folder, StoreError};
 
-/// The lock of whoever serves images and volumes.
+/// Held by the process that serves images and volumes.
 const SERVING: &str = "serving.lock";
 /// How often to try a lock.
 const POLL: Duration = Duration::from_millis(100);
-/// After so many attempts, the user is told what the command waits for.
+/// How many times to try a lock before telling the user why we are waiting.
 const QUIET_ATTEMPTS: u32 = 10;
 
 /// The cluster of `quorate up`.
@@ -133,7 +133,7 @@ impl Taken {
         &self.held.folder
     }
 
-    /// Gives it back to its caretaker. `is_clean` says whether the run has removed all of its own.
+    /// Gives it back to its caretaker. `is_clean` says whether the run cleaned up after itself.
     pub(super) async fn give_back(self, is_clean: bool) -> Result<(), Error> {
         if !is_clean {
             self.repair().await?;

@@ -129,7 +129,7 @@ impl Limit<'_> {
         })
     }
 
-    /// Why the clients could not have seen two primaries, if that is so.
+    /// Why the clients cannot tell primaries apart, or `None` if they can.
     pub(super) fn lacks_primaries(&self, clients: &[Client<'_>]) -> Option<&'static str> {
         let mut writes = clients.iter().flat_map(|it| it.requests);
         if writes
