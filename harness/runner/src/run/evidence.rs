@@ -100,6 +100,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error
         Ok::<_, Error>(())
     };
     let age = (testbed.recorder.now() + BEFORE).ceil().to_string();
+    let run_age = testbed.recorder.now().floor().to_string();
     let journal = save(
         session.script(include_str!("journal.sh"), &[&age]),
         "journal.txt",
@@ -109,7 +110,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error
     let pods = save(
         session.script(
             include_str!("pod-logs.sh"),
-            &[&age, &pod_files(testbed).join(" ")],
+            &[&age, &run_age, &pod_files(testbed).join(" ")],
         ),
         "pod-logs.tar.gz",
         FileRole::PodLogs,

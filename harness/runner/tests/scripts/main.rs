@@ -6,3 +6,4 @@ mod clock;
 mod common;
 mod crashed;
 mod peers;
+mod pod_logs;
