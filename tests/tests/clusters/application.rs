@@ -50,10 +50,16 @@ fn longest_outage(url: &str, stopped: &AtomicBool) -> RangeInclusive<f64> {
                 .iter()
                 .filter(|(sent, ok, _)| *ok && *sent > failed[0].0);
             let answered = after.map(|(.., done)| *done).min().unwrap();
-            (
-                answered - failed[0].0,
-                answered - before[before.len() - 1].0,
-            )
+            // The requests that have waited overflow the small backlog of the server. Until that is
+            // over, it takes luck to get an answer at the first attempt.
+            let after = Vec::from_iter(requests.iter().filter(|(sent, ..)| *sent > failed[0].0));
+            let steady = after.windows(10).find(|requests| {
+                requests
+                    .iter()
+                    .all(|(sent, ok, done)| *ok && *done - *sent < Duration::from_secs(1))
+            });
+            let steady = steady.map_or(answered, |requests| requests[0].2);
+            (answered - failed[0].0, steady - before[before.len() - 1].0)
         });
     let (least, most) = outages.max().unwrap_or_default();
     least.as_secs_f64()..=most.as_secs_f64()
