@@ -11,7 +11,7 @@ use super::source::try_all;
 use super::{Programs, Software, SoftwareRequest, SoftwareSource, or_default};
 
 /// Older members cannot be upgraded to etcd 3.6: <https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/>.
-const BEFORE_ETCD_3_6: Version = Version::new(3, 5, 24);
+const BEFORE_ETCD_3_6: Version = Version::new(3, 5, 26);
 
 /// How a cluster is upgraded.
 #[derive(Debug, Clone)]
