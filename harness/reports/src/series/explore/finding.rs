@@ -17,6 +17,8 @@ const MOST_BROKEN: usize = 2;
 #[derive(Debug, Clone)]
 pub(in crate::series) struct Tried {
     pub(super) schedule: Schedule,
+    /// The schedule without the faults that came after its failure.
+    pub(super) reached: Schedule,
     pub(super) run: String,
     pub(super) outcome: Outcome,
     /// Why it did not pass.
@@ -35,12 +37,24 @@ impl Tried {
     pub(in crate::series) fn of(schedule: &Schedule, summary: &Summary) -> Self {
         let violated = summary.decisive_invariant();
         let promise = violated.map_or("the cluster recovers", |it| &it.invariant);
+        let failed_at = violated
+            .and_then(|it| it.violation.as_ref())
+            .map_or(f64::INFINITY, |it| it.at);
+        let faults = summary
+            .faults
+            .iter()
+            .filter(|it| !it.reverts && it.begun < failed_at)
+            .count();
         Self {
             schedule: schedule.clone(),
+            reached: match summary.verdict {
+                Verdict::Failed if faults > 0 => schedule.up_to(faults),
+                _ => schedule.clone(),
+            },
             run: summary.run.id.clone(),
             outcome: match summary.verdict {
                 Verdict::Passed => Outcome::Passed,
-                Verdict::Failed if !summary.faults.is_empty() || schedule.0.is_empty() => {
+                Verdict::Failed if faults > 0 || schedule.0.is_empty() => {
                     Outcome::Failed(promise.to_owned())
                 }
                 // A failure before the first fault says nothing about the schedule.
@@ -60,7 +74,10 @@ pub(super) struct Tally<'a> {
 
 impl<'a> Tally<'a> {
     pub(super) fn of(schedule: &Schedule, tried: &'a [Tried]) -> Self {
-        let all: Vec<_> = tried.iter().filter(|it| it.schedule == *schedule).collect();
+        let all: Vec<_> = tried
+            .iter()
+            .filter(|it| it.schedule == *schedule || it.reached == *schedule)
+            .collect();
         let runs = all
             .iter()
             .filter(|it| it.outcome != Outcome::Broken)
@@ -145,7 +162,9 @@ impl Investigation {
     pub(super) fn all(tried: &[Tried], allows: &dyn Fn(&Schedule) -> bool) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         for Tried {
-            schedule, outcome, ..
+            reached: schedule,
+            outcome,
+            ..
         } in tried
         {
             let Outcome::Failed(promise) = outcome else {

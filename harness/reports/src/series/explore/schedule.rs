@@ -34,6 +34,8 @@ pub(super) enum FaultKind {
     /// If etcd were stopped, kubelet could take minutes to start it again: see finding 7 in
     /// `docs/explanation/findings.md`.
     FreezeEtcd,
+    /// Kills the process of etcd, which starts again by itself.
+    RestartEtcd,
     /// Stopping the API server would take half a minute, and starting it as long.
     BlockApiServer,
 }
@@ -81,12 +83,13 @@ pub(super) struct Shape {
 }
 
 impl FaultKind {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::Kill,
         Self::Pause,
         Self::Isolate,
         Self::Partition,
         Self::FreezeEtcd,
+        Self::RestartEtcd,
         Self::BlockApiServer,
     ];
 
@@ -101,6 +104,7 @@ impl FaultKind {
             Self::Isolate => "isolate",
             Self::Partition => "partition",
             Self::FreezeEtcd => "freeze-etcd",
+            Self::RestartEtcd => "restart-etcd",
             Self::BlockApiServer => "block-api",
         }
     }
@@ -113,6 +117,7 @@ impl FaultKind {
             Self::Isolate => format!("unplug {machine}"),
             Self::Partition => format!("cut {machine} off from the other members"),
             Self::FreezeEtcd => format!("freeze only the etcd process of {machine}"),
+            Self::RestartEtcd => format!("kill only the etcd process of {machine}"),
             Self::BlockApiServer => format!("block the API port of {machine}"),
         }
     }
@@ -127,6 +132,7 @@ impl FaultKind {
             Self::Kill | Self::Pause | Self::Isolate => format!("{}: {on}", self.word()),
             Self::Partition => format!("partition: {{ on: {on}, from: {members} }}"),
             Self::FreezeEtcd => format!("fault: {{ name: frozen-etcd, on: {on}, {FREEZE_ETCD} }}"),
+            Self::RestartEtcd => format!("kill-service: {{ service: etcd, on: {on} }}"),
             Self::BlockApiServer => {
                 let port = shape.api_port;
                 format!("block: {{ on: {on}, ports: [{port}], direction: in }}")
@@ -134,10 +140,11 @@ impl FaultKind {
         }
     }
 
-    fn revert(self, on: &str) -> String {
+    fn revert(self, on: &str) -> Option<String> {
         match self {
-            Self::Kill => format!("start: {on}"),
-            _ => format!("restore: {on}"),
+            Self::RestartEtcd => None,
+            Self::Kill => Some(format!("start: {on}")),
+            _ => Some(format!("restore: {on}")),
         }
     }
 }
@@ -231,7 +238,10 @@ impl Shape {
             Aim::VipHolder => {
                 self.holders > 1 && matches!(kind, FaultKind::Kill | FaultKind::Isolate)
             }
-            Aim::Worker => matches!(kind, FaultKind::Kill | FaultKind::Isolate),
+            Aim::Worker => matches!(
+                kind,
+                FaultKind::Kill | FaultKind::Pause | FaultKind::Isolate
+            ),
             Aim::Same => false,
         }
     }
@@ -275,7 +285,7 @@ impl Schedule {
             let aim = hits[self.chooser(index - 1)].aim;
             let is_possible = if later.aim == Aim::Same {
                 match later.kind {
-                    FaultKind::FreezeEtcd => earlier.kind.cuts_network(),
+                    FaultKind::FreezeEtcd | FaultKind::RestartEtcd => earlier.kind.cuts_network(),
                     // That would end the frozen process.
                     FaultKind::Kill => false,
                     _ => earlier.kind == FaultKind::FreezeEtcd,
@@ -285,11 +295,16 @@ impl Schedule {
                     shape.role(aim) == shape.role(later.aim) && earlier.spares(later.aim);
                 !may_meet && shape.survives(&[(earlier.kind, aim), (later.kind, later.aim)])
             };
-            is_possible && !earlier.overlaps
+            is_possible && !earlier.overlaps && earlier.kind != FaultKind::RestartEtcd
         };
         hits.first().is_none_or(|first| !first.overlaps)
             && (0..hits.len()).all(is_offered)
             && (1..hits.len()).all(|index| !hits[index].overlaps || can_overlap(index))
+    }
+
+    /// Only its first faults.
+    pub(super) fn up_to(&self, faults: usize) -> Self {
+        Self(self.0.iter().copied().take(faults).collect())
     }
 
     /// The schedules with one fault less, and then those with one shorter fault.
@@ -386,8 +401,8 @@ impl Schedule {
             let kind = self.0[*index].kind;
             let chooser = self.chooser(*index);
             let name = NAMES[chooser];
-            reverts.push(kind.revert(name));
-            if kind == FaultKind::Kill {
+            reverts.extend(kind.revert(name));
+            if matches!(kind, FaultKind::Kill | FaultKind::RestartEtcd) {
                 let check = match shape.role(self.0[chooser].aim) {
                     Role::Master => format!("api: {{ is: reachable, on: {name} }}"),
                     Role::Etcd => "etcd: healthy".to_owned(),
@@ -415,7 +430,12 @@ impl fmt::Display for Schedule {
                 _ if hit.overlaps => "; before that is repaired, ",
                 _ => "; just after the repair, ",
             };
-            write!(f, "{joint}{} for {} s", hit.phrase(), hit.seconds)?;
+            let wait = if hit.kind == FaultKind::RestartEtcd {
+                " and wait"
+            } else {
+                ""
+            };
+            write!(f, "{joint}{}{wait} for {} s", hit.phrase(), hit.seconds)?;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use quorate_engine::scenario::load_text;
 use quorate_syntax::Rendering;
 
 use super::*;
+use crate::report::{Summary, testing};
 
 fn load(text: &str) -> Scenario {
     let path = Path::new("shop.yaml");
@@ -39,6 +40,7 @@ fn search(
         && let Some(schedule) = exploration.next(1, |_| true, &tried)
     {
         tried.push(Tried {
+            reached: schedule.clone(),
             run: tried.len().to_string(),
             outcome: world(&schedule, tried.len()),
             why: "the API was down".to_owned(),
@@ -111,7 +113,7 @@ fn no_fault_is_aimed_at_a_leader_that_an_active_fault_may_have_hit() {
         .filter(overlaps_block)
         .map(|it| it.0[1].aim)
         .collect();
-    assert_eq!(aims, [Aim::EtcdFollower; 5]);
+    assert_eq!(aims, [Aim::EtcdFollower; 6]);
 }
 
 #[test]
@@ -137,6 +139,7 @@ fn a_long_schedule_shrinks_to_the_faults_that_matter() {
     let mut next = Some(long);
     while let Some(schedule) = next {
         tried.push(Tried {
+            reached: schedule.clone(),
             run: String::new(),
             outcome: fails_if(reconnects_late(&schedule)),
             why: String::new(),
@@ -186,6 +189,7 @@ fn an_accident_does_not_hide_a_real_failure() {
     let hits_leader = |it: &Schedule| it.0.iter().any(|hit| hit.aim == Aim::EtcdLeader);
     let accident = exploration.singles(SHORT).find(hits_leader).unwrap();
     let mut tried = vec![Tried {
+        reached: accident.clone(),
         schedule: accident,
         run: String::new(),
         outcome: fails_if(true),
@@ -194,6 +198,7 @@ fn an_accident_does_not_hide_a_real_failure() {
     while tried.len() < 80 {
         let schedule = exploration.next(1, |_| true, &tried).unwrap();
         tried.push(Tried {
+            reached: schedule.clone(),
             outcome: fails_if(reconnects_late(&schedule)),
             schedule,
             ..tried[0].clone()
@@ -259,4 +264,23 @@ fn excluded_faults_never_occur() {
         .take(200)
         .flat_map(|it| it.0);
     assert!(hits.all(|hit| hit.kind != FaultKind::Kill));
+}
+
+#[test]
+fn a_fault_that_came_after_the_failure_is_dropped_at_once() {
+    let exploration = exploration("stacked-3");
+    let pair = exploration.next(1, |_| true, &[]).unwrap();
+    let mut summary = Summary::of(&testing::recorded("violated"));
+    summary.faults.truncate(1);
+    let mut second = summary.faults[0].clone();
+    for (begun, faults) in [(second.begun, 2), (summary.run.seconds, 1)] {
+        second.begun = begun;
+        summary.faults.splice(1.., [second.clone()]);
+        let tried = [Tried::of(&pair, &summary)];
+        assert_eq!(exploration.coverage(&tried).findings[0].faults, faults);
+        assert_eq!(
+            exploration.next(1, |_| true, &tried),
+            Some(pair.up_to(faults))
+        );
+    }
 }
