@@ -72,7 +72,7 @@ pub(crate) struct Args {
     /// Compare the runs with this baseline, which `quorate compare --save` creates
     #[arg(long, value_name = "FILE", conflicts_with = "partition", help_heading = SERIES)]
     baseline: Option<PathBuf>,
-    /// Compare variants that differ in one value of the topology, such as load-balancer.fall=3,1
+    /// Compare variants that differ in one value of the topology or workload, such as load-balancer.fall=3,1
     #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = SERIES)]
     vary: Option<Override>,
     /// Stop comparing variants after this time. Default: 2h
@@ -84,7 +84,7 @@ pub(crate) struct Args {
     /// Give it several times to compare topologies as variants.
     #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
     topology: Vec<PathBuf>,
-    /// Change a value of the topology, such as load-balancer.check=readyz
+    /// Change a value of the topology or workload, such as load-balancer.check=readyz
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "cluster", help_heading = CLUSTER)]
     set: Vec<Override>,
     /// Build a new cluster for every run, even if one is up

@@ -71,6 +71,9 @@ impl Engine<'_> {
             Some(Of::Pods(selector)) => {
                 search(self, target, span, async || nodes_of(self, selector).await).await?
             }
+            Some(Of::Command(command)) => {
+                search(self, target, span, async || named_by(self, command).await).await?
+            }
             Some(Of::Lease(lease)) => {
                 search(self, target, span, async || holder_of(self, lease).await).await?
             }
@@ -183,13 +186,39 @@ async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Chosen, Do
     if pods.is_empty() {
         return Err(Doubt::new(Obstacle::Cluster, none));
     }
-    let machines = pods.iter().map(|pod| in_topology(engine, &pod.machine));
-    let mut machines = machines.collect::<Result<Vec<_>, _>>()?;
-    machines.sort_by_key(|name| engine.scenario.topology.machines.get_index_of(name));
-    machines.dedup();
+    let machines = in_order(engine, pods.iter().map(|pod| &pod.machine))?;
     let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
     let why = format!("`{selector}` matches {}", names.join(", "));
     Ok((machines, why))
+}
+
+async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Chosen, Doubt> {
+    let nodes = engine.world.nodes_named_by(command).await?;
+    if nodes.is_empty() {
+        return Err(Doubt::new(Obstacle::Cluster, "the command printed nothing"));
+    }
+    if let Some(lost) = nodes.iter().find(|it| is_lost(engine, it)) {
+        return Err(Doubt::new(
+            Obstacle::Cluster,
+            format!("the command leads to {lost}, which is down or NotReady"),
+        ));
+    }
+    Ok((
+        in_order(engine, nodes.iter())?,
+        format!("by the output of `{command}`"),
+    ))
+}
+
+/// These machines, each once and in the order of the topology.
+fn in_order<'a>(
+    engine: &Engine<'_>,
+    names: impl Iterator<Item = &'a String>,
+) -> Result<Vec<MachineName>, Doubt> {
+    let machines = names.map(|name| in_topology(engine, name));
+    let mut machines = machines.collect::<Result<Vec<_>, _>>()?;
+    machines.sort_by_key(|name| engine.scenario.topology.machines.get_index_of(name));
+    machines.dedup();
+    Ok(machines)
 }
 
 async fn holder_of(engine: &Engine<'_>, lease: &str) -> Result<Chosen, Doubt> {

@@ -646,7 +646,7 @@ impl<'a> Engine<'a> {
         let deadline = fault::LIMIT * slowness();
         let injected = tokio::time::timeout(deadline, async {
             let mut verb = verb.clone();
-            if let Verb::Partition { from, .. } = &mut verb
+            if let Some(from) = verb.peers_mut()
                 && let Peers::Choice(choice) = from
             {
                 // `chosen` in later steps means the machines with the fault, so these are chosen

@@ -59,6 +59,9 @@ pub trait World {
     /// The running pods that a selector matches.
     async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt>;
 
+    /// The nodes of the pods or nodes that a command on this host prints.
+    async fn nodes_named_by(&self, command: &str) -> Result<Vec<String>, Doubt>;
+
     /// Who holds a Lease.
     async fn holder(&self, lease: &str) -> Result<Holder, Doubt>;
 

@@ -32,6 +32,8 @@ pub enum Of {
     Workload(String),
     /// The pods of [`Part::NodeOf`].
     Pods(Selector),
+    /// A command that prints the pods or nodes of [`Part::NodeOf`].
+    Command(String),
     /// The Lease of [`Part::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
     Lease(String),
     /// The machines of [`Part::Except`].
@@ -93,6 +95,7 @@ impl fmt::Display for Target {
                     None => write!(f, "{part}"),
                     Some(Of::Workload(of) | Of::Lease(of)) => write!(f, "{part} {of}"),
                     Some(Of::Pods(pods)) => write!(f, "{part} {pods}"),
+                    Some(Of::Command(command)) => write!(f, "{part} $({command})"),
                     Some(Of::Rest(rest)) => write!(f, "{rest}"),
                 }?;
                 name.iter().try_for_each(|name| write!(f, " as {name}"))

@@ -65,6 +65,8 @@ pub enum Verb {
         /// Percentage of packets to drop.
         loss: Option<u32>,
     },
+    /// Pauses some pods of the machine, or disturbs their network, and spares the others.
+    InPods { pods: Selector, fault: Box<Verb> },
     /// Fills the volumes of some pods, or else etcd's disk, and leaves this many bytes free.
     FillDisk {
         leave: u64,
@@ -139,6 +141,15 @@ impl Verb {
         }
     }
 
+    /// The other side, if it is a partition.
+    pub fn peers_mut(&mut self) -> Option<&mut Peers> {
+        match self {
+            Self::Partition { from, .. } => Some(from),
+            Self::InPods { fault, .. } => fault.peers_mut(),
+            _ => None,
+        }
+    }
+
     /// The service that it stops, kills, starts or restarts.
     pub fn service(&self) -> Option<Service> {
         match self {
@@ -189,7 +200,7 @@ impl Verb {
     }
 }
 
-/// The machines on the other side of a partition.
+/// The other side of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Peers {
@@ -197,6 +208,8 @@ pub enum Peers {
     Others,
     /// All masters without the fault.
     OtherMasters,
+    /// The pods with these labels. Only other pods can be cut off from them.
+    Pods(Selector),
     /// Machines that are only known when the step runs. Events have their names instead.
     #[serde(skip)]
     Choice(Target),
@@ -210,6 +223,7 @@ impl Peers {
     pub fn include(&self, machine: &MachineName, role: Role) -> bool {
         match self {
             Self::Others | Self::Choice(_) => true,
+            Self::Pods(_) => false,
             Self::OtherMasters => role == Role::Master,
             Self::Machines(machines) => machines.contains(machine),
         }

@@ -116,6 +116,8 @@ pub struct Manifest {
     pub requests: Vec<Placed<Request>>,
     /// The volumes that they need, and those that they bring.
     pub storage: Storage,
+    /// The ports of their Services, unless those are headless.
+    pub ports: Vec<(Object, u16)>,
     /// The API groups and kinds that their CustomResourceDefinitions define.
     pub defines: Vec<(String, String)>,
 }
@@ -191,6 +193,7 @@ impl Manifest {
             capabilities,
             requests,
             storage,
+            ports,
             defines,
         } = other;
         if !self.text.is_empty() {
@@ -206,6 +209,7 @@ impl Manifest {
         self.capabilities.extend(capabilities);
         self.requests.extend(requests);
         self.storage.append(storage);
+        self.ports.extend(ports);
         self.defines.extend(defines);
     }
 }

@@ -76,8 +76,8 @@ pub use quorate_model::event::Verdict;
 pub use quorate_model::{Certificate, Service};
 pub use quorate_observe::client::{Client, Endpoint, Outcome, ReadError};
 pub use quorate_steps::written::{
-    Bandwidth, Check, Clients, Containers, Except, Fault, Invariant, Limit, Load, Peers, Procedure,
-    Rate, Requests, Share, Size, Slowdown, Target, Watch, Writes, kind,
+    Bandwidth, Check, Clients, Containers, Except, Fault, Invariant, Limit, Load, MachinesOrPods,
+    Peers, Pods, Procedure, Rate, Requests, Share, Size, Slowdown, Target, Watch, Writes, kind,
 };
 pub use scenarios::scenario;
 #[cfg(feature = "scenarios")]

@@ -7,14 +7,15 @@ use http::Uri;
 use minijinja::context;
 use quorate_cluster::topology::manifest;
 use quorate_machines::template::render;
+use quorate_model::source::Place;
 use quorate_model::text::{format_duration, quoted};
-use quorate_model::{DEFAULT_NAMESPACE, ImageName, WorkloadPart, WorkloadSource};
+use quorate_model::{DEFAULT_NAMESPACE, ImageName, Object, WorkloadPart, WorkloadSource};
 use quorate_observe::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
 use quorate_syntax::command::Runs;
 use quorate_syntax::table::{Choice, Fields};
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, at_most, command, duration, name, number, number_schema,
-    target, text, text_schema,
+    Field, Node, Problems, Scope, Table, at_most, command, did_you_mean, duration, name, number,
+    number_schema, target, text, text_schema,
 };
 use redis::{ConnectionAddr, IntoConnectionInfo};
 use serde_json::{Value as Json, json};
@@ -26,6 +27,7 @@ use crate::written;
 const MOST_APPLICATIONS: usize = 10;
 /// The longest name that fits into the name of a table, with the id of the run.
 const LONGEST_NAME: usize = 30;
+const SENTINEL_PORT: u16 = 26379;
 const MOST_WRITES: u32 = 1000;
 const DEFAULT_WRITES: u32 = 4;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -95,6 +97,11 @@ static CLIENTS: LazyLock<Choice> = LazyLock::new(|| {
         "URL of a Redis or Valkey",
         text_schema,
     );
+    let sentinel = Field::optional(
+        "sentinel: mymaster",
+        "Name of the primary, if the URL is that of Sentinel",
+        text_schema,
+    );
     let command = Field::required(
         "command: ./client.py",
         "Your own client, which runs on this host in the folder of the scenario",
@@ -107,7 +114,7 @@ static CLIENTS: LazyLock<Choice> = LazyLock::new(|| {
     );
     let kinds: [&[Field]; 4] = [
         &[postgres],
-        &[redis],
+        &[redis, sentinel],
         &[command, ADDRESS],
         &[image, ADDRESS],
     ];
@@ -195,15 +202,29 @@ fn decode_one(
         timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
         password,
     };
-    if let Some((problem, fix)) = cannot_reach(&spec, fields.get("from").is_some(), scope) {
-        let at = node.get("address").or(node.get(key))?;
-        problems.error(&at.place, problem).fix(fix);
-    } else if let Some((problem, fix)) =
-        cannot_reach(&spec.for_reads(), fields.get("from").is_some(), scope)
+    let uses = [
+        (&spec, node.get("address").or(node.get(key))),
+        (&spec.for_reads(), node.get("read-address")),
+    ];
+    for (spec, at) in uses
+        .into_iter()
+        .filter_map(|(spec, at)| Some((spec, &at?.place)))
     {
-        problems
-            .error(&node.get("read-address")?.place, problem)
-            .fix(fix);
+        if let Some((problem, fix)) = cannot_reach(spec, fields.get("from").is_some(), scope) {
+            problems.error(at, problem).fix(fix);
+            break;
+        }
+        if let Some(address) = &spec.address {
+            check_service(address, at, scope, problems);
+        }
+    }
+    if let Some((secret, at)) = spec.password.as_ref().zip(node.get("password")) {
+        check_exists(
+            &Object::core("Secret", &secret.namespace, &secret.name),
+            &at.place,
+            scope,
+            problems,
+        );
     }
     Some(spec)
 }
@@ -218,7 +239,10 @@ fn decode_kind(
     let value = text(node, problems)?;
     let (parsed, example) = match key {
         "postgres" => (postgres(value), "postgres://USER@HOST:5432/DATABASE"),
-        "redis" => (redis(value), "redis://HOST:6379"),
+        "redis" => {
+            let sentinel = fields.read("sentinel", problems, text);
+            (redis(value, sentinel), "redis://HOST:6379")
+        }
         _ => {
             let kind = match key {
                 "image" => Kind::Image,
@@ -255,12 +279,15 @@ fn postgres(url: &str) -> Option<(Kind, Address)> {
     Some((Kind::Postgres(Box::new(config)), address))
 }
 
-fn redis(url: &str) -> Option<(Kind, Address)> {
+fn redis(url: &str, sentinel: Option<&str>) -> Option<(Kind, Address)> {
     let info = url.into_connection_info().ok()?;
     let ConnectionAddr::Tcp(host, port) = info.addr().clone() else {
         return None;
     };
-    Some((Kind::Redis(info), Address { host, port }))
+    Some((
+        Kind::Redis(info, sentinel.map(str::to_owned)),
+        Address { host, port },
+    ))
 }
 
 fn decode_address(node: &Node, problems: &mut Problems) -> Option<Address> {
@@ -324,9 +351,16 @@ fn cannot_reach(
             format!("only nodes can reach {host}"),
             "add `from: workers`",
         ))
-    } else if address.is_in_cluster() && address.service().is_none() && !is_image {
-        let fix = "name a Service that selects the primary, or put your client into an `image`";
-        Some((format!("{host} is no Service"), fix))
+    } else if matches!(spec.kind, Kind::Redis(_, Some(_))) && !has_from {
+        Some((
+            "only nodes can reach the servers that Sentinel names".to_owned(),
+            "add `from: workers`",
+        ))
+    } else if matches!(spec.kind, Kind::Redis(_, None)) && address.port == SENTINEL_PORT {
+        Some((
+            "this is the port of Sentinel, which takes no writes".to_owned(),
+            "add the name of the primary, such as `sentinel: mymaster`",
+        ))
     } else if scope.complete && !scope.attached && !is_inside {
         // It could be the user's real database.
         let fix = "write `NAME.NAMESPACE.svc` for a Service, or the name of a machine";
@@ -334,6 +368,60 @@ fn cannot_reach(
     } else {
         None
     }
+}
+
+/// Reports a Service or a port that the workload does not have.
+fn check_service(address: &Address, place: &Place, scope: &Scope, problems: &mut Problems) {
+    let Some((namespace, name)) = address.service() else {
+        return;
+    };
+    let service = Object::core("Service", namespace, name);
+    check_exists(&service, place, scope, problems);
+    let parts = scope.workload.iter().flat_map(|it| &it.parts);
+    let all = parts
+        .filter_map(WorkloadPart::manifest)
+        .flat_map(|it| &it.ports);
+    let ports = Vec::from_iter(
+        all.filter(|(of, _)| *of == service)
+            .map(|(_, port)| port.to_string()),
+    );
+    if !ports.is_empty() && !ports.contains(&address.port.to_string()) {
+        problems
+            .error(
+                place,
+                format!("the Service `{name}` has no port {}", address.port),
+            )
+            .fix(format!("use one of its ports: {}", ports.join(", ")));
+    }
+}
+
+/// Reports an object that will be missing when the clients start, as far as the manifests tell.
+fn check_exists(object: &Object, place: &Place, scope: &Scope, problems: &mut Problems) {
+    let Some(workload) = scope
+        .workload
+        .as_ref()
+        .filter(|it| !it.has_unknown_objects() && !scope.attached)
+    else {
+        return;
+    };
+    let known = workload.names(&object.kind);
+    let name = object.qualified_name();
+    if known.contains(&name) {
+        return;
+    }
+    let problem = format!("the workload has no {} {}", object.kind, quoted(&name));
+    let fix = did_you_mean(&name, known.iter().map(String::as_str));
+    // A pod with permissions may create it, and so may a person who uses the console.
+    let may_appear = scope.runs
+        || workload
+            .objects()
+            .any(|it| it.kind.ends_with("RoleBinding"));
+    if may_appear {
+        problems.warning(place, problem)
+    } else {
+        problems.error(place, problem)
+    }
+    .fix(fix.unwrap_or_else(|| "add a manifest that has it to `workload`".to_owned()));
 }
 
 /// The pods for the clients that have this image.
@@ -400,6 +488,13 @@ impl written::Clients {
     /// YAML: `redis: redis://master1:30379`
     pub fn redis(url: &str) -> Self {
         Self::of(json!({ "redis": url }))
+    }
+
+    /// Clients on these nodes that ask the Sentinel at `url` for the primary with this name.
+    ///
+    /// YAML: `{ redis: "redis://master1:26379", sentinel: mymaster, from: workers }`
+    pub fn sentinel(url: &str, primary: &str, nodes: impl Into<written::Target>) -> Self {
+        Self::redis(url).with("sentinel", primary).from(nodes)
     }
 
     /// Your own program, which runs on this host and finds the application at `HOST:PORT`.
@@ -479,6 +574,7 @@ mod tests {
         let values = [
             Clients::postgres("postgres://app@master1:30432/app"),
             Clients::redis("redis://master1:30379"),
+            Clients::sentinel("redis://master1:26379", "mymaster", Target::Workers),
             Clients::command("cat", "master1:30700"),
             Clients::image("kv-client:dev", "kv.default.svc:7000", Target::Workers),
             Clients::redis("redis://cache.default.svc").from(Target::Workers),

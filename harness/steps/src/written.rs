@@ -92,6 +92,8 @@ pub enum Target {
     NodeOf(String),
     /// The node of the holder of a Lease: `holder-of my-lease`. See [`Self::holder_of`].
     HolderOf(String),
+    /// The nodes of a group that have some labels: `workers with zone=a`. See [`Self::with`].
+    With(Box<Target>, String),
     /// A group without a machine or a choice: `workers except primary`. See [`Self::except`].
     Except(Box<Target>, Box<Target>),
     /// The machines of the latest choice: `chosen`.
@@ -123,6 +125,20 @@ impl Target {
     /// YAML: `holder-of operators/my-lease`
     pub fn holder_of(lease: impl Into<String>) -> Self {
         Self::HolderOf(lease.into())
+    }
+
+    /// The nodes of what a Bash command on this host prints: names or addresses of pods or nodes.
+    ///
+    /// YAML: `node-of $(echo db-0)`
+    pub fn node_of_output(command: &str) -> Self {
+        Self::NodeOf(format!("$({command})"))
+    }
+
+    /// The nodes of this group that have these labels in the topology or the cluster file, as in
+    /// `workers with zone=a`.
+    #[must_use]
+    pub fn with(self, labels: impl Into<String>) -> Self {
+        Self::With(Box::new(self), labels.into())
     }
 
     /// This group without a machine or a choice.
@@ -169,6 +185,7 @@ impl fmt::Display for Target {
             Self::NodeOf(selector) => return write!(f, "node-of {selector}"),
             Self::HolderOf(lease) => return write!(f, "holder-of {lease}"),
             Self::Except(group, without) => return write!(f, "{group} except {without}"),
+            Self::With(group, labels) => return write!(f, "{group} with {labels}"),
             Self::Chosen => "chosen",
             Self::As(choice, name) => return write!(f, "{choice} as {name}"),
         })
@@ -226,7 +243,75 @@ impl<T: AsRef<str>> From<&Vec<T>> for Target {
     }
 }
 
-/// The machines on the other side of a [partition](Fault::partition). Every [`Target`] converts
+/// Pods for a fault that spares the rest of their nodes.
+///
+/// ```
+/// # use quorate_steps::written as quorate;
+/// use quorate::{Fault, Peers, Pods};
+///
+/// let frozen = Fault::pause(Pods::with("app=db").on("worker1"));
+/// let split = Fault::partition(Pods::with("role=primary"), Peers::pods("app=db"));
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Pods {
+    pods: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    on: Option<Target>,
+}
+
+impl Pods {
+    /// The running pods that a label selector matches. Add ` in NAMESPACE` if pods in several
+    /// namespaces have these labels.
+    pub fn with(selector: impl Into<String>) -> Self {
+        Self {
+            pods: selector.into(),
+            on: None,
+        }
+    }
+
+    /// Only those on these nodes.
+    #[must_use]
+    pub fn on(self, nodes: impl Into<Target>) -> Self {
+        Self {
+            on: Some(nodes.into()),
+            ..self
+        }
+    }
+}
+
+/// What a pause or a network fault acts on. [`Pods`] and every [`Target`] convert into it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
+pub enum MachinesOrPods {
+    /// Whole machines.
+    Machines(Target),
+    /// Only some pods.
+    Pods(Pods),
+}
+
+impl MachinesOrPods {
+    /// Adds its keys to the parameters of a step.
+    pub(crate) fn with(self, parameters: Json) -> Json {
+        match self {
+            Self::Machines(on) => merged(json!({ "on": on }), parameters),
+            Self::Pods(pods) => merged(json!(pods), parameters),
+        }
+    }
+}
+
+impl<T: Into<Target>> From<T> for MachinesOrPods {
+    fn from(target: T) -> Self {
+        Self::Machines(target.into())
+    }
+}
+
+impl From<Pods> for MachinesOrPods {
+    fn from(pods: Pods) -> Self {
+        Self::Pods(pods)
+    }
+}
+
+/// The other side of a [partition](Fault::partition). Every [`Target`] converts
 /// into it. See [`Fault`] for an example.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -236,9 +321,18 @@ pub enum Peers {
     Others,
     /// All other masters: `other-masters`.
     OtherMasters,
+    /// The pods with these labels, if the fault is in [`Pods`] too: `{ pods: app=db }`.
+    Pods(String),
     /// These machines.
     #[serde(untagged)]
     Target(Target),
+}
+
+impl Peers {
+    /// The running pods that a label selector matches.
+    pub fn pods(selector: impl Into<String>) -> Self {
+        Self::Pods(selector.into())
+    }
 }
 
 impl<T: Into<Target>> From<T> for Peers {

@@ -21,6 +21,7 @@ pub mod known_failure;
 pub mod name;
 pub mod rate;
 mod renamed;
+mod scope;
 pub mod selector;
 pub mod share;
 pub mod size;
@@ -29,9 +30,9 @@ pub mod target;
 pub mod yaml;
 
 pub use diagnostic::{Diagnostic, Problems, Rendering, did_you_mean, finish, listed};
+pub use scope::Scope;
 pub use table::{
     Choice, Field, Table, Words, at_most, boolean, boolean_schema, list, number, number_schema,
     text, text_schema,
 };
-pub use target::Scope;
 pub use yaml::{MapEntry, Node, Value};

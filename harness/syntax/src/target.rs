@@ -1,154 +1,23 @@
 //! Targets: the machines that a step acts on.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use indexmap::IndexMap;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
-use quorate_model::{
-    App, Except, MachineName, Of, Part, Peers, Role, Roles, Service, Target, Workload,
-};
+use quorate_model::{Except, MachineName, Of, Part, Peers, Role, Roles, Service, Target};
 use serde_json::{Value as Json, json};
 
-use crate::{Node, Problems, Value, did_you_mean, listed, name, selector};
-
-/// What steps can refer to. Parts of the topology that could not be read are missing; errors about
-/// them were reported already.
-#[derive(Debug, Clone, Default)]
-pub struct Scope {
-    /// The machines with their roles.
-    pub machines: IndexMap<MachineName, Option<Role>>,
-    /// Whether there are no other machines.
-    pub complete: bool,
-    /// Whether somebody else built the cluster.
-    pub attached: bool,
-    /// Whether each worker has its own balancer.
-    pub balancers_on_workers: bool,
-    /// HAProxy or nginx, if Quorate builds the cluster.
-    pub balancer: Option<Service>,
-    /// The workloads of the topology and the scenario together.
-    pub workload: Option<Workload>,
-    /// Whether the scenario runs commands, which can create more than the workload.
-    pub runs: bool,
-    /// The clients of each application, by its name.
-    pub clients: BTreeMap<String, Vec<App>>,
-    /// The names that steps give to choices with `as`.
-    pub choices: Vec<(String, Place)>,
-    /// The machines of choices that were made already, by their name. `None` is the latest one.
-    /// Only Rust tests and the console read steps that late.
-    pub chosen: BTreeMap<Option<String>, Vec<MachineName>>,
-}
-
-impl Scope {
-    /// The number of etcd members, if all roles are known.
-    pub fn members(&self) -> Option<usize> {
-        self.knows_roles()
-            .then(|| self.of(Service::Etcd.roles(self.roles())).len())
-    }
-
-    /// Whether all machines and their roles are known.
-    pub fn knows_roles(&self) -> bool {
-        self.complete && self.machines.values().all(Option::is_some)
-    }
-
-    /// Which machines run etcd and the balancers.
-    pub fn roles(&self) -> Roles {
-        let exists = |role| self.machines.values().any(|known| *known == Some(role));
-        Roles::new(exists, self.balancers_on_workers)
-    }
-
-    /// The role of a machine, if it is known.
-    pub fn role(&self, machine: &MachineName) -> Option<Role> {
-        self.machines.get(machine).copied().flatten()
-    }
-
-    /// Whether a machine has this name.
-    pub fn has_machine(&self, name: &str) -> bool {
-        self.machines.keys().any(|machine| machine.as_str() == name)
-    }
-
-    /// The machines with one of these roles.
-    pub fn of(&self, roles: &[Role]) -> Vec<MachineName> {
-        let is_meant = |role: &Option<Role>| role.is_some_and(|role| roles.contains(&role));
-        self.machines
-            .iter()
-            .filter(|(_, role)| is_meant(role))
-            .map(|(name, _)| name.clone())
-            .collect()
-    }
-
-    /// The target for an earlier choice with this name, or for the latest one.
-    fn choice(&self, name: Option<String>) -> Target {
-        match self.chosen.get(&name) {
-            Some(machines) => Target::Machines(machines.clone()),
-            None => Target::Chosen(name),
-        }
-    }
-
-    fn has_choice(&self, name: &str) -> bool {
-        self.choices.iter().any(|(known, _)| known == name)
-    }
-
-    /// Whether the workload has an object of one of these kinds and this name, or may have it: it
-    /// is only one of several things outside the `default` namespace.
-    pub fn has_object(
-        &self,
-        kinds: &[&str],
-        name: &str,
-        place: &Place,
-        problems: &mut Problems,
-    ) -> bool {
-        let is_known =
-            |workload: &&Workload| !workload.has_unknown_objects() && !name.contains('/');
-        let Some(workload) = self.workload.as_ref().filter(is_known) else {
-            return true;
-        };
-        let known: Vec<String> = kinds.iter().flat_map(|kind| workload.names(kind)).collect();
-        if known.iter().any(|known| known == name) {
-            return true;
-        }
-        // The search for a similar name is slow.
-        let similar = if problems.is_incomplete() {
-            None
-        } else {
-            did_you_mean(name, known.iter().map(String::as_str))
-        };
-        let fix = similar.unwrap_or_else(|| {
-            format!(
-                "set `workload` to a manifest that has it, or write `NAMESPACE/{name}` if it is not in `default`"
-            )
-        });
-        let problem = format!(
-            "the workload has no {} {}",
-            kinds.join(" or "),
-            quoted(name)
-        );
-        if self.runs {
-            problems.warning(place, problem)
-        } else {
-            problems.error(place, problem)
-        }
-        .fix(fix);
-        self.runs
-    }
-
-    /// Reports a name that is no machine, unless there may be more machines. Never suggests another
-    /// target: it could mean more machines. `or_else` names what else can be there.
-    fn report_unknown(&self, name: &str, or_else: &str, place: &Place, problems: &mut Problems) {
-        if self.complete {
-            let machines = listed(self.machines.keys().map(MachineName::as_str));
-            let problem = format!("unknown machine {}", quoted(name));
-            problems
-                .error(place, problem)
-                .fix(format!("write one of {machines}{or_else}"));
-        }
-    }
-}
+use crate::command::Runs;
+use crate::scope::Scope;
+use crate::{
+    Field, Node, Problems, Table, Value, command, listed, name, selector, text, text_schema,
+};
 
 /// The kinds of objects that `worker-of` can name.
 const OWNERS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 /// The latest choice.
 pub const CHOSEN: &str = "chosen";
+const WITH: &str = " with ";
 const EXCEPT: &str = " except ";
 
 /// The usual names of the groups.
@@ -235,8 +104,14 @@ fn decode_word(
             .fix(format!("choices are {}", listed(part_names())));
         None
     } else {
-        let or_else = ", a group such as `masters`, or a choice such as `one-master`";
-        scope.report_unknown(word, or_else, place, problems);
+        let or_else = if word.contains('=') {
+            format!(
+                ", `node-of {word}` for the nodes of pods, or `nodes with {word}`; some faults also take `{{ pods: {word} }}`"
+            )
+        } else {
+            ", a group such as `masters`, or a choice such as `one-master`".to_owned()
+        };
+        scope.report_unknown(word, &or_else, place, problems);
         None
     }
 }
@@ -248,6 +123,13 @@ fn decode_group(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Vec<MachineName>> {
+    if let Some((group, labels)) = word.split_once(WITH) {
+        if labels.contains(EXCEPT) || with_name(labels).1.is_some() {
+            return None;
+        }
+        let all = decode_group(group, place, scope, problems)?;
+        return Some(with_labels(&all, labels, place, scope, problems));
+    }
     // Unlike the other groups, this is also a common name for a machine.
     let is_balancer = word == "balancer" && !scope.has_machine(word);
     let machines = scope.of(if is_balancer {
@@ -267,6 +149,38 @@ fn decode_group(
     Some(machines)
 }
 
+/// Those of some machines that have all of these labels.
+fn with_labels(
+    all: &[MachineName],
+    labels: &str,
+    place: &Place,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Vec<MachineName> {
+    let labels_of = |machine: &MachineName| scope.labels.get(machine).into_iter().flatten();
+    let mut machines = all.to_vec();
+    machines.retain(|machine| {
+        labels
+            .split(',')
+            .all(|label| labels_of(machine).any(|it| it == label.trim()))
+    });
+    if machines.is_empty() && !all.is_empty() && scope.complete {
+        let known = BTreeSet::from_iter(all.iter().flat_map(labels_of).map(String::as_str));
+        let fix = if known.is_empty() {
+            "add `labels: { KEY: VALUE }` to some of them under `machines`".to_owned()
+        } else {
+            format!("write one of their labels: {}", listed(known))
+        };
+        problems
+            .error(
+                place,
+                format!("none of these machines has {}", quoted(labels)),
+            )
+            .fix(fix);
+    }
+    machines
+}
+
 /// Reads what a choice is about.
 fn decode_of(
     part: Part,
@@ -276,7 +190,16 @@ fn decode_of(
     problems: &mut Problems,
 ) -> Option<Of> {
     match part {
-        Part::NodeOf => selector::parse(about, place, problems).map(Of::Pods),
+        Part::NodeOf => match about.strip_prefix("$(").and_then(|it| it.strip_suffix(')')) {
+            Some(text) => {
+                let node = Node {
+                    place: place.clone(),
+                    value: Value::Scalar(text.to_owned()),
+                };
+                command::decode(&node, Runs::OnHost, &[], scope, problems).map(Of::Command)
+            }
+            None => selector::parse(about, place, problems).map(Of::Pods),
+        },
         Part::HolderOf => {
             let lease = name::object(about);
             if lease.is_none() {
@@ -302,7 +225,7 @@ fn decode_except(
     let (group, without) = text.split_once(EXCEPT)?;
     let group = group.trim();
     let machines = decode_group(group, place, scope, problems);
-    let Some(machines) = machines.filter(|_| !without.contains(EXCEPT)) else {
+    let Some(machines) = machines.filter(|_| !before_command(without).contains(EXCEPT)) else {
         problems
             .error(
                 place,
@@ -344,7 +267,7 @@ fn unnamed_rest(rest: Except) -> Target {
 
 /// The kind of a choice and what it is about: `one-master`, or `worker-of` and `web`.
 fn part(choice: &str) -> Option<(Part, Option<&str>)> {
-    if choice.contains(EXCEPT) {
+    if before_command(choice).contains(EXCEPT) {
         return Some((Part::Except, Some(choice)));
     }
     let (part, about) = choice
@@ -360,10 +283,16 @@ fn part(choice: &str) -> Option<(Part, Option<&str>)> {
     valid.then_some((part, about))
 }
 
+/// A target without the command of `node-of`, which can have any words.
+fn before_command(text: &str) -> &str {
+    text.split("$(").next().unwrap_or(text)
+}
+
 /// Separates a choice from its name: `one-master as victim`.
 fn with_name(choice: &str) -> (&str, Option<&str>) {
     choice
-        .split_once(" as ")
+        .rsplit_once(" as ")
+        .filter(|(_, name)| !name.contains(')'))
         .map_or((choice, None), |(choice, name)| {
             (choice.trim(), Some(name.trim()))
         })
@@ -395,8 +324,10 @@ pub fn choice_in(text: &str) -> Option<(Part, Option<&str>)> {
 
 /// Whether a text is a choice, and not a command that happens to have the word `except`.
 fn is_choice(text: &str) -> bool {
-    match text.split_once(EXCEPT) {
-        Some((group, _)) => is_reserved(group.trim()) || group == "balancer",
+    match before_command(text).split_once(EXCEPT) {
+        Some((group, _)) => {
+            is_reserved(group.split(WITH).next().unwrap_or(group).trim()) || group == "balancer"
+        }
         None => part(text).is_some(),
     }
 }
@@ -446,8 +377,24 @@ fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option
     (machines.len() == items.len()).then_some(machines)
 }
 
-/// Reads the machines that a partition cuts others off from.
+static PEER_PODS: Table = Table {
+    what: "`from`",
+    fields: &[Field::required(
+        "pods: app=db",
+        "Labels of the pods",
+        text_schema,
+    )],
+};
+
+/// Reads the other side of a partition.
 pub fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Peers> {
+    if node.entries().is_some() {
+        return PEER_PODS
+            .open(node, problems)?
+            .read("pods", problems, |node, problems| {
+                selector::parse(text(node, problems)?, &node.place, problems).map(Peers::Pods)
+            });
+    }
     match node.scalar() {
         Some("others") => return Some(Peers::Others),
         Some("other-masters") => return Some(Peers::OtherMasters),
@@ -486,9 +433,10 @@ pub fn schema() -> Json {
 
 /// The schema of the other side of a partition.
 pub fn peers_schema() -> Json {
-    schema_with(
+    let machines = schema_with(
         "`others`: all machines that are not in `on`; `other-masters`; or a target, such as `etcd-leader`",
-    )
+    );
+    json!({ "anyOf": [machines, PEER_PODS.schema()] })
 }
 
 fn schema_with(words: &str) -> Json {

@@ -142,6 +142,17 @@ impl Limit<'_> {
                 None => evidence = Evidence::Missing,
             }
         }
+        let running = clients.iter().filter(|it| {
+            let requests = self.log.requests(&it.name);
+            self.is_lenient
+                || !self.faults.off(it).contain(FOREVER / 2.0)
+                    && requests
+                        .iter()
+                        .any(|it| it.time.start > self.log.steps_ended())
+        });
+        if self.key == "one-primary" && running.count() < 2 {
+            evidence = Evidence::Missing;
+        }
         if self.is_about_outages() && !has_requests
             || self.key == "staleness-below" && !has_new_reads
         {

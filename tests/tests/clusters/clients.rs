@@ -41,9 +41,27 @@ fn volumes_can_be_slow_and_full_and_a_power_cut_loses_only_their_unsynced_writes
 }
 
 #[test]
-fn all_kinds_of_clients_outlast_their_node_and_one_lost_write_is_found() {
+fn clients_meet_faults_in_pods_and_find_two_primaries_duplicates_and_one_lost_write() {
     let (bench, _registry) = with_redis();
-    let run = bench.run(&fixture("clients/one-lost.yaml"), &["--provider", "docker"]);
+    bench.up(&fixture("clients/topology.yaml"));
+    let split = bench.run(&fixture("clients/split-brain.yaml"), &[]);
+    split.assert(Verdict::Failed);
+    let limits = split.summary().always;
+    assert!(
+        limits.iter().all(|it| it.violation.is_some()),
+        "{limits:#?}"
+    );
+    bench
+        .run(&fixture("clients/in-pods.yaml"), &[])
+        .assert(Verdict::Broken)
+        .assert_reason(&["step 29", "the fault did not last"]);
+    bench
+        .run(&fixture("clients/new-peer.yaml"), &[])
+        .assert(Verdict::Broken)
+        .assert_reason(&["step 6", "which was not cut off"]);
+
+    let run = bench.run(&fixture("clients/one-lost.yaml"), &[]);
+    bench.down();
     run.assert(Verdict::Failed)
         .assert_reason(&["1 lost of", "acknowledged writes to on-host"])
         .assert_clean(&bench);

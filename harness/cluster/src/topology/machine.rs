@@ -87,6 +87,11 @@ pub(super) static ATTACHED: Table = Table {
             text_schema,
         ),
         Field::optional(
+            "labels: { topology.kubernetes.io/zone: a }",
+            "Labels of the node, for targets such as `nodes with KEY=VALUE`. `attach` copies its zone",
+            label::labels_schema,
+        ),
+        Field::optional(
             "power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }",
             "Commands that switch the machine, if Vagrant cannot",
             || POWER.schema(),
@@ -203,6 +208,10 @@ fn decode_one(
         network::check_address(ip, net?, !attached, &node.place, problems);
         Some(ip)
     });
+    let labels = fields
+        .read("labels", problems, |n, p| label::labels(n, *role, p))
+        .unwrap_or_default();
+    scope.labels.insert(name.clone(), labels.clone());
     if attached {
         // Only machines that Quorate creates have a size.
         return Some(Machine {
@@ -211,7 +220,7 @@ fn decode_one(
             ip: ip?,
             memory: 0,
             cpus: 0,
-            labels: Vec::new(),
+            labels,
             taints: Vec::new(),
         });
     }
@@ -243,7 +252,6 @@ fn decode_one(
         }
         Some(cpus)
     });
-    let labels = fields.read("labels", problems, |n, p| label::labels(n, *role, p));
     let taints = fields.read("taints", problems, |n, p| label::taints(n, *role, p));
     let role = (*role)?;
     let Some(ip) = ip.or_else(|| free.next()) else {
@@ -266,7 +274,7 @@ fn decode_one(
         ip,
         memory: memory.unwrap_or(default_memory),
         cpus: cpus.unwrap_or(default_cpus),
-        labels: labels.unwrap_or_default(),
+        labels,
         taints: taints.unwrap_or_default(),
     })
 }

@@ -115,6 +115,7 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
             add_containers(item, &mut manifest);
             add_storage(item, &object, &mut manifest.storage);
         }
+        manifest.ports.extend(ports(item, &object));
         manifest.defines.extend(definition(item, &object));
         manifest.companions.extend(claims(item, &object));
         if hook.is_some() || is_for_windows {
@@ -136,6 +137,21 @@ fn object(item: &Node, namespace: Option<&str>) -> Option<Object> {
         namespace: own.or(namespace).unwrap_or("default").to_owned(),
         name: text_at(item, &["metadata", "name"])?.to_owned(),
     })
+}
+
+/// The ports of a Service with a cluster IP.
+fn ports(item: &Node, object: &Object) -> Vec<(Object, u16)> {
+    if object.kind != "Service" || text_at(item, &["spec", "clusterIP"]) == Some("None") {
+        return Vec::new();
+    }
+    let ports = item
+        .get("spec")
+        .and_then(|it| it.get("ports")?.items())
+        .unwrap_or_default();
+    ports
+        .iter()
+        .filter_map(|it| Some((object.clone(), text_at(it, &["port"])?.parse().ok()?)))
+        .collect()
 }
 
 /// Adds the images and the requests of all containers in a node.

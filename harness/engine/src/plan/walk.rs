@@ -508,11 +508,7 @@ impl<'a> Walk<'a> {
             );
             return invalid(problem, self.instead(verb, &[]));
         }
-        if let Verb::Partition {
-            from: Peers::Choice(from),
-            ..
-        } = verb
-        {
+        if let Some(Peers::Choice(from)) = verb.clone().peers_mut() {
             self.choose(from, line)?;
         }
         let subjects = self.choose(on, line)?;
@@ -544,7 +540,7 @@ impl<'a> Walk<'a> {
                         }
                     }
                     // These follow the pods, also to a machine with a fault.
-                    Some(Of::Pods(_) | Of::Lease(_)) => 1,
+                    Some(Of::Pods(_) | Of::Command(_) | Of::Lease(_)) => 1,
                     Some(Of::Workload(_)) | None => self.size(*part, among.len())?,
                 };
                 let choice = Choice {

@@ -183,6 +183,7 @@ fn value(key: &str, schema: &Json) -> String {
             "ip" => "such as `172.27.11.10`",
             "upgrade" => "[target](#targets) or [mapping](#upgrade)",
             "restore" => "[target](#targets) or [mapping](#restore)",
+            "pause" | "isolate" => "[target](#targets) or [mapping](#faults-in-pods)",
             "api" | "writes" => "word or [mapping](#clients)",
             "http" | "tcp" | "lookup" => "text or [mapping](#clients)",
             "drain" => "[target](#targets) or [mapping](#drain)",

@@ -41,6 +41,15 @@ fn a_step_acts_on_the_machines_that_run_something_or_on_the_others() {
         ("kill: holder-of ops/lock; start: chosen", "worker1 worker1"),
         ("kill: workers except worker1", "worker2"),
         (
+            "kill: node-of $(echo worker2 worker1 worker2) as a; start: a",
+            "worker1 worker2 worker1 worker2",
+        ),
+        ("kill: workers except node-of $(echo worker2)", "worker1"),
+        (
+            "pause: { pods: role=primary }; restore: { on: chosen, only: pause }",
+            "worker2 worker2",
+        ),
+        (
             "kill: workers except worker1 as b; start: b",
             "worker2 worker2",
         ),
@@ -74,6 +83,7 @@ fn a_choice_waits_for_its_pods_and_breaks_the_run_without_them() {
         Broken,
         "down or NotReady",
     );
+    assert_verdict(&kill("node-of $(echo)"), &[], Broken, "printed nothing");
     assert_verdict(
         &kill("node-of app=typo"),
         &[],

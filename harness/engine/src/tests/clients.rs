@@ -148,3 +148,15 @@ fn writes_are_acknowledged_for_all_clients_or_stopped_for_all() {
         "was not acknowledged",
     );
 }
+
+#[test]
+fn one_client_that_is_left_cannot_vouch_for_one_primary() {
+    let one_primary = |steps| text("workers", "one-primary: true", steps);
+    assert_verdict(&one_primary(KILL), &[], Passed, "");
+    assert_verdict(
+        &one_primary("{ kill: worker1 }, { hold: 60s }"),
+        &[],
+        Broken,
+        "it takes two clients",
+    );
+}

@@ -3,3 +3,5 @@
 { apiVersion: apps/v1, kind: Deployment, metadata: { name: web } }
 ---
 { apiVersion: apps/v1, kind: StatefulSet, metadata: { name: db } }
+---
+{ apiVersion: v1, kind: Service, metadata: { name: db } }

@@ -1038,11 +1038,17 @@ impl World for Script<'_> {
             _ => Vec::new(),
         };
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
+            address: None,
             namespace: "default".to_owned(),
             name: format!("pod-{index}"),
             machine: machine.to_string(),
         });
         Ok(pods.collect())
+    }
+
+    /// Every command is `echo`.
+    async fn nodes_named_by(&self, command: &str) -> Result<Vec<String>, Doubt> {
+        Ok(command.split(' ').skip(1).map(str::to_owned).collect())
     }
 
     async fn holder(&self, _: &str) -> Result<Holder, Doubt> {

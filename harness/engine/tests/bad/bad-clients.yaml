@@ -3,7 +3,10 @@ topology: stacked-3-workers
 clients:
   real: { postgres: "postgres://app@db.example.com/app" }
   service: { redis: "redis://cache.default.svc" }
-  pod: { redis: "redis://cache-0.cache.default.svc", from: workers }
+  typo: { redis: "redis://sh-gci.default.svc", password: { secret: cache }, from: workers }
+  port: { redis: "redis://sh-cgi.default.svc", from: workers }
+  sentinel: { redis: "redis://master1:26379" }
+  outside: { redis: "redis://master1:26379", sentinel: db }
   url: { postgres: "mysql://db.default.svc", from: one-worker }
   image: { image: "client:dev" }
   command: { command: cat, from: workers, rate: 0 }

@@ -24,3 +24,6 @@ pub const KEEPALIVED_TRACKS: &str = "keepalived.tracks";
 pub const NOTHING: &str = "nothing";
 /// The setting of the load balancer that exists only if keepalived runs without HAProxy or nginx.
 pub const KEEPALIVED_ALONE: &str = "keepalived.alone";
+
+/// The measurement of `staleness-below`.
+pub const STALENESS: &str = "oldest missed write";

@@ -19,9 +19,9 @@ mod tests;
 mod tunnel;
 mod writer;
 
-use std::fmt;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::{fmt, io};
 
 pub use application::Application;
 use async_trait::async_trait;
@@ -69,8 +69,7 @@ pub enum Outcome {
 }
 
 /// Where a client finds its application.
-#[derive(Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Default)]
 pub struct Endpoint {
     /// The host to connect to.
     pub host: String,
@@ -78,6 +77,43 @@ pub struct Endpoint {
     pub port: u16,
     /// The password from the Secret, if the clients name one.
     pub password: Option<String>,
+    tunnel: Option<Arc<Tunnel>>,
+}
+
+impl Endpoint {
+    /// Where to connect for another server of the application, such as a primary that the first
+    /// server has named. The connection then comes from the client's node too.
+    ///
+    /// # Errors
+    ///
+    /// If this host cannot open another port on its loopback interface.
+    pub fn other(&self, host: &str, port: u16) -> io::Result<Self> {
+        let (host, port) = match &self.tunnel {
+            Some(tunnel) => ("127.0.0.1", tunnel.entrance((host.to_owned(), port))?),
+            None => (host, port),
+        };
+        Ok(Self {
+            host: host.to_owned(),
+            port,
+            ..self.clone()
+        })
+    }
+}
+
+/// Where a client finds an application through a tunnel.
+pub fn through(tunnel: Tunnel, endpoint: &Endpoint) -> io::Result<Endpoint> {
+    let tunnel = Some(Arc::new(tunnel));
+    Endpoint {
+        tunnel,
+        ..endpoint.clone()
+    }
+    .other(&endpoint.host, endpoint.port)
+}
+
+impl PartialEq for Endpoint {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.host, self.port, &self.password) == (&other.host, other.port, &other.password)
+    }
 }
 
 /// Without the password.

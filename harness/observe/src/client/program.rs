@@ -25,11 +25,11 @@ pub fn on_host(command: Command) -> Factory {
     Factory(Arc::new(move |endpoint: Endpoint| {
         let command = command
             .clone()
-            .env("HOST", endpoint.host)
+            .env("HOST", &endpoint.host)
             .env("PORT", endpoint.port.to_string())
-            .env("PASSWORD", endpoint.password.unwrap_or_default())
+            .env("PASSWORD", endpoint.password.clone().unwrap_or_default())
             .env("PYTHONUNBUFFERED", "1");
-        Box::new(Program::new(Ok(command), &[]))
+        Box::new(Program::new(Ok(command), endpoint, &[]))
     }))
 }
 
@@ -52,13 +52,14 @@ pub fn in_pod(name: &str, node: MachineName, fleet: Arc<Fleet>) -> Factory {
             Ok(ssh) => Ok(ssh.command(words).label("its program")),
             Err(error) => Err(error.to_string()),
         };
-        Box::new(Program::new(command, &ENDED_BY_OTHERS))
+        Box::new(Program::new(command, endpoint, &ENDED_BY_OTHERS))
     }))
 }
 
 struct Program {
     /// Or why it could not start.
     running: Result<Running, String>,
+    endpoint: Endpoint,
     /// The exit codes that are no crash.
     excused: &'static [i32],
 }
@@ -82,10 +83,11 @@ impl Running {
 }
 
 impl Program {
-    fn new(command: Result<Command, String>, excused: &'static [i32]) -> Self {
+    fn new(command: Result<Command, String>, endpoint: Endpoint, excused: &'static [i32]) -> Self {
         let start = |command| Running::start(command).map_err(|error| error.to_string());
         Self {
             running: command.and_then(start),
+            endpoint,
             excused,
         }
     }
@@ -109,7 +111,29 @@ impl Program {
         Ok(())
     }
 
+    /// The next line of its answer. Before that, it may ask where to connect for other servers.
     async fn receive(&mut self) -> Result<String, Stop> {
+        loop {
+            let line = self.next_line().await?;
+            let Some(address) = line.strip_prefix("connect ") else {
+                return Ok(line);
+            };
+            let parts = address.split_once(' ');
+            let Some((host, Ok(port))) = parts.map(|(host, port)| (host, port.parse())) else {
+                return Err(Stop::Crashed(format!(
+                    "it has printed `{line:.80}` instead of `connect HOST PORT`"
+                )));
+            };
+            let other = self
+                .endpoint
+                .other(host, port)
+                .map_err(|error| Stop::Gone(error.to_string()))?;
+            self.send(&format!("{} {}\n", other.host, other.port))
+                .await?;
+        }
+    }
+
+    async fn next_line(&mut self) -> Result<String, Stop> {
         let excused = self.excused;
         let running = self.running()?;
         let mut line = Vec::new();

@@ -1,7 +1,12 @@
 //! The client of Redis and Valkey: each number is appended to one key.
 
+use std::io;
+
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, ConnectionAddr, ConnectionInfo, RedisResult, cmd};
+use redis::{
+    AsyncConnectionConfig, ConnectionAddr, ConnectionInfo, RedisConnectionInfo, RedisResult, Value,
+    cmd,
+};
 
 use super::{Client, Endpoint, Outcome, ReadError};
 
@@ -18,6 +23,9 @@ const REFUSALS: [&str; 7] = [
 
 pub(super) struct Redis {
     info: ConnectionInfo,
+    endpoint: Endpoint,
+    /// The name of the primary, if the endpoint is a Sentinel.
+    sentinel: Option<String>,
     key: String,
     connection: Option<Connection>,
 }
@@ -29,14 +37,20 @@ struct Connection {
 }
 
 impl Redis {
-    pub(super) fn new(info: ConnectionInfo, endpoint: Endpoint, key: String) -> Self {
+    pub(super) fn new(
+        info: ConnectionInfo,
+        sentinel: Option<String>,
+        endpoint: Endpoint,
+        key: String,
+    ) -> Self {
         let mut login = info.redis_settings().clone();
-        if let Some(password) = endpoint.password {
+        if let Some(password) = &endpoint.password {
             login = login.set_password(password);
         }
-        let address = ConnectionAddr::Tcp(endpoint.host, endpoint.port);
         Self {
-            info: info.set_addr(address).set_redis_settings(login),
+            info: info.set_redis_settings(login),
+            endpoint,
+            sentinel,
             key,
             connection: None,
         }
@@ -51,14 +65,10 @@ impl Redis {
     }
 
     async fn connect(&self) -> RedisResult<Connection> {
-        // The caller has the time limit.
-        let config = AsyncConnectionConfig::new()
-            .set_connection_timeout(None)
-            .set_response_timeout(None);
-        let client = redis::Client::open(self.info.clone())?;
-        let mut commands = client
-            .get_multiplexed_async_connection_with_config(&config)
-            .await?;
+        let mut commands = match &self.sentinel {
+            Some(name) => self.primary(name).await?,
+            None => open(self.info.clone(), &self.endpoint).await?,
+        };
         // Proxies and old servers lack this command.
         let about: RedisResult<String> = cmd("CLIENT").arg("INFO").query_async(&mut commands).await;
         let about = about.unwrap_or_default();
@@ -68,6 +78,58 @@ impl Redis {
             server: server.map(str::to_owned),
         })
     }
+
+    /// Connects to the primary that Sentinel names.
+    /// Source: <https://redis.io/docs/latest/develop/reference/sentinel-clients/>
+    async fn primary(&self, name: &str) -> RedisResult<MultiplexedConnection> {
+        // A Sentinel has no databases, and may have no password although the servers do.
+        let address = match self
+            .ask_sentinel(name, RedisConnectionInfo::default())
+            .await
+        {
+            Err(error) if error.code() == Some("NOAUTH") => {
+                self.ask_sentinel(name, self.info.redis_settings().clone().set_db(0))
+                    .await
+            }
+            answer => answer,
+        };
+        let (host, port) =
+            address?.ok_or_else(|| io::Error::other(format!("Sentinel does not know `{name}`")))?;
+        let mut commands = open(self.info.clone(), &self.endpoint.other(&host, port)?).await?;
+        let role: Vec<Value> = cmd("ROLE").query_async(&mut commands).await?;
+        if role.first() != Some(&Value::BulkString(b"master".into())) {
+            return Err(
+                io::Error::other(format!("Sentinel names {host}, which is not a primary")).into(),
+            );
+        }
+        Ok(commands)
+    }
+
+    async fn ask_sentinel(
+        &self,
+        name: &str,
+        login: RedisConnectionInfo,
+    ) -> RedisResult<Option<(String, u16)>> {
+        let mut sentinel =
+            open(self.info.clone().set_redis_settings(login), &self.endpoint).await?;
+        cmd("SENTINEL")
+            .arg("get-master-addr-by-name")
+            .arg(name)
+            .query_async(&mut sentinel)
+            .await
+    }
+}
+
+async fn open(info: ConnectionInfo, endpoint: &Endpoint) -> RedisResult<MultiplexedConnection> {
+    // The caller has the time limit.
+    let config = AsyncConnectionConfig::new()
+        .set_connection_timeout(None)
+        .set_response_timeout(None);
+    let address = ConnectionAddr::Tcp(endpoint.host.clone(), endpoint.port);
+    let client = redis::Client::open(info.set_addr(address))?;
+    client
+        .get_multiplexed_async_connection_with_config(&config)
+        .await
 }
 
 impl Client for Redis {

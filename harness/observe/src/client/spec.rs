@@ -35,8 +35,8 @@ pub struct ClientSpec {
 pub enum Kind {
     /// The built-in client of PostgreSQL.
     Postgres(Box<tokio_postgres::Config>),
-    /// The built-in client of Redis.
-    Redis(redis::ConnectionInfo),
+    /// The built-in client of Redis, with the name of the primary if it asks Sentinel for that.
+    Redis(redis::ConnectionInfo, Option<String>),
     /// Bash commands on this host, and their working directory.
     Command(String, PathBuf),
     /// A pod on each node, which the scenario's workload has.
@@ -83,20 +83,22 @@ impl ClientSpec {
     /// The same clients at the address that they read from during the steps.
     #[must_use]
     pub fn for_reads(&self) -> Self {
-        Self {
-            address: self.read_address.clone().or(self.address.clone()),
-            ..self.clone()
+        let mut spec = self.clone();
+        if self.read_address.is_some() {
+            spec.address.clone_from(&self.read_address);
+            if let Kind::Redis(_, sentinel) = &mut spec.kind {
+                *sentinel = None;
+            }
         }
+        spec
     }
 
     /// Whether its clients look up names in the cluster's DNS.
     pub fn needs_dns(&self) -> bool {
-        matches!(self.kind, Kind::Image)
-            && self
-                .address
-                .iter()
-                .chain(&self.read_address)
-                .any(Address::is_in_cluster)
+        let mut addresses = self.address.iter().chain(&self.read_address);
+        addresses.any(|it| {
+            it.is_in_cluster() && (matches!(self.kind, Kind::Image) || it.service().is_none())
+        })
     }
 
     /// The name of the table or the key that a run writes to.
@@ -115,7 +117,7 @@ impl ClientSpec {
                     .unwrap_or_default();
                 format!("the table `{store}` in the database `{database}`")
             }
-            Kind::Redis(info) => format!(
+            Kind::Redis(info, _) => format!(
                 "the key `{store}` in database {}",
                 info.redis_settings().db()
             ),
@@ -131,7 +133,7 @@ impl ClientSpec {
     pub fn leftover(&self, run: &str) -> String {
         let how = match self.kind {
             Kind::Postgres(_) => format!("with `DROP TABLE {}`", self.store(run)),
-            Kind::Redis(_) => format!("with `DEL {}`", self.store(run)),
+            Kind::Redis(..) => format!("with `DEL {}`", self.store(run)),
             _ => "yourself".to_owned(),
         };
         format!("{} may still exist. Delete it {how}", self.destination(run))
@@ -145,10 +147,17 @@ impl ClientSpec {
     }
 
     /// The same for Redis.
-    pub fn redis(&self, info: &redis::ConnectionInfo, run: &str) -> Factory {
+    pub fn redis(
+        &self,
+        info: &redis::ConnectionInfo,
+        sentinel: Option<String>,
+        run: &str,
+    ) -> Factory {
         let info = info.clone();
         let key = self.store(run);
-        Factory::new(move |endpoint| Redis::new(info.clone(), endpoint, key.clone()))
+        Factory::new(move |endpoint| {
+            Redis::new(info.clone(), sentinel.clone(), endpoint, key.clone())
+        })
     }
 }
 
@@ -162,6 +171,11 @@ impl Address {
     /// Whether only the cluster's DNS knows the host.
     pub fn is_in_cluster(&self) -> bool {
         self.local_name().is_some()
+    }
+
+    /// The namespace of the host, if only the cluster's DNS knows it.
+    pub fn namespace(&self) -> Option<&str> {
+        self.local_name()?.rsplit('.').next()
     }
 
     /// The namespace and the name of the Service, if the host is one.

@@ -80,7 +80,7 @@ impl Bench {
                 password: Some("sesame".to_owned()),
                 ..Endpoint::default()
             };
-            Writer::new(&spec, node, factory.clone(), endpoint, None, &recorder)
+            Writer::new(&spec, node, factory.clone(), endpoint, &recorder)
         };
         let writers = (1..).zip(factories).map(writer).collect();
         Self {

@@ -42,7 +42,6 @@ pub struct Writer {
     pub(super) node: Option<MachineName>,
     factory: Factory,
     endpoint: Endpoint,
-    tunnel: Option<Tunnel>,
     interval: Duration,
     pub(super) timeout: Duration,
     pub(super) recorder: Recorder,
@@ -59,24 +58,19 @@ pub(super) enum Unread {
 }
 
 impl Writer {
-    /// A client on a node, or on this host. It connects through the tunnel if there is one.
+    /// A client on a node, or on this host.
     pub fn new(
         spec: &ClientSpec,
         node: Option<MachineName>,
         factory: Factory,
         endpoint: Endpoint,
-        tunnel: Option<Tunnel>,
         recorder: &Recorder,
     ) -> Self {
         Self {
             application: spec.name.clone(),
             node,
             factory,
-            endpoint: match &tunnel {
-                Some(tunnel) => tunnel.entrance(endpoint),
-                None => endpoint,
-            },
-            tunnel,
+            endpoint,
             interval: Duration::from_secs(1) / spec.rate,
             timeout: spec.timeout * slowness(),
             recorder: recorder.clone(),
@@ -208,7 +202,7 @@ impl Writer {
         limit: Duration,
         call: impl Future<Output = T>,
     ) -> (Option<T>, Option<String>) {
-        let problems = self.tunnel.as_ref().map(Tunnel::problems);
+        let problems = self.endpoint.tunnel.as_deref().map(Tunnel::problems);
         let answer = timeout(limit, call).await.ok();
         let problems = problems.filter(|it| it.has_changed().unwrap_or_default());
         (answer, problems.map(|it| it.borrow().clone()))

@@ -22,6 +22,8 @@ pub struct RunningPod {
     pub name: String,
     /// The machine that it runs on.
     pub machine: String,
+    /// Its IP address.
+    pub address: Option<String>,
 }
 
 /// Who holds a Lease.
@@ -41,6 +43,40 @@ pub async fn pods(client: &Client, selector: &Selector) -> Result<Vec<RunningPod
     };
     let pods = running(&api, ListParams::default().labels(&selector.labels)).await?;
     in_one_namespace(pods, selector)
+}
+
+/// All running pods.
+pub async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Doubt> {
+    running(&Api::all(client.clone()), ListParams::default()).await
+}
+
+/// The node that a host name or an address stands for: its own, or that of one of its pods. A port
+/// may follow.
+pub async fn node_of(client: &Client, host: &str, topology: &Topology) -> Result<String, Doubt> {
+    let host = host.trim_start_matches("pod/").trim_start_matches("node/");
+    let host = host.split(':').next().unwrap_or(host);
+    let mut nodes = topology.nodes();
+    match nodes.find(|it| it.name.as_str() == machine(host) || it.ip.to_string() == host) {
+        Some(node) => Ok(node.name.to_string()),
+        None => node_of_pod(host, &all_pods(client).await?).ok_or_else(|| {
+            Doubt::new(
+                Obstacle::Cluster,
+                format!("`{host}` names neither a node nor exactly one running pod"),
+            )
+        }),
+    }
+}
+
+/// `host` is an address, the name of a pod, or `POD.SERVICE.NAMESPACE…`.
+fn node_of_pod(host: &str, pods: &[RunningPod]) -> Option<String> {
+    let labels = Vec::from_iter(host.split('.'));
+    let mut named = pods.iter().filter(|pod| {
+        pod.address.as_deref() == Some(host)
+            || pod.name == host
+            || pod.name == labels[0] && labels.get(2).is_none_or(|it| *it == pod.namespace)
+    });
+    let first = named.next()?;
+    named.next().is_none().then(|| first.machine.clone())
 }
 
 fn in_one_namespace(pods: Vec<RunningPod>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
@@ -65,6 +101,7 @@ async fn running(api: &Api<Pod>, params: ListParams) -> Result<Vec<RunningPod>, 
         Some(RunningPod {
             namespace: pod.namespace()?,
             name: pod.name_any(),
+            address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
             machine: machine(pod.spec.as_ref()?.node_name.as_ref()?),
         })
     });
@@ -82,7 +119,7 @@ pub async fn holder(client: &Client, lease: &str, topology: &Topology) -> Result
     let identity = identity
         .filter(|identity| !identity.is_empty())
         .ok_or_else(|| missing("nobody holds the Lease".to_owned()))?;
-    let pods = running(&Api::all(client.clone()), ListParams::default()).await?;
+    let pods = all_pods(client).await?;
     let nodes: Vec<&str> = topology.nodes().map(|node| node.name.as_str()).collect();
     let machine = machine_of(&identity, namespace, &pods, &nodes).ok_or_else(|| {
         missing(format!(
@@ -127,6 +164,7 @@ mod tests {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
             machine: machine.to_owned(),
+            address: None,
         }
     }
 
@@ -167,5 +205,24 @@ mod tests {
             in_one_namespace(pods, &selector).unwrap_err().reason,
             "pods in several namespaces match: a, b; name one, as in `app=db in a`"
         );
+    }
+
+    #[test]
+    fn a_pod_is_found_by_its_address_or_by_a_name_that_only_it_has() {
+        let mut pods = [
+            pod("a", "db-0", "worker1"),
+            pod("b", "db-0", "worker2"),
+            pod("a", "db-1", "worker3"),
+        ];
+        pods[0].address = Some("10.244.1.5".to_owned());
+        for (host, node) in [
+            ("10.244.1.5", Some("worker1")),
+            ("db-0.db.b.svc", Some("worker2")),
+            ("db-1", Some("worker3")),
+            ("db-0", None),
+            ("10.244.1.50", None),
+        ] {
+            assert_eq!(node_of_pod(host, &pods).as_deref(), node, "{host}");
+        }
     }
 }

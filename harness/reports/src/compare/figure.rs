@@ -3,6 +3,7 @@
 
 use indexmap::IndexMap;
 use quorate_model::comparison::Unit;
+use quorate_model::event::names::STALENESS;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
@@ -188,6 +189,13 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     for app in apps(summary) {
         let id = format!("{}.longest-outage", app.name);
         add(&id, app.requests.longest_outage, OUTAGE);
+    }
+    let measurements = summary
+        .always
+        .iter()
+        .filter_map(|it| it.result.measurement.as_ref());
+    for staleness in measurements.filter(|it| it.name == STALENESS) {
+        add("reads.staleness", staleness.value, OUTAGE);
     }
     figures
 }

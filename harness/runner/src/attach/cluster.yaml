@@ -18,7 +18,8 @@ vagrant: {{ folder }}
 # Quorate breaks only these machines. They have the names of their nodes.
 machines:
 {%- for machine in machines %}
-  {{ machine.name }}: { role: {{ machine.role }}, ip: {{ machine.ip }}, {{ machine.login }} }
+  {{ machine.name }}: { role: {{ machine.role }}, ip: {{ machine.ip }}, {{ machine.login }}
+{%- if machine.zone %}, labels: { topology.kubernetes.io/zone: "{{ machine.zone }}" }{% endif %} }
 {%- if not machine.has_power %}
   # To let Quorate switch {{ machine.name }} off and on, add the commands for it to the line above, for example:
   #   power: { off: virsh destroy {{ machine.name }}, on: virsh start {{ machine.name }}, state: virsh domstate {{ machine.name }} }

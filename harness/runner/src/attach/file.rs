@@ -37,6 +37,8 @@ pub struct FoundMachine {
     pub(crate) login: Login,
     /// Whether Quorate can switch it off and on.
     pub(crate) has_power: bool,
+    /// The zone in the labels of its node.
+    pub(super) zone: Option<String>,
 }
 
 impl Found {
@@ -62,12 +64,13 @@ impl Found {
                            ip,
                            login,
                            has_power,
+                           zone,
                        }: &FoundMachine| {
             let login = match login {
                 Login::Vagrant(machine) => format!("vagrant: {machine}"),
                 Login::Ssh(destination) => format!("ssh: {destination}"),
             };
-            context! { name, role => role.as_str(), ip => ip.to_string(), login, has_power }
+            context! { name, role => role.as_str(), ip => ip.to_string(), login, has_power, zone }
         };
         let values = context! {
             name,

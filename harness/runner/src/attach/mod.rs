@@ -353,6 +353,7 @@ async fn describe(
         ip,
         login,
         has_power,
+        zone: node.and_then(|it| it.labels().get("topology.kubernetes.io/zone").cloned()),
     })
 }
 

@@ -77,6 +77,7 @@ fn a_cluster_file_can_be_read_back() {
         ip: Ipv4Addr::new(10, 0, 0, last),
         login,
         has_power,
+        zone: None,
     };
     let vagrant = |name: &str| Login::Vagrant(name.to_owned());
     let found = Found {
@@ -133,6 +134,7 @@ fn a_machine_cannot_write_commands_into_the_cluster_file_with_its_name() {
             ip: Ipv4Addr::new(10, 0, 0, 1),
             login,
             has_power: true,
+            zone: None,
         }],
     };
     let error = found.to_yaml("my-lab").unwrap_err().to_string();

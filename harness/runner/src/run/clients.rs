@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::select_all;
 use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result, broken, end, within};
 use quorate_model::MachineName;
@@ -68,7 +69,7 @@ pub(super) async fn start(
         let mut applications = Vec::new();
         for spec in specs {
             let endpoint = endpoint(testbed, api, spec, &span).await?;
-            let writers = writers(testbed, spec, &endpoint).await?;
+            let writers = writers(testbed, api, spec, &endpoint).await?;
             let readers = readers(testbed, api, spec, &span).await?;
             if !testbed.fleet.is_built() {
                 let entry = Entry::Writes {
@@ -202,7 +203,10 @@ async fn endpoint(
             .service()
             .filter(|_| !matches!(spec.kind, Kind::Image))
         {
-            Some((namespace, name)) => cluster_ip(api, namespace, name, span).await?,
+            Some((namespace, name)) => {
+                let services = Api::namespaced(api.clone(), namespace);
+                service_host(await_object(services, name, span).await, address)?
+            }
             None => host(testbed, address),
         };
     }
@@ -212,32 +216,64 @@ async fn endpoint(
     Ok(endpoint)
 }
 
-async fn writers(testbed: &Testbed, spec: &ClientSpec, endpoint: &Endpoint) -> Result<Vec<Writer>> {
-    let is_image = matches!(spec.kind, Kind::Image);
+async fn writers(
+    testbed: &Testbed,
+    api: &Client,
+    spec: &ClientSpec,
+    endpoint: &Endpoint,
+) -> Result<Vec<Writer>> {
     let mut writers = Vec::new();
     for node in spec.places() {
-        let mut tunnel = None;
-        if let Some(node) = node.clone().filter(|_| !is_image) {
-            let fleet = Arc::clone(&testbed.fleet);
-            let limit = fleet.timeout(spec.timeout);
-            tunnel = Some(
-                Tunnel::open(endpoint, limit, node, fleet)
-                    .await
-                    .map_err(broken)?,
-            );
-        }
+        let endpoint = match &node {
+            Some(node) if !matches!(spec.kind, Kind::Image) => {
+                let fleet = Arc::clone(&testbed.fleet);
+                let limit = fleet.timeout(spec.timeout);
+                let tunnel = Tunnel::new(
+                    node.clone(),
+                    fleet,
+                    limit,
+                    resolv_conf(testbed, api, spec).await.unwrap_or_default(),
+                );
+                client::through(tunnel, endpoint).map_err(broken)?
+            }
+            _ => endpoint.clone(),
+        };
         let factory = factory(testbed, spec, node.as_ref())?;
-        let endpoint = endpoint.clone();
         writers.push(Writer::new(
             spec,
             node,
             factory,
             endpoint,
-            tunnel,
             &testbed.recorder,
         ));
     }
     Ok(writers)
+}
+
+/// Lets a client look up names as the pods of its application do, unless that runs outside the cluster.
+async fn resolv_conf(testbed: &Testbed, api: &Client, spec: &ClientSpec) -> Option<String> {
+    let address = spec.address.as_ref()?;
+    let is_machine = host(testbed, address) != address.host;
+    let namespace = address.namespace().or(is_machine.then_some("default"))?;
+    Some(format!(
+        "nameserver {}\nsearch {namespace}.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5",
+        nameserver(api).await?
+    ))
+}
+
+/// The address of the cluster's DNS.
+async fn nameserver(api: &Client) -> Option<String> {
+    let services: Api<Service> = Api::namespaced(api.clone(), "kube-system");
+    loop {
+        match services
+            .list(&ListParams::default().labels("k8s-app=kube-dns"))
+            .await
+        {
+            Ok(found) => return found.into_iter().find_map(cluster_ip),
+            Err(kube::Error::Api(status)) if status.code == 403 => return None,
+            Err(_) => tokio::time::sleep(PAUSE).await,
+        }
+    }
 }
 
 /// The clients that read all the time, if a limit needs them.
@@ -256,14 +292,20 @@ async fn readers(
         return Ok(Vec::new());
     }
     let spec = &spec.for_reads();
-    writers(testbed, spec, &endpoint(testbed, api, spec, span).await?).await
+    writers(
+        testbed,
+        api,
+        spec,
+        &endpoint(testbed, api, spec, span).await?,
+    )
+    .await
 }
 
 fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> Result<Factory> {
     let run = testbed.folder.run();
     Ok(match &spec.kind {
         Kind::Postgres(config) => spec.postgres(config, run),
-        Kind::Redis(info) => spec.redis(info, run),
+        Kind::Redis(info, sentinel) => spec.redis(info, sentinel.clone(), run),
         Kind::Rust(factory) => factory.clone(),
         Kind::Command(command, folder) => {
             client::on_host(procedure::strict_on_host(testbed, command, folder)?)
@@ -282,16 +324,33 @@ fn host(testbed: &Testbed, address: &Address) -> String {
     machine.map_or_else(|| address.host.clone(), |it| it.ip.to_string())
 }
 
-async fn cluster_ip(api: &Client, namespace: &str, name: &str, span: &Span) -> Result<String> {
-    let service: Service = await_object(Api::namespaced(api.clone(), namespace), name, span).await;
-    let ip = service.spec.and_then(|spec| spec.cluster_ip);
-    ip.filter(|ip| ip != "None" && !ip.is_empty())
-        .ok_or_else(|| {
-            broken(Problem::new(
-                format!("the Service {name} has no cluster IP"),
-                "name one that is not headless, or put your client into an `image`",
-            ))
-        })
+/// The address of a Service, unless it is headless.
+fn cluster_ip(service: Service) -> Option<String> {
+    service
+        .spec?
+        .cluster_ip
+        .filter(|ip| ip != "None" && !ip.is_empty())
+}
+
+/// The address of a Service, or its name if it is headless.
+fn service_host(service: Service, address: &Address) -> Result<String> {
+    let Address { host, port } = address;
+    let spec = service.spec.clone().unwrap_or_default();
+    if spec.external_name.is_some() {
+        // It could be the user's real database.
+        return Err(broken(Problem::new(
+            format!("{host} is only a name for another host"),
+            "name a Service that selects pods",
+        )));
+    }
+    let ports = Vec::from_iter(spec.ports.iter().flatten().map(|it| it.port.to_string()));
+    match cluster_ip(service) {
+        Some(_) if !ports.contains(&port.to_string()) => Err(broken(Problem::new(
+            format!("{host} has no port {port}"),
+            format!("use one of its ports: {}", ports.join(", ")),
+        ))),
+        ip => Ok(ip.unwrap_or_else(|| host.clone())),
+    }
 }
 
 async fn password(api: &Client, of: &SecretKey, span: &Span) -> Result<String> {

@@ -1,6 +1,7 @@
 //! The real world for the engine: machines, faults and observers.
 
 use std::cell::{Cell, OnceCell};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
@@ -13,7 +14,7 @@ use quorate_machines::machine::capability::Capability;
 use quorate_model::event::Phase;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
-use quorate_model::{App, Doubt, MachineName, Selector, Verb};
+use quorate_model::{App, Doubt, MachineName, Obstacle, Selector, Verb};
 use quorate_observe::client::ClientSpec;
 use quorate_observe::probe;
 use quorate_observe::probe::locate::{Holder, RunningPod};
@@ -27,6 +28,9 @@ use super::clients::Applications;
 use super::testbed::Testbed;
 use super::workload::Inventory;
 use super::{admission, clients, diagnosis, inspect, pod_network, procedure, workload};
+
+/// The time limit for one attempt of the command in `node-of`.
+const TARGET_COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A real cluster under observation.
 pub(super) struct RealWorld<'a> {
@@ -198,6 +202,26 @@ impl World for RealWorld<'_> {
 
     async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
         locate::pods(self.observers.balancer(), selector).await
+    }
+
+    async fn nodes_named_by(&self, command: &str) -> Result<Vec<String>, Doubt> {
+        let Testbed {
+            scenario,
+            fleet,
+            cancel,
+            ..
+        } = self.testbed;
+        let output = procedure::strict(self.testbed, command, None)
+            .map_err(|failure| Doubt::new(Obstacle::Quorate, failure.reason()))?
+            .deadline(fleet.timeout(TARGET_COMMAND_TIMEOUT))
+            .run_async(cancel)
+            .await
+            .map_err(|error| Doubt::new(Obstacle::Cluster, error.to_string()))?;
+        let mut nodes = Vec::new();
+        for host in output.stdout.split_whitespace() {
+            nodes.push(locate::node_of(self.observers.balancer(), host, &scenario.topology).await?);
+        }
+        Ok(nodes)
     }
 
     async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {

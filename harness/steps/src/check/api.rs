@@ -7,8 +7,8 @@ use quorate_model::{
     App, Destination, Doubt, Judgement, Obstacle, Probe, Role, Service, Target, Topology,
 };
 use quorate_syntax::Problems;
+use quorate_syntax::Scope;
 use quorate_syntax::table::{Field, Words};
-use quorate_syntax::target::Scope;
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP, targeted};

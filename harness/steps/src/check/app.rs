@@ -8,9 +8,9 @@ use quorate_model::event::Pod;
 use quorate_model::history::{History, Request};
 use quorate_model::text::quoted;
 use quorate_model::{Destination, MachineName, Probe, Replicated, Target};
+use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table, at_most, number, text};
-use quorate_syntax::target::Scope;
 use quorate_syntax::{Node, Problems};
 
 use super::clients::{IS_REUSED, MOST_REQUESTS};

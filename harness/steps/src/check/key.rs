@@ -2,8 +2,8 @@
 
 use quorate_model::text::quoted;
 use quorate_model::{Except, MachineName, Role, Target};
+use quorate_syntax::Scope;
 use quorate_syntax::table::{Field, Fields, Words};
-use quorate_syntax::target::Scope;
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, name, target};
 

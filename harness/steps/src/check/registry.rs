@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use quorate_syntax::Scope;
 use quorate_syntax::table::{Choice, Field, Table};
-use quorate_syntax::target::Scope;
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, duration};
 

@@ -27,6 +27,9 @@ interface_of() { # ADDRESS
   echo "$interface"
 }
 
+# Prints the networks that are routed through an address: routed ADDRESS
+routed() { ip -4 route show | awk -v peer="$1" '$2 == "via" && $3 == peer { print $1 }'; }
+
 # Prints the value of an option of etcd, even if static-pod.sh has moved its manifest: etcd_option MANIFESTS OPTION
 etcd_option() {
   local manifest value

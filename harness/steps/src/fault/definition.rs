@@ -49,6 +49,12 @@ pub struct FaultSpec {
     /// The script that injects it into a machine and reverts it. Without one, `inject` and
     /// `restore` do that.
     pub(super) script: Option<Prepare>,
+    /// Asks the API for more arguments of the script, just before it injects the fault.
+    pub(super) look_up: Option<LookUp>,
+    /// The same before it reverts the fault.
+    pub(super) look_up_again: Option<LookUp>,
+    /// Its parameters as `in-pods.sh` takes them, if it can be confined to pods.
+    pub(super) pod_parameters: Vec<String>,
     /// Bash that comes before the script when it injects the fault.
     pub(super) input: Option<Input>,
     /// Injects it into a machine.
@@ -72,6 +78,13 @@ type Act = for<'a> fn(
 
 /// Looks at the cluster before a fault is injected into these machines.
 type Look = for<'a> fn(&'a FaultTools<'a>, &'a [MachineName]) -> LocalBoxFuture<'a, Result<()>>;
+
+/// Finds arguments for the script on a machine.
+type LookUp = for<'a> fn(
+    &'a FaultTools<'a>,
+    &'a MachineName,
+    &'a Verb,
+) -> LocalBoxFuture<'a, Result<Vec<String>>>;
 
 /// Prepares the script for a machine.
 type Prepare = Box<dyn Fn(&FaultTools<'_>, &MachineName) -> Script + Send + Sync>;
@@ -133,7 +146,7 @@ impl FaultSpec {
 /// 4 if it refuses to inject it, and with 5 if its last line explains another error.
 pub(super) struct Script {
     pub(super) text: &'static str,
-    /// The arguments that inject the fault. If it acts on pods, their ids follow.
+    /// The arguments that inject the fault. Those of `look_up` follow.
     pub(super) inject: Vec<String>,
     /// The arguments that revert it.
     pub(super) undo: Vec<String>,

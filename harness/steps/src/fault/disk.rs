@@ -1,16 +1,21 @@
 //! `fill-disk` and `slow-disk`: a disk is full, or takes writes no faster than a limit. The disk is
 //! that of etcd, or the volumes of some pods.
 
+use futures::FutureExt;
+use kube::ResourceExt;
 use quorate_machines::machine::capability::Capability;
 use quorate_model::text::format_size;
-use quorate_model::{ETCD_DISK, Of, Selector, Service, Target, Verb};
+use quorate_model::{ETCD_DISK, MachineName, Of, Selector, Service, Target, Verb};
 use quorate_syntax::table::Field;
-use quorate_syntax::{Problems, size, target, text_schema};
+use quorate_syntax::{Problems, size, text_schema};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::etcd;
+use super::error::Result;
+use super::in_pods::ON;
 use super::key::{FaultFields, Key, Shape};
+use super::tools::FaultTools;
+use super::{etcd, pod};
 use crate::written;
 
 /// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
@@ -18,11 +23,6 @@ const NEVER_FREE: u64 = ETCD_DISK / 4 * 3;
 /// The highest limit, in bytes per second. A busy member writes a few MiB.
 const FASTEST: u64 = 128 << 20;
 
-const ON: Field = Field::optional(
-    "on: master2",
-    "Machines to act on. Default with `pods`: all nodes with such a pod",
-    target::schema,
-);
 const PODS: Field = Field::optional(
     "pods: app=db",
     "Act on the volumes of the pods with these labels instead of etcd's disk",
@@ -114,11 +114,24 @@ fn on_disk_of(pods: Option<&Selector>, of_etcd: FaultSpec) -> FaultSpec {
         pods: Some(pods.clone()),
         acts_on: Some(Service::Kubelet),
         requires: Some(Capability::Volumes),
+        look_up: Some(|tools, machine, verb| pod_ids(tools, machine, verb).boxed_local()),
         risks_etcd: false,
         needs: &[],
         needs_to_restore: &[],
         ..of_etcd
     }
+}
+
+async fn pod_ids(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Vec<String>> {
+    let (Verb::FillDisk { pods, .. } | Verb::SlowDisk { pods, .. }) = verb else {
+        unreachable!("only verbs of this module get here");
+    };
+    let pods = pod::find(tools, machine, pods.clone()).await?;
+    Ok(pods.iter().filter_map(ResourceExt::uid).collect())
 }
 
 fn decode_fill(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {

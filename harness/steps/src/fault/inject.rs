@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use futures::FutureExt;
 use jiff::Timestamp;
-use kube::ResourceExt;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::power::Together;
@@ -18,10 +17,10 @@ use tokio_util::sync::CancellationToken;
 use super::active::Active;
 use super::definition::Confirmation;
 use super::error::{FaultError, Result};
+use super::network;
 use super::registry::VerbExt;
 use super::rules::describe;
 use super::tools::{FaultTools, LIMIT, OtherFaults};
-use super::{network, pod};
 
 /// Separates what was done from a problem that does not change that: something else had ended the
 /// fault before, or the cluster did not let it finish.
@@ -87,7 +86,7 @@ impl FaultContext<'_> {
         let each = on
             .iter()
             .zip(vec![Together::default(); on.len()])
-            .map(|(machine, together)| self.inject_into(machine, verb, together));
+            .map(|(machine, together)| self.inject_into(machine, verb, on, together));
         let results = futures::future::join_all(each).await;
         results.into_iter().collect()
     }
@@ -96,12 +95,14 @@ impl FaultContext<'_> {
         &self,
         machine: &MachineName,
         verb: &Verb,
+        step_machines: &[MachineName],
         together: Together,
     ) -> Result<()> {
         // Before anything changes on the machine: what fails or is killed halfway may have
         // happened.
         self.active.begin(machine, verb)?;
         let tools = FaultTools {
+            step_machines,
             together: Cell::new(together),
             ..self.tools()
         };
@@ -178,14 +179,18 @@ impl FaultContext<'_> {
             return function(&tools, machine, verb).await;
         };
         let mut script = prepare(&tools, machine);
-        if !restores && spec.pods.is_some() {
-            let pods = pod::find(&tools, machine, spec.pods)
-                .boxed_local()
-                .await
-                .map_err(FaultError::refused)?;
-            script
-                .inject
-                .extend(pods.iter().filter_map(ResourceExt::uid));
+        if let Some(look_up) = spec.look_up.filter(|_| !restores) {
+            let found = look_up(&tools, machine, verb).await;
+            script.inject.extend(found.map_err(FaultError::refused)?);
+        }
+        if let Some(look_up) = spec.look_up_again.filter(|_| restores) {
+            // The revert must not depend on the API.
+            match look_up(&tools, machine, verb).await {
+                Ok(found) => script.undo.extend(found),
+                Err(error) => self
+                    .recorder
+                    .notice(format!("cannot check that `{name}` has lasted: {error}")),
+            }
         }
         if !restores && spec.changes.is_some_and(|changes| changes.ends_itself) {
             self.take_lease(machine, verb, &script)
@@ -217,6 +222,7 @@ impl FaultContext<'_> {
             active: self.active,
             layout: self.layout,
             answering: Cell::default(),
+            step_machines: &[],
             together: Cell::default(),
         }
     }

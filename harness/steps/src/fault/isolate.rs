@@ -3,20 +3,29 @@
 use jiff::Timestamp;
 use quorate_machines::machine::capability::Capability;
 use quorate_model::{MachineName, Service, Verb};
+use quorate_syntax::Field;
 use serde_json::json;
 
 use super::definition::{Confirmation, FaultSpec, args};
 use super::error::{FaultError, Result};
-use super::key::Key;
+use super::in_pods;
+use super::key::{Key, Shape};
 use super::tools::FaultTools;
 use crate::written;
 
-pub(super) static KEY: Key = Key::machines(
-    "isolate: master2",
-    "Unplug machines from the private network",
-    Verb::Isolate,
-    |verb| (*verb == Verb::Isolate).then(spec),
-);
+pub(super) static KEY: Key = Key {
+    field: Field::required(
+        "isolate: master2",
+        "Unplug machines or pods from the network",
+        || KEY.short_schema(),
+    ),
+    what: "`isolate`",
+    fields: &[in_pods::ON, in_pods::PODS],
+    value: Shape::Short("on", |given, problems| {
+        in_pods::decode(Verb::Isolate, given, problems)
+    }),
+    spec: |verb| in_pods::spec(verb, |verb| (*verb == Verb::Isolate).then(spec)),
+};
 
 fn spec() -> FaultSpec {
     FaultSpec {
@@ -68,10 +77,10 @@ async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result
 }
 
 impl written::Fault {
-    /// Unplugs machines from the private network. [`restore`](Self::restore) reverts it.
+    /// Unplugs machines or pods from the network. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `isolate: master2`
-    pub fn isolate(on: impl Into<written::Target>) -> Self {
+    pub fn isolate(on: impl Into<written::MachinesOrPods>) -> Self {
         Self(json!({ "isolate": on.into() }))
     }
 }

@@ -2,12 +2,12 @@
 
 use quorate_model::source::Place;
 use quorate_model::{Except, MachineName, Of, Part, Selector, Service, Target, Verb};
+use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table};
-use quorate_syntax::target::Scope;
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, selector, target, text};
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::definition::FaultSpec;
 
@@ -79,6 +79,11 @@ impl Key {
     /// The JSON Schema of its parameters.
     pub(super) fn schema(&self) -> Json {
         self.parameters().schema()
+    }
+
+    /// The same if machines alone are enough.
+    pub(super) fn short_schema(&self) -> Json {
+        json!({ "anyOf": [target::schema(), self.schema()] })
     }
 
     fn parameters(&self) -> Table {

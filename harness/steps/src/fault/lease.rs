@@ -90,4 +90,5 @@ fn name(verb: &Verb) -> String {
         verb.spec().subject.as_deref().unwrap_or_default(),
     ]
     .join("-")
+    .replace(['/', ' '], "_")
 }

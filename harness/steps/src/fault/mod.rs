@@ -19,6 +19,7 @@ mod error;
 pub mod etcd;
 mod expire;
 mod fill_etcd;
+mod in_pods;
 mod inject;
 mod isolate;
 mod key;

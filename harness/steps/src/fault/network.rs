@@ -8,7 +8,8 @@ use quorate_syntax::{Problems, target};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{FaultFields, Key, ON, Shape};
+use super::in_pods;
+use super::key::{FaultFields, Key, Shape};
 use crate::written;
 
 /// Drops packets in the machine.
@@ -29,15 +30,16 @@ static DIRECTION: Words<Direction> = Words {
 pub(super) static PARTITION: Key = Key {
     field: Field::required(
         "partition: { on: master2, from: others }",
-        "Drop all packets between machines",
+        "Drop all packets between machines or pods",
         || PARTITION.schema(),
     ),
     what: "`partition`",
     fields: &[
-        ON,
+        in_pods::ON,
+        in_pods::PODS,
         Field::optional(
             "from: others",
-            "The machines to cut them off from. Default: `others`",
+            "The machines to cut them off from. With `pods`, also `{ pods: LABELS }`. Default: `others`",
             target::peers_schema,
         ),
         Field::optional(
@@ -47,9 +49,11 @@ pub(super) static PARTITION: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode_partition),
-    spec: |verb| match verb {
-        Verb::Partition { from, direction } => Some(partition(from, *direction)),
-        _ => None,
+    spec: |verb| {
+        in_pods::spec(verb, |verb| match verb {
+            Verb::Partition { from, direction } => Some(partition(from, *direction)),
+            _ => None,
+        })
     },
 };
 
@@ -61,7 +65,8 @@ pub(super) static BLOCK: Key = Key {
     ),
     what: "`block`",
     fields: &[
-        ON,
+        in_pods::ON,
+        in_pods::PODS,
         Field::required(
             "ports: [2379, 2380]",
             "TCP and UDP ports, at most 15",
@@ -74,9 +79,11 @@ pub(super) static BLOCK: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode_block),
-    spec: |verb| match verb {
-        Verb::Block { ports, direction } => Some(block(ports, *direction)),
-        _ => None,
+    spec: |verb| {
+        in_pods::spec(verb, |verb| match verb {
+            Verb::Block { ports, direction } => Some(block(ports, *direction)),
+            _ => None,
+        })
     },
 };
 
@@ -88,15 +95,33 @@ fn decode_partition(given: &FaultFields<'_>, problems: &mut Problems) -> Option<
     let direction = fields
         .read("direction", problems, |n, p| DIRECTION.decode(n, p))
         .unwrap_or(Direction::Both);
-    let fix = "name fewer machines in `on`, or other machines in `from`";
-    given.check(
-        "from",
-        has_peers(given, &from),
-        "no machine is left to be cut off from",
-        fix,
-        problems,
-    )?;
-    Some(Verb::Partition { from, direction })
+    if fields.get("pods").is_none() {
+        given.check(
+            "from",
+            !matches!(from, Peers::Pods(_)),
+            "only pods can be cut off from pods",
+            "add `pods: LABEL=VALUE`, or write `from: node-of LABEL=VALUE`",
+            problems,
+        )?;
+        given.check(
+            "from",
+            has_peers(given, &from),
+            "no machine is left to be cut off from",
+            "name fewer machines in `on`, or other machines in `from`",
+            problems,
+        )?;
+    }
+    if let Peers::Pods(peers) = &from {
+        let has_others = fields.get("on").is_some() || given.pods(problems)? != *peers;
+        given.check(
+            "from",
+            has_others,
+            "the pods of a partition still reach each other, so this would do nothing",
+            "name fewer pods in `pods`, or add `on: NODE`",
+            problems,
+        )?;
+    }
+    in_pods::decode(Verb::Partition { from, direction }, given, problems)
 }
 
 fn decode_block(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
@@ -118,10 +143,8 @@ fn decode_block(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb
         .iter()
         .map(|item| number(item, 1, u16::MAX.into(), problems))
         .collect();
-    Some(Verb::Block {
-        ports: ports.into_iter().collect::<Option<_>>()?,
-        direction,
-    })
+    let ports = ports.into_iter().collect::<Option<_>>()?;
+    in_pods::decode(Verb::Block { ports, direction }, given, problems)
 }
 
 /// Whether there is another machine to be cut off from, as far as this is known.
@@ -159,11 +182,13 @@ fn partition(from: &Peers, direction: Direction) -> FaultSpec {
         Peers::Others => ("all others".to_owned(), Vec::new()),
         Peers::OtherMasters => ("the other masters".to_owned(), Vec::new()),
         Peers::Machines(machines) => (MachineName::list(machines), machines.clone()),
+        Peers::Pods(pods) => (pods.to_string(), Vec::new()),
         Peers::Choice(choice) => (choice.to_string(), Vec::new()),
     };
     FaultSpec {
         details: format!(" from {peers}{}", direction.details()),
         risks_etcd: true,
+        pod_parameters: args(&[&direction]),
         programs: &["iptables", "ping"],
         script: Some(Box::new(move |tools, machine| {
             let addresses = named.iter().map(|peer| tools.address(peer));
@@ -186,6 +211,7 @@ fn block(ports: &[u16], direction: Direction) -> FaultSpec {
     FaultSpec {
         details: format!(" on {noun} {}{}", words.join(", "), direction.details()),
         risks_etcd: ports.contains(&ETCD_PEERS),
+        pod_parameters: args(&[&direction, &words.join(",")]),
         programs: &["iptables"],
         script: Some(Box::new(move |tools, machine| {
             let own = tools.address(machine);
@@ -204,15 +230,18 @@ impl written::Fault {
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `partition: { on: master1, from: others }`
-    pub fn partition(on: impl Into<written::Target>, from: impl Into<written::Peers>) -> Self {
-        Self(json!({ "partition": { "on": on.into(), "from": from.into() } }))
+    pub fn partition(
+        on: impl Into<written::MachinesOrPods>,
+        from: impl Into<written::Peers>,
+    ) -> Self {
+        Self(json!({ "partition": on.into().with(json!({ "from": from.into() })) }))
     }
 
     /// Like [`partition`](Self::partition), but drops only packets to the machines `on`.
     ///
     /// YAML: `partition: { on: master1, from: others, direction: in }`
     pub fn partition_incoming(
-        on: impl Into<written::Target>,
+        on: impl Into<written::MachinesOrPods>,
         from: impl Into<written::Peers>,
     ) -> Self {
         Self::partition(on, from).only(Direction::In)
@@ -222,7 +251,7 @@ impl written::Fault {
     ///
     /// YAML: `partition: { on: master1, from: others, direction: out }`
     pub fn partition_outgoing(
-        on: impl Into<written::Target>,
+        on: impl Into<written::MachinesOrPods>,
         from: impl Into<written::Peers>,
     ) -> Self {
         Self::partition(on, from).only(Direction::Out)
@@ -232,16 +261,19 @@ impl written::Fault {
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `block: { on: master2, ports: [2379, 2380] }`
-    pub fn block(on: impl Into<written::Target>, ports: impl IntoIterator<Item = u16>) -> Self {
+    pub fn block(
+        on: impl Into<written::MachinesOrPods>,
+        ports: impl IntoIterator<Item = u16>,
+    ) -> Self {
         let ports: Vec<u16> = ports.into_iter().collect();
-        Self(json!({ "block": { "on": on.into(), "ports": ports } }))
+        Self(json!({ "block": on.into().with(json!({ "ports": ports })) }))
     }
 
     /// Like [`block`](Self::block), but drops only packets to these ports of the machines.
     ///
     /// YAML: `block: { on: master2, ports: [2379, 2380], direction: in }`
     pub fn block_incoming(
-        on: impl Into<written::Target>,
+        on: impl Into<written::MachinesOrPods>,
         ports: impl IntoIterator<Item = u16>,
     ) -> Self {
         Self::block(on, ports).only(Direction::In)
@@ -252,7 +284,7 @@ impl written::Fault {
     ///
     /// YAML: `block: { on: master2, ports: [2379, 2380], direction: out }`
     pub fn block_outgoing(
-        on: impl Into<written::Target>,
+        on: impl Into<written::MachinesOrPods>,
         ports: impl IntoIterator<Item = u16>,
     ) -> Self {
         Self::block(on, ports).only(Direction::Out)

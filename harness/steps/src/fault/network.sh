@@ -16,7 +16,6 @@ interface=$(interface_of "$address")
 ipt() { "$tool" --wait 10 --table mangle "$@"; }
 rules() { ipt -S | grep -e "quorate-$1-" || true; }
 lose() { ipt -A "$@" -m comment --comment quorate -j DROP; }
-routed() { ip -4 route show | awk -v peer="$1" '$2 == "via" && $3 == peer { print $1 }'; }
 answering() {
   local peer
   for peer in "$@"; do

@@ -92,23 +92,32 @@ pub(super) async fn find(
     selector: Option<Selector>,
 ) -> Result<Vec<Pod>> {
     let selector = selector.ok_or_else(|| FaultError::Refused("no pods are named".to_owned()))?;
-    let look = async |client: Client| {
-        let located = match locate::pods(&client, &selector).await {
-            Ok(located) => located,
-            Err(doubt) => return Ok(Err(doubt.reason)),
-        };
+    let located = locate(tools, &selector).await?;
+    let get = async |client: Client| {
         let mut pods = Vec::new();
         for pod in located.iter().filter(|it| it.machine == machine.as_str()) {
             let api: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace);
             pods.extend(api.get_opt(&pod.name).await?);
         }
-        Ok(Ok(pods))
+        Ok(pods)
     };
-    match tools.ask("list the pods", look).await? {
-        Ok(pods) if pods.is_empty() => Err(format!("{machine} runs no pod with `{selector}`")),
-        found => found,
+    let pods = tools.ask("read the pods", get).await?;
+    if pods.is_empty() {
+        return Err(FaultError::Refused(format!(
+            "{machine} runs no pod with `{selector}`"
+        )));
     }
-    .map_err(FaultError::Refused)
+    Ok(pods)
+}
+
+/// The running pods with some labels, on all machines.
+pub(super) async fn locate(
+    tools: &FaultTools<'_>,
+    selector: &Selector,
+) -> Result<Vec<locate::RunningPod>> {
+    let look = async |client| Ok(locate::pods(&client, selector).await);
+    let found = tools.ask("list the pods", look).await?;
+    found.map_err(|doubt| FaultError::Refused(doubt.reason))
 }
 
 async fn delete(

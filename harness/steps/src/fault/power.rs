@@ -10,12 +10,14 @@ use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::power::MachineState;
 use quorate_machines::process::ProcessError;
 use quorate_model::{MachineName, Service, State, Verb};
+use quorate_syntax::Field;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
-use super::key::Key;
+use super::in_pods;
+use super::key::{Key, Shape};
 use super::restore;
 use super::tools::FaultTools;
 use crate::written;
@@ -50,12 +52,19 @@ pub(super) static CRASH: Key = Key::machines(
     Verb::Crash,
     spec,
 );
-pub(super) static PAUSE: Key = Key::machines(
-    "pause: master2",
-    "Freeze machines: nothing in them runs",
-    Verb::Pause,
-    spec,
-);
+pub(super) static PAUSE: Key = Key {
+    field: Field::required(
+        "pause: master2",
+        "Freeze machines or pods: nothing in them runs",
+        || PAUSE.short_schema(),
+    ),
+    what: "`pause`",
+    fields: &[in_pods::ON, in_pods::PODS],
+    value: Shape::Short("on", |given, problems| {
+        in_pods::decode(Verb::Pause, given, problems)
+    }),
+    spec: |verb| in_pods::spec(verb, spec),
+};
 
 /// How long a machine may take to change its state after it was switched.
 const SETTLE: Duration = Duration::from_secs(30);
@@ -327,10 +336,10 @@ impl written::Fault {
         Self(json!({ "crash": on.into() }))
     }
 
-    /// Freezes machines: nothing in them runs. [`restore`](Self::restore) reverts it.
+    /// Freezes machines or pods: nothing in them runs. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `pause: master2`
-    pub fn pause(on: impl Into<written::Target>) -> Self {
+    pub fn pause(on: impl Into<written::MachinesOrPods>) -> Self {
         Self(json!({ "pause": on.into() }))
     }
 }

@@ -1,7 +1,7 @@
 //! `restore`: the step that ends any fault.
 
 use quorate_model::Verb;
-use quorate_syntax::{Field, target, text_schema};
+use quorate_syntax::{Field, text_schema};
 use serde_json::json;
 
 use super::definition::FaultSpec;
@@ -12,7 +12,7 @@ pub(super) static KEY: Key = Key {
     field: Field::required(
         "restore: master2",
         "End all faults on these machines, the latest first",
-        || json!({ "anyOf": [target::schema(), KEY.schema()] }),
+        || KEY.short_schema(),
     ),
     what: "`restore`",
     fields: &[

@@ -127,9 +127,13 @@ pub fn impossible(verb: &Verb, layout: &Layout) -> Option<Problem> {
 pub fn describe(verb: &Verb, on: &impl fmt::Display) -> String {
     let name = verb.as_str();
     let FaultSpec {
-        subject, details, ..
+        subject,
+        details,
+        pods,
+        ..
     } = verb.spec();
     match subject {
+        Some(subject) if pods.is_some() => format!("{name} {subject} on {on}{details}"),
         Some(subject) => format!("{name} {subject} on {on}"),
         None => format!("{name} {on}{details}"),
     }

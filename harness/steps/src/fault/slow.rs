@@ -11,7 +11,8 @@ use quorate_syntax::{Problems, duration, rate, share};
 use serde_json::{Value as Json, json};
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{FaultFields, Key, ON, Shape};
+use super::in_pods;
+use super::key::{FaultFields, Key, Shape};
 use crate::written;
 
 /// The proof waits this long for an answer.
@@ -20,12 +21,13 @@ const LONGEST: Duration = Duration::from_secs(2);
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "slow: { on: master2, rate: 1mbit }",
-        "Limit, delay or drop what machines send to the private network",
+        "Limit, delay or drop what machines or pods send",
         schema,
     ),
     what: "`slow`",
     fields: &[
-        ON,
+        in_pods::ON,
+        in_pods::PODS,
         Field::optional("rate: 1mbit", "Bandwidth limit", rate::schema),
         Field::optional(
             "delay: 100ms",
@@ -39,9 +41,11 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode),
-    spec: |verb| match verb {
-        Verb::Slow { rate, delay, loss } => Some(spec(*rate, *delay, *loss)),
-        _ => None,
+    spec: |verb| {
+        in_pods::spec(verb, |verb| match verb {
+            Verb::Slow { rate, delay, loss } => Some(spec(*rate, *delay, *loss)),
+            _ => None,
+        })
     },
 };
 
@@ -68,9 +72,11 @@ fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
         problems,
     )?;
     // Any other key is a misspelled one of these, and was reported already.
-    let has_limit = node
-        .entries()
-        .is_none_or(|entries| entries.iter().any(|entry| entry.key != "on"));
+    let has_limit = node.entries().is_none_or(|entries| {
+        entries
+            .iter()
+            .any(|entry| !["on", "pods"].contains(&entry.key.as_str()))
+    });
     let fix = "add for example `rate: 1mbit`, `delay: 100ms` or `loss: 5%`";
     given.check(
         "rate",
@@ -79,7 +85,7 @@ fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
         fix,
         problems,
     )?;
-    Some(Verb::Slow { rate, delay, loss })
+    in_pods::decode(Verb::Slow { rate, delay, loss }, given, problems)
 }
 
 fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultSpec {
@@ -102,6 +108,7 @@ fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultS
         } else {
             Capability::NetworkDelay
         }),
+        pod_parameters: limits.to_vec(),
         programs: &["tc", "ping"],
         script: Some(Box::new(move |tools, machine| {
             let own = tools.address(machine);
@@ -124,12 +131,12 @@ fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultS
 }
 
 impl written::Fault {
-    /// Limits, delays or drops what machines send to the private network.
+    /// Limits, delays or drops what machines or pods send.
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `slow: { on: master2, delay: 50ms }`
-    pub fn slow(on: impl Into<written::Target>, slowdown: written::Slowdown) -> Self {
-        let parameters = written::merged(json!({ "on": on.into() }), slowdown.0);
+    pub fn slow(on: impl Into<written::MachinesOrPods>, slowdown: written::Slowdown) -> Self {
+        let parameters = on.into().with(slowdown.0);
         Self(json!({ "slow": parameters }))
     }
 }

@@ -5,7 +5,8 @@
 # A rate alone needs only the kernel's token bucket filter (tbf). Delay and loss need netem.
 verb=$1 address=$2
 [ "$verb" = remove ] || looking
-state=/run/quorate/slow
+# in-pods.sh runs this in the network of each pod.
+state=${SLOW_STATE:-/run/quorate/slow}
 interface=$(interface_of "$address")
 
 shaped() { tc qdisc show dev "$interface" | awk '/ root / && ($2 == "tbf" || $2 == "netem")'; }

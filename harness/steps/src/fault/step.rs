@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_model::{Target, Verb};
-use quorate_syntax::target::Scope;
+use quorate_syntax::Scope;
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, text};
 

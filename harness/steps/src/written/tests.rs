@@ -159,6 +159,17 @@ fn combinations() -> Vec<Json> {
     let negated = !Check::etcd_healthy();
     assert_valid(&negated);
     let mut all = vec![json!(upgrade), json!(negated)];
+    let pods = || Pods::with("role=primary").on(Target::node_of_output("echo db-0"));
+    for fault in [
+        Fault::pause(pods()),
+        Fault::isolate(pods()),
+        Fault::partition(pods(), Peers::pods("app=db")),
+        Fault::block(pods(), [80]),
+        Fault::slow(pods(), Slowdown::rate(Bandwidth::mbit(1))),
+    ] {
+        assert_valid(&fault);
+        all.push(json!(fault));
+    }
     for clients in [
         Clients::postgres("postgres://app@master1/app"),
         Clients::redis("redis://master1"),

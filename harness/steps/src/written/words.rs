@@ -58,6 +58,8 @@ fn the_rust_on_the_page_equals_its_yaml() {
         Fault::partition("master1", Peers::OtherMasters),
         Fault::block("master2", [2380]),
         Fault::slow("master2", Slowdown::rate(Bandwidth::mbit(1))),
+        Fault::pause(Pods::with("app=db")),
+        Fault::partition(Pods::with("role=primary"), Peers::pods("app=db")),
         Fault::fill_disk("master2"),
         Fault::fill_volumes("app=db", "worker1"),
         Fault::slow_disk("master2", Size::mib(1)),

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::event::{StaleRead, Unit};
+use quorate_model::event::names::STALENESS;
+use quorate_model::event::{StaleRead, Unit, Window};
 use quorate_model::history::{Request, Seen, SplitBrain, between};
 use quorate_model::text::{format_duration, time};
 use quorate_model::{Doubt, Obstacle};
@@ -38,12 +39,7 @@ impl Limit<'_> {
             .stale_reads(reader, checked)
             .max_by(|one, other| one.seconds().total_cmp(&other.seconds()));
         let seconds = worst.map_or(0.0, |it| it.seconds());
-        let measurement = measurement(
-            "oldest missed write",
-            Unit::Seconds,
-            seconds,
-            bound.as_secs_f64(),
-        );
+        let measurement = measurement(STALENESS, Unit::Seconds, seconds, bound.as_secs_f64());
         let violation = worst.filter(|_| measurement.is_violation()).map(|read| {
             let StaleRead { reader, began, write, writer, acknowledged } = &**read;
             Violation {
@@ -131,6 +127,17 @@ impl Limit<'_> {
 
     /// Why the clients cannot tell primaries apart, or `None` if they can.
     pub(super) fn lacks_primaries(&self, clients: &[Client<'_>]) -> Option<&'static str> {
+        let Window {
+            steps_ended, to, ..
+        } = self.window;
+        let running = clients
+            .iter()
+            .filter(|it| between(it.requests, steps_ended, to).next().is_some());
+        if running.count() < 2 {
+            return Some(
+                "it takes two clients to see two primaries, and fewer are left: start their nodes again, or add nodes to `from`",
+            );
+        }
         let mut writes = clients.iter().flat_map(|it| it.requests);
         if writes
             .clone()

@@ -1,0 +1,15 @@
+name: bad-pods-and-zones
+topology:
+  extends: stacked-3-workers
+  machines:
+    worker1: { labels: { zone: a } }
+steps:
+  - reboot: nodes with zone=b
+  - reboot: masters with zone=a
+  - reboot: workers with zone=a except worker1
+  - reboot: node-of $(echo $TYPO as nothing except this) as victim
+  - block: { ports: [80] }
+  - partition: { on: worker1, from: { pods: app=db } }
+  - pause: { pods: "app: db" }
+  - pause: app=db
+  - partition: { pods: app=db, from: { pods: app=db } }

@@ -1,0 +1,164 @@
+#!/usr/bin/env bash
+# Injects a fault into some pods of this machine, and prints the proof:
+#   in-pods.sh ID pause -- POD...
+#   in-pods.sh ID isolate -- POD...
+#   in-pods.sh ID block both|in|out PORTS -- POD...
+#   in-pods.sh ID partition both|in|out pods|machines|others PEERS SPARED -- POD...
+#   in-pods.sh ID slow RATE DELAY LOSS MACHINE... -- POD...
+#   in-pods.sh ID restore [CURRENT_PEER...]
+# A POD is NAME/UID/ADDRESS. Lists have commas. The function `slow` is slow.sh.
+# Before each change, the command that undoes it goes into the file of this ID.
+undo=/run/quorate/in-pods-$1 chain=quorate-pods-${1#*-} fault=$2
+shift 2
+parameters=()
+while [ "${1:---}" != -- ]; do parameters+=("$1") && shift; done
+pods=("${@:2}")
+
+remember() { echo "$*" >> "$undo"; }
+# inside NAMESPACE COMMAND...: the namespace `-` is that of the machine.
+inside() { if [ "$1" = - ]; then "${@:2}"; else ip netns exec "$@"; fi; }
+# Kubernetes may replace a pod that has a fault. The fault then ends with the pod.
+exists() { [ "$1" = - ] || [ -e "/run/netns/$1" ] || { replaced=yes && false; }; }
+
+mangle() { inside "$1" "$(command -v iptables || command -v iptables-legacy)" --wait 10 --table mangle "${@:2}"; }
+add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --comment quorate; }
+remove_rule() { ! exists "$1" || mangle "$1" -D "${@:2}" -m comment --comment quorate; }
+
+# separate VERDICT PEER...: for the packets between the pod and these peers.
+separate() {
+  local peer
+  for peer in "${@:2}"; do
+    [ "$direction" = in ] || add_rule - "$chain" -s "$address" -d "$peer" -j "$1"
+    [ "$direction" = out ] || add_rule - "$chain" -s "$peer" -d "$address" -j "$1"
+  done
+}
+# Prints the networks that are routed through these addresses, and all addresses of this machine if it has one of them.
+behind() {
+  local peer
+  for peer; do
+    routed "$peer"
+    [ -z "$(ip -o -4 address show to "$peer")" ] || ip -o -4 address show scope global | awk -F '[ /]+' '{ print $4 }'
+  done
+}
+# These rules are on the machine, because only there is the address of a Service translated.
+partition() {
+  local direction=$1 kind=$2 hooks=(POSTROUTING INPUT) peers spared hook
+  IFS=, read -r -a peers <<< "$3"
+  IFS=, read -r -a spared <<< "$4"
+  case $kind in
+  pods) remember knows_peers "$namespace" "$3,$4" ;;
+  machines) mapfile -t -O "${#peers[@]}" peers < <(behind "${peers[@]}") ;;
+  others) peers=(0.0.0.0/0) hooks=(FORWARD) ;;
+  esac
+  if ! grep -q -e "-X $chain" "$undo"; then
+    remember mangle - -X "$chain"
+    mangle - -N "$chain"
+    for hook in "${hooks[@]}"; do add_rule - "$hook" -j "$chain"; done
+  fi
+  separate DROP "${peers[@]}"
+  separate RETURN "${spared[@]}"
+  assert_unreachable "$3"
+}
+knows_peers() { # NAMESPACE KNOWN
+  local peer
+  for peer in "${parameters[@]}"; do
+    [[ ,$2, == *,$peer,* ]] || ! exists "$1" || lapsed="\`from\` now includes the pod at $peer, which was not cut off; use \`block\`, or \`from: others\`"
+  done
+}
+assert_unreachable() {
+  local peer answering
+  answering=$(for peer in ${1//,/ }; do
+    { ! inside "$namespace" ping -n -q -c 1 -W 1 "$peer" > /dev/null 2>&1 || echo "$peer"; } &
+  done | paste -s -d ' ')
+  [ -z "$answering" ] || fail "$name still reaches $answering: the network plugin bypasses \`partition\`. Use \`block\` or \`isolate\`"
+  echo "$name gets no answer to pings from ${1//,/, }"
+}
+
+slow_inside() {
+  ! exists "$1" || SLOW_STATE=$undo-$1 inside "$1" bash -euo pipefail -c "$(declare -f); slow \"\$@\"" slow "${@:2}"
+}
+
+is_stopped() { grep -qs '^State:.[Tt]' "/proc/$1/status"; }
+# Parents come first, so that they do not see their children stop. A process may start another one meanwhile.
+pause() {
+  local started pid running
+  for _ in $(seq 300); do
+    running=no
+    while read -r started pid; do
+      ! is_stopped "$pid" || continue
+      running=yes
+      grep -qx "resume $started $pid" "$undo" || remember resume "$started" "$pid"
+      kill -STOP "$pid" 2> /dev/null || true
+    done < <(quorate_processes "$uid" '' | sort -n -k 1,1 -k 2,2)
+    [ "$running" = yes ] || return 0
+    sleep 0.1
+  done
+  fail "a process of $name is still running after SIGSTOP"
+}
+resume() { # START_TIME PID
+  local stat fields
+  stat=$(cat "/proc/$2/stat" 2> /dev/null)
+  read -r -a fields <<< "${stat##*) }"
+  if [ "${fields[19]-}" != "$1" ] || [ "${fields[0]}" = Z ]; then replaced=yes; else is_stopped "$2" && kill -CONT "$2"; fi
+}
+
+inject() {
+  case $fault in
+  pause)
+    pause
+    echo "stopped all processes of $name"
+    ;;
+  isolate)
+    add_rule "$namespace" PREROUTING ! -i lo -j DROP
+    add_rule "$namespace" POSTROUTING ! -o lo -j DROP
+    echo "$name drops all packets"
+    ;;
+  block)
+    for protocol in tcp udp; do
+      ports=(-p "$protocol" -m multiport --dports "${parameters[1]}" -j DROP)
+      [ "${parameters[0]}" = out ] || add_rule "$namespace" PREROUTING ! -i lo "${ports[@]}"
+      [ "${parameters[0]}" = in ] || add_rule "$namespace" POSTROUTING ! -o lo "${ports[@]}"
+    done
+    echo "$name drops packets to TCP and UDP ports ${parameters[1]}"
+    ;;
+  partition) partition "${parameters[@]}" ;;
+  slow)
+    remember slow_inside "$namespace" remove "$address"
+    proof=$(slow_inside "$namespace" add "$address" "${parameters[@]}") || exit 1
+    echo "$name: $proof"
+    ;;
+  esac
+}
+
+if [ "$fault" = restore ]; then
+  [ -e "$undo" ] || gone "the machine no longer knows it"
+  replaced='' lapsed=''
+  while read -r -a command; do "${command[@]}" > /dev/null || lapsed='something else has ended it in one of the pods'; done < <(tac "$undo")
+  rm "$undo"
+  [ -z "$lapsed" ] || gone "$lapsed"
+  echo "ended the fault in the pods${replaced:+; some of them or their processes had ended meanwhile}"
+  exit
+fi
+
+looking
+[ ! -e "$undo" ] || refuse "these pods still have an earlier $fault"
+found=()
+for pod in "${pods[@]}"; do
+  IFS=/ read -r name uid address <<< "$pod"
+  pid=$(quorate_processes "$uid" '' | quorate_oldest)
+  [ -n "$pid" ] || refuse "no container of $name is running: wait until the pod is ready"
+  namespace=$(ip netns identify "$pid" | head -n 1)
+  if [ "$fault" = pause ]; then
+    ! is_stopped "$pid" || refuse "$name is paused already"
+  elif [ -z "$namespace" ]; then
+    refuse "$name has no network of its own: remove \`pods\`, and write \`on: node-of LABELS\`"
+  fi
+  found+=("$pod/$namespace")
+done
+changing
+mkdir -p "$(dirname "$undo")"
+touch "$undo"
+for pod in "${found[@]}"; do
+  IFS=/ read -r name uid address namespace <<< "$pod"
+  inject
+done | paste -s -d ';' | sed 's/;\([^ ]\)/; \1/g'

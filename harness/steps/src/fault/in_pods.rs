@@ -1,0 +1,217 @@
+//! `pods` in `pause`, `isolate`, `partition`, `block` and `slow`: the fault hits some pods, and
+//! spares the rest of their nodes.
+
+use std::collections::BTreeSet;
+
+use futures::FutureExt;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use quorate_model::{MachineName, Peers, Selector, Service, Verb};
+use quorate_observe::probe::locate;
+use quorate_observe::probe::locate::RunningPod;
+use quorate_syntax::{Field, Problems, target, text_schema};
+use sha2::{Digest, Sha256};
+
+use super::definition::{FaultSpec, Script, args};
+use super::error::{FaultError, Result};
+use super::key::{FaultFields, Specify};
+use super::pod;
+use super::tools::FaultTools;
+
+const SCRIPT: &str = concat!(
+    "slow() {\n",
+    include_str!("slow.sh"),
+    "}\n",
+    include_str!("in-pods.sh")
+);
+
+pub(super) const ON: Field = Field::optional(
+    "on: master2",
+    "Machines to act on. Default with `pods`: all nodes with such a pod",
+    target::schema,
+);
+pub(super) const PODS: Field = Field::optional(
+    "pods: app=db",
+    "Act only on [the pods with these labels](#faults-in-pods)",
+    text_schema,
+);
+
+/// Confines a fault to the pods of its step, if that names any.
+pub(super) fn decode(
+    fault: Verb,
+    given: &FaultFields<'_>,
+    problems: &mut Problems,
+) -> Option<Verb> {
+    if given.fields.get("pods").is_some() {
+        return Some(Verb::InPods {
+            pods: given.pods(problems)?,
+            fault: Box::new(fault),
+        });
+    }
+    given.check(
+        "on",
+        given.fields.get("on").is_some(),
+        "this step does not say what it acts on",
+        "add `on: MACHINE`, or `pods: LABEL=VALUE`",
+        problems,
+    )?;
+    Some(fault)
+}
+
+/// The spec of a fault in pods or on machines, given that of the latter.
+pub(super) fn spec(verb: &Verb, on_machines: Specify) -> Option<FaultSpec> {
+    let Verb::InPods { pods, fault } = verb else {
+        return on_machines(verb);
+    };
+    let FaultSpec {
+        name,
+        details,
+        requires,
+        pod_parameters,
+        ..
+    } = on_machines(fault)?;
+    let (how, programs, requires): (_, &[_], _) = match **fault {
+        Verb::Pause => ("stops the processes of the pods with SIGSTOP", &[], None),
+        Verb::Slow { .. } => (
+            "adds a queueing discipline to the interfaces of the pods",
+            &["tc", "ping"],
+            requires,
+        ),
+        _ => (
+            "drops the packets of the pods with rules in the table `mangle`",
+            &["iptables", "ping"],
+            None,
+        ),
+    };
+    let id = format!("{name}-{:.8x}", Sha256::digest(pods.to_string()));
+    Some(FaultSpec {
+        subject: Some(pods.to_string()),
+        details,
+        pods: Some(pods.clone()),
+        acts_on: Some(Service::Kubelet),
+        requires,
+        programs,
+        script: Some(Box::new(move |_, _| Script {
+            text: SCRIPT,
+            inject: [args(&[&id, &name]), pod_parameters.clone()].concat(),
+            undo: args(&[&id, &"restore"]),
+        })),
+        look_up: Some(|tools, machine, verb| look_up(tools, machine, verb).boxed_local()),
+        look_up_again: Some(|tools, _, verb| current_peers(tools, verb).boxed_local()),
+        ..FaultSpec::on_machine(name, how)
+    })
+}
+
+/// The addresses and the pods that the script needs.
+async fn look_up(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Vec<String>> {
+    let Verb::InPods { pods, fault } = verb else {
+        unreachable!("only faults in pods get here");
+    };
+    let mut arguments = match &**fault {
+        Verb::Partition { from, .. } => partition(tools, machine, pods, from).await?,
+        Verb::Slow { .. } => args(&[&tools.address(machine)]),
+        _ => Vec::new(),
+    };
+    arguments.push("--".to_owned());
+    let here = pod::find(tools, machine, Some(pods.clone())).await?;
+    for pod in &here {
+        arguments.push(argument(pod, **fault != Verb::Pause)?);
+    }
+    Ok(arguments)
+}
+
+fn argument(pod: &Pod, is_about_network: bool) -> Result<String> {
+    let name = pod.name_any();
+    if super::api::is_static(pod) {
+        return Err(FaultError::Refused(format!(
+            "{name} is a static pod: use a fault of its machine or its service"
+        )));
+    }
+    let addresses = pod.status.iter().flat_map(|it| it.pod_ips.iter().flatten());
+    let addresses = Vec::from_iter(addresses.map(|it| it.ip.as_str()));
+    if is_about_network && addresses.iter().any(|it| it.contains(':')) {
+        return Err(FaultError::Refused(format!(
+            "{name} has an IPv6 address, and this fault covers only IPv4"
+        )));
+    }
+    Ok(format!(
+        "{name}/{}/{}",
+        pod.uid().unwrap_or_default(),
+        addresses.first().unwrap_or(&"")
+    ))
+}
+
+/// The kind of a partition, the addresses of its peers, and those of its own pods, which still reach each other.
+async fn partition(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    pods: &Selector,
+    from: &Peers,
+) -> Result<Vec<String>> {
+    let own = addresses(on(tools.step_machines, pod::locate(tools, pods).await?));
+    let (kind, peers) = match from {
+        Peers::Others => ("others", BTreeSet::from_iter(tools.others(machine))),
+        Peers::Pods(peers) => ("pods", addresses(pod::locate(tools, peers).await?)),
+        _ => ("machines", machines_with_their_pods(tools, from).await?),
+    };
+    let peers = Vec::from_iter(&peers - &own);
+    if peers.is_empty() {
+        return Err(FaultError::Refused(format!(
+            "`from` names nothing that runs, apart from the pods with `{pods}`"
+        )));
+    }
+    Ok(args(&[
+        &kind,
+        &peers.join(","),
+        &Vec::from_iter(own).join(","),
+    ]))
+}
+
+async fn machines_with_their_pods(
+    tools: &FaultTools<'_>,
+    from: &Peers,
+) -> Result<BTreeSet<String>> {
+    let machines = tools
+        .fleet
+        .machines()
+        .filter(|it| from.include(&it.name, it.role));
+    let mut machines = Vec::from_iter(machines.map(|it| it.name.clone()));
+    if *from == Peers::OtherMasters {
+        machines.retain(|it| !tools.step_machines.contains(it));
+    }
+    let list = async |client| Ok(locate::all_pods(&client).await);
+    let pods = tools
+        .ask("list the pods", list)
+        .await?
+        .map_err(|doubt| FaultError::Refused(doubt.reason))?;
+    let mut all = addresses(on(&machines, pods));
+    all.extend(machines.iter().map(|it| tools.address(it).to_string()));
+    all.extend(
+        tools
+            .fleet
+            .virtual_address_of(&machines)
+            .map(|it| it.to_string()),
+    );
+    Ok(all)
+}
+
+/// The pods that `from` names now. The partition has not cut off a new one.
+async fn current_peers(tools: &FaultTools<'_>, verb: &Verb) -> Result<Vec<String>> {
+    match verb.clone().peers_mut() {
+        Some(Peers::Pods(peers)) => Ok(Vec::from_iter(addresses(pod::locate(tools, peers).await?))),
+        _ => Ok(Vec::new()),
+    }
+}
+
+fn on(machines: &[MachineName], mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
+    pods.retain(|pod| machines.iter().any(|it| it.as_str() == pod.machine));
+    pods
+}
+
+fn addresses(pods: Vec<RunningPod>) -> BTreeSet<String> {
+    pods.into_iter().filter_map(|it| it.address).collect()
+}
