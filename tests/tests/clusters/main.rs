@@ -6,6 +6,7 @@ mod application;
 mod attach;
 mod balancer;
 mod broken;
+mod bugs;
 mod by_hand;
 mod calico;
 mod client_trait;

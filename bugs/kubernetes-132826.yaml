@@ -1,0 +1,19 @@
+# bug: [kubernetes#132826](https://github.com/kubernetes/kubernetes/issues/132826): a pod with `restartPolicy: Never` never starts if its sidecar crashes before passing its startup probe
+# vary: kubernetes.version=1.34.0,1.34.3
+# reason: pod/job has \.status\.phase=Pending
+name: kubernetes-132826
+description: A sidecar crashes while it starts. Once it is healthy, the main container must start.
+topology: { extends: single, kubernetes: { version: 1.34.3 } }
+steps:
+  # This is not a workload, because Quorate would wait until it is ready.
+  - run: { command: kubectl create --filename kubernetes/sidecar.yaml }
+  - expect: { object: pod/job, has: "jsonpath={.status.initContainerStatuses[0].state.running}", within: 1m }
+  - kill-process: { name: busybox-sidecar, on: master1 }
+  - expect: { object: pod/job, has: "jsonpath={.status.initContainerStatuses[0].restartCount}=1", within: 1m }
+  # The probe must run while the sidecar is down. After a second crash, it stays down for longer.
+  - kill-process: { name: busybox-sidecar, on: master1 }
+  - expect: { object: pod/job, has: "jsonpath={.status.initContainerStatuses[0].restartCount}=2", within: 2m }
+  - run: { command: kubectl exec job --container sidecar -- sh -c 'echo > /state/started' }
+  - expect: { object: pod/job, has: "jsonpath={.status.phase}=Running", within: 1m }
+finally:
+  - run: { command: kubectl delete pod job --ignore-not-found, within: 1m }

@@ -1,0 +1,17 @@
+# bug: [nats-server#6888](https://github.com/nats-io/nats-server/issues/6888): a stream disappears with all its messages after the servers are killed
+# vary: workload.set.version=2.10.22,2.10.23
+# reason: [0-9]+ lost of [0-9]+ acknowledged writes to nats \(write 1, write 2,
+name: nats-6888
+description: All three servers of a stream are killed. The stream must survive. If it is gone, the client creates an empty one.
+topology: one-node
+images: [bugs/nats:2.10.22, bugs/nats:2.10.23]
+workload: { chart: ./nats, set: { version: 2.10.23, sync: always } }
+clients:
+  nats: { command: ./nats/client.py, address: "nats.default.svc:4222", from: master1 }
+always:
+  - writes: { of: nats, none-lost: true }
+steps:
+  - hold: 3s
+  - kill-pod: app=nats
+  - expect: { statefulset: nats, pods: 3, within: 2m }
+  - expect: { writes: { of: nats, is: acknowledged }, within: 2m }

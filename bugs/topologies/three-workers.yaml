@@ -1,0 +1,6 @@
+# With one master, `quorate explore` aims all faults at the workers.
+extends: ./one-node.yaml
+machines:
+  worker1: { role: worker }
+  worker2: { role: worker }
+  worker3: { role: worker }

@@ -1,0 +1,53 @@
+//! One quick pair of the track record, through `bugs/run`.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use quorate_scenarios::{Bench, workspace};
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+
+/// Asserts the exit code of `bugs/run`, and the cells that it writes.
+fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
+    let page = bench.folder().join("page.md");
+    let output = duct::cmd!(
+        workspace().join("bugs/run"),
+        "--count",
+        "1",
+        "--page",
+        &page,
+        "redis-12824"
+    )
+    .env("QUORATE_BIN", quorate)
+    .env("QUORATE_PROVIDER", "docker")
+    .env("QUORATE_STATE", bench.folder().join("state"))
+    .unchecked()
+    .run()
+    .unwrap();
+    let table = std::fs::read_to_string(page).unwrap();
+    assert!(
+        table.contains(cells) && table.lines().count() == 3,
+        "{table}"
+    );
+    assert_eq!(output.status.code(), Some(code));
+}
+
+#[test]
+fn a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green() {
+    let bench = Bench::new(QUORATE);
+    assert_row(
+        &bench,
+        QUORATE.as_ref(),
+        0,
+        "| 7.2.4 | 7.2.5 | 1 of 1 | 1 of 1 |",
+    );
+
+    // The same series again, with another reason.
+    let replay = bench.folder().join("replay");
+    let script = r#"#!/bin/sh
+        sed -i s/slave,fail/other/g "$QUORATE_STATE"/runs/*/report.json
+        echo the page: "$QUORATE_STATE"/series/*/report.html"#;
+    std::fs::write(&replay, script).unwrap();
+    std::fs::set_permissions(&replay, PermissionsExt::from_mode(0o700)).unwrap();
+    assert_row(&bench, &replay, 1, "| 0 of 1 | 1 of 1 |");
+}
