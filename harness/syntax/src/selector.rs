@@ -15,9 +15,14 @@ pub fn parse(text: &str, place: &Place, problems: &mut Problems) -> Option<Selec
     };
     let labels = labels.trim();
     if !is_selector(labels) {
+        let fix = if labels.starts_with("$(") || labels.contains(" as ") {
+            "write only labels here; `on` takes a command or a name: `{ pods: app=db, on: node-of $(./primary.sh) as primary }`"
+        } else {
+            "write labels as for `kubectl get --selector`, such as `app=db,role=primary`, or `app=db in NAMESPACE`"
+        };
         problems
             .error(place, format!("{} is not a label selector", quoted(labels)))
-            .fix("write labels as for `kubectl get --selector`, such as `app=db,role=primary`, or `app=db in NAMESPACE`");
+            .fix(fix);
         return None;
     }
     let is_valid = namespace.is_none_or(|it| name::check_label(it, "a namespace", place, problems));

@@ -104,7 +104,7 @@ fn decode_word(
             .fix(format!("choices are {}", listed(part_names())));
         None
     } else {
-        let or_else = if word.contains('=') {
+        let or_else = if word.split(' ').next().is_some_and(|it| it.contains('=')) {
             format!(
                 ", `node-of {word}` for the nodes of pods, or `nodes with {word}`; some faults also take `{{ pods: {word} }}`"
             )

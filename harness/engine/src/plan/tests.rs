@@ -51,7 +51,7 @@ const BAD: &str = "
 upgrade: [master1, balancer] => 0: balancer does not run Kubernetes => name masters and workers
 drain: master1; drain: masters => 1: cannot `drain master1` while `drain` is active there => write `- restore: master1`
 drain: master1; kill: master1; restore: { on: master1, only: drain } => 2: master1 has been off since line 5 => write `- start: master1`
-kill-pod: app=db; restore: chosen => 1: there is no fault on node-of => remove
+kill-pod: app=db; restore: chosen => 1: there is no fault on the node chosen on line 4 => remove
 fault: { name: a, on: master1, inject: a, verify: a, revert: a }; fault: { name: a, on: masters, inject: b, verify: b, revert: b } => 1: cannot `fault a on master1` while `fault a` is active => write `- restore: master1`
 restore: master1 => 0: there is no fault on master1 => remove
 stop-service: { service: kubelet, on: master1 }; start: master1 => 1: master1 is not off => write `- restore: master1`
@@ -61,6 +61,7 @@ isolate: master1; isolate: masters => 1: cannot `isolate master1` while `isolate
 isolate: master1; partition: { on: master1 } => 1: cannot `partition master1 from all others` while `isolate` is active => write
 skew-clock: { on: master1, by: 5m }; pause: master1 => 1: cannot `pause master1` while `skew-clock` is active => write
 partition: { on: master1 }; kill: master1 => 1: cannot `kill master1` while `partition` is active there => write
+slow-disk: { pods: app=db, on: master1, rate: 1MiB }; kill-pod: { pods: app=db, on: master1 } => 1: cannot `kill-pod app=db on master1` while `slow-disk app=db` is active => write `- restore: master1`
 slow-disk: { on: master1, rate: 1MiB }; reboot: master1 => 1: cannot `reboot master1` while `slow-disk` is active => write
 isolate: minority; stop: chosen => 1: cannot `stop minority from line 4` while `isolate` is active => write `- restore: chosen`
 kill: one-worker => 0: `one-worker` selects no machine out of 0 workers => use a topology with more workers
@@ -122,9 +123,9 @@ kill: one-master; kill: chosen => 1: one-master from line 4 has been off since l
 kill: one-master; kill: one-master; start: chosen; start: chosen => 3: one-master from line 5 is not off => write `- start: victim` (with `one-master as victim` on line 4) instead
 pause: etcd-leader; start: chosen => 1: etcd-leader from line 4 is not off => write `- restore: chosen`
 start: first; kill: one-master as first => 0: no earlier step chooses machines as `first` => move this step
-kill: one-master as first; start: first; start: first => 2: one-master from line 4 is not off => remove
-kill: one-master as first; kill: one-master as second; start: second; kill: first => 3: one-master from line 4 has been off => write `- start: first`
-isolate: one-master as first; kill: one-master; kill: first => 2: cannot `kill one-master from line 4` => write `- restore: first`
+kill: one-master as first; start: first; start: first => 2: first is not off => remove
+kill: one-master as first; kill: one-master as second; start: second; kill: first => 3: first has been off => write `- start: first`
+isolate: one-master as first; kill: one-master; kill: first => 2: cannot `kill first` => write `- restore: first`
 ";
 
 /// The same for checks that will fail.

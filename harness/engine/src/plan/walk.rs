@@ -66,10 +66,14 @@ impl fmt::Display for Subject {
         match self {
             Self::Machine(name) => write!(f, "{name}"),
             Self::Chosen(Choice {
-                part: Part::Except,
-                name: Some(name),
-                ..
+                name: Some(name), ..
             }) => f.write_str(name),
+            // A fault in pods makes this choice without saying so.
+            Self::Chosen(Choice {
+                part: Part::NodeOf,
+                line,
+                ..
+            }) => write!(f, "the node chosen on line {line}"),
             Self::Chosen(Choice { part, line, .. }) => write!(f, "{part} from line {line}"),
         }
     }
@@ -622,7 +626,7 @@ impl<'a> Walk<'a> {
             (Some(choice), _) => Ok(choice),
             (None, Some(name)) => invalid(
                 format!("no earlier step chooses machines as `{name}`"),
-                "move this step after the one that chooses them",
+                "use the name only in steps after the one that chooses them",
             ),
             (None, None) => invalid(
                 "no earlier step has chosen machines",

@@ -48,19 +48,20 @@ fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Opt
             return decode_scenario(&node, StepSource::Console, options, problems);
         }
     }
-    let mut node = yaml::parse(&Source::new(subject, BARE), problems)?;
+    let bare = Source::new(subject, BARE);
     let file = subject
         .file_name()
         .unwrap_or_default()
         .display()
         .to_string();
-    let source = topology::overrides::command_line(&file).in_folder(node.place.source.folder());
+    let source = topology::overrides::command_line(&file).in_folder(bare.folder());
+    // Commands run in the current folder.
+    let mut node = yaml::parse(&bare.in_folder(Path::new("")), problems)?;
     *node.get_mut("topology")? = Node {
         place: source.line(0),
         value: Value::Scalar(file),
     };
     let mut scenario = decode_scenario(&node, StepSource::Console, options, problems)?;
-    // Commands run in the current folder.
     scenario.path = subject.file_name().unwrap_or_default().into();
     scenario.text = BARE
         .replace("single", &scenario.topology.name)

@@ -109,8 +109,13 @@ impl Scenario {
 
     /// The folder in which its commands run.
     pub fn folder(&self) -> &Path {
-        let folder = self.path.parent().filter(|it| it.is_dir());
-        folder.unwrap_or(Path::new(""))
+        let folder = self.written.place.source.folder();
+        // A scenario that ships with Quorate has none.
+        if folder.is_dir() {
+            folder
+        } else {
+            Path::new("")
+        }
     }
 
     /// Keeps only what `quorate up` builds: the cluster and its workload.

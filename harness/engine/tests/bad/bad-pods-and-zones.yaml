@@ -13,3 +13,5 @@ steps:
   - pause: { pods: "app: db" }
   - pause: app=db
   - partition: { pods: app=db, from: { pods: app=db } }
+  - kill-pod: $(./primary.sh)
+  - kill: zone-of app=db

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
 use quorate_cluster::topology::LoadOptions;
-use quorate_engine::scenario::{Action, load, load_topology, validate};
+use quorate_engine::scenario::{Action, load, load_text, load_topology, validate};
 use quorate_model::Target;
 use quorate_steps::check::EtcdIs;
 use quorate_syntax::Rendering;
@@ -381,4 +381,14 @@ fn a_machine_with_only_a_role_gets_an_address_that_nobody_has() {
         .map(|it| (it.ip.octets()[3], it.memory >> 30, it.cpus))
         .collect();
     assert_eq!(found, [(4, 2, 2), (3, 2, 2), (5, 2, 2)]);
+}
+
+/// `quorate explore` keeps its schedules far from the scripts that they use.
+#[test]
+fn commands_run_in_the_folder_that_the_other_paths_start_from() {
+    let [scripts, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let text = "name: far\ntopology: single\nsteps: [expect: { nodes: ready, within: 1m }]";
+    let file = elsewhere.path().join("far.yaml");
+    let loaded = load_text(text, &file, scripts.path(), &LoadOptions::default()).unwrap();
+    assert_eq!(loaded.scenario.folder(), scripts.path());
 }

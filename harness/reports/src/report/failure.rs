@@ -377,17 +377,25 @@ fn machine(events: &[Event], message: &str, active: &[&Fault], all: &[Fault]) ->
     let logged = events.iter().filter_map(|event| match &event.what {
         EventKind::File {
             machine,
-            role: FileRole::Journal | FileRole::PodLogs,
+            role: role @ (FileRole::Journal | FileRole::PodLogs),
             ..
-        } => machine.as_ref(),
+        } => Some((machine.as_ref()?, *role == FileRole::PodLogs)),
         _ => None,
     });
     let has_fault = |machine: &str| active.iter().any(|fault| fault.machine == machine);
     let had_fault = |machine: &str| all.iter().any(|fault| fault.machine == machine);
     let is_named = |machine: &str| names.contains(&machine);
     logged
-        .min_by_key(|it| (!has_fault(it), !is_named(it), !had_fault(it), *it))
-        .cloned()
+        .min_by_key(|(it, has_pods)| {
+            (
+                !has_fault(it),
+                !is_named(it),
+                !had_fault(it),
+                !has_pods,
+                *it,
+            )
+        })
+        .map(|(machine, _)| machine.clone())
 }
 
 #[cfg(test)]
@@ -576,6 +584,29 @@ mod tests {
             "there are no logs of master2"
         );
         assert_eq!(machine(&[]), None);
+    }
+
+    #[test]
+    fn without_a_suspect_the_logs_of_a_node_come_before_those_of_the_balancer() {
+        let mut log = LogBuilder::new("files");
+        log.file(
+            1.0,
+            "journal.txt",
+            FileRole::Journal,
+            Some("balancer"),
+            None,
+        );
+        log.file(
+            1.0,
+            "pod-logs.tar.gz",
+            FileRole::PodLogs,
+            Some("master1"),
+            None,
+        );
+        assert_eq!(
+            machine(&log.finish(), "", &[], &[]).as_deref(),
+            Some("master1")
+        );
     }
 
     #[test]

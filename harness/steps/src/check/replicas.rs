@@ -89,10 +89,7 @@ impl Definition for Replicas {
             on,
         } = self;
         let place = on.as_ref().map_or(String::new(), |on| format!(" on {on}"));
-        let words = format!(
-            "{pods} {} of {name}{place}",
-            if *pods == 1 { "pod" } else { "pods" }
-        );
+        let words = format!("{} of {name}{place}", counted(*pods));
         let workload = Some((kind.as_str(), name.as_str()));
         CheckSpec {
             on: on.as_ref(),
@@ -119,8 +116,12 @@ impl Definition for Replicas {
             .iter()
             .filter(|(_, pod)| pod.owner == owner && pod.is_live())
             .collect();
-        let count = (mine.len() != *pods)
-            .then(|| format!("the {kind} `{name}` has {} pods, not {pods}", mine.len()));
+        let count = (mine.len() != *pods).then(|| {
+            format!(
+                "the {kind} `{name}` has {}, not {pods}",
+                counted(mine.len())
+            )
+        });
         Ok(pods::run_on(
             &machines,
             &mine,
@@ -206,6 +207,10 @@ impl written::Check {
     ) -> Self {
         Self(json!({ "statefulset": name.into(), "pods": pods, "on": on.into() }))
     }
+}
+
+fn counted(pods: usize) -> String {
+    format!("{pods} {}", if pods == 1 { "pod" } else { "pods" })
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use crate::written;
 const FIELDS: &[Field] = &[
     Field::required(
         "pods: app=db",
-        "Labels of the pods, as in `node-of`: `app=db`, or `app=db in shop`",
+        "Labels of the pods: `app=db`, or `app=db in shop`",
         text_schema,
     ),
     Field::optional(

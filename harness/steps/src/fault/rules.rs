@@ -83,6 +83,8 @@ pub fn conflict(active: &Verb, next: &Verb) -> bool {
         (FillEtcd, KillService { .. }) => false,
         // No member runs there, or one that starts again has no limit.
         (FillEtcd | Wipe | SlowDisk { pods: None, .. }, _) => uses(Service::Etcd),
+        // A pod that is killed or deleted comes back without the limit.
+        (SlowDisk { pods, .. }, _) => other.inverse.is_none() && other.pods == *pods,
         _ => false,
     }
 }

@@ -1,0 +1,19 @@
+# quorate explore bugs/hunt/kubernetes.yaml --kubernetes-version 1.37 --for 2h
+name: kubernetes
+description: Three masters, and an application on two workers.
+topology: stacked-3-workers
+workload: web
+always:
+  - api: { outage-below: 30s }
+  - writes: { none-lost: true }
+  - http: { url: "http://web.default.svc/", from: workers, outage-below: 30s }
+    except: { during: local-fault }
+  - containers: { none-crashed: true }
+    except:
+      - { during: local-fault, plus: 2m }                          # such as an API server that has lost its etcd
+      - { containers: [kube-controller-manager, kube-scheduler] }  # they exit when they cannot renew their lease
+steps:
+  - expect: { deployment: web, pods: 4, within: 5m }
+  - run: { command: ./repair-containerd.sh, on: nodes }
+finally:
+  - run: { command: rm -f /etc/systemd/system/containerd.service.d/empty-results.conf, on: nodes }

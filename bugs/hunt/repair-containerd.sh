@@ -1,0 +1,9 @@
+#!/bin/sh
+# Works around finding 10. Otherwise, a search would find it again after every second power cut.
+set -eu
+mkdir -p /etc/systemd/system/containerd.service.d
+cat > /etc/systemd/system/containerd.service.d/empty-results.conf << 'UNIT'
+[Service]
+ExecStartPre=-find /var/lib/cni/results -type f -empty -delete
+UNIT
+sync --file-system /etc/systemd /var
