@@ -7,8 +7,8 @@ workload:
   - { chart: ../etcd, set: { version: 3.7.4 } }
   - { chart: ../nats, set: { version: 2.15.3, sync: always } }
 clients:
-  etcd: { command: ../etcd/client.py, address: "etcd.default.svc:2379", from: nodes, rate: 2 }
-  nats: { command: ../nats/client.py, address: "nats.default.svc:4222", from: nodes, rate: 2 }
+  etcd: { command: ../etcd/client.py, address: "etcd.default.svc:2379", from: workers, rate: 2 }
+  nats: { command: ../nats/client.py, address: "nats.default.svc:4222", from: workers, rate: 2 }
 always:
   - writes: { of: etcd, none-lost: true, staleness-below: 1ms }
   - writes: { of: nats, none-lost: true, none-repeated: true }

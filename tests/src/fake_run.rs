@@ -36,6 +36,7 @@ impl FakeRun {
             EventKind::RunStarted {
                 description: None,
                 test: None,
+                folder: None,
                 format: FORMAT,
                 run,
                 version,

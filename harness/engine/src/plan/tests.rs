@@ -122,7 +122,7 @@ kill: one-master; start: one-master => 1: `start` cannot choose machines => writ
 kill: one-master; kill: chosen => 1: one-master from line 4 has been off since line 4 => write `- start: chosen`
 kill: one-master; kill: one-master; start: chosen; start: chosen => 3: one-master from line 5 is not off => write `- start: victim` (with `one-master as victim` on line 4) instead
 pause: etcd-leader; start: chosen => 1: etcd-leader from line 4 is not off => write `- restore: chosen`
-start: first; kill: one-master as first => 0: no earlier step chooses machines as `first` => move this step
+start: first; kill: one-master as first => 0: no earlier step chooses machines as `first` => use the name only in steps after
 kill: one-master as first; start: first; start: first => 2: first is not off => remove
 kill: one-master as first; kill: one-master as second; start: second; kill: first => 3: first has been off => write `- start: first`
 isolate: one-master as first; kill: one-master; kill: first => 2: cannot `kill first` => write `- restore: first`

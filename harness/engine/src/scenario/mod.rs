@@ -118,6 +118,15 @@ impl Scenario {
         }
     }
 
+    /// The folder that the paths in its file start from, if the file is somewhere else. That is
+    /// true of the schedules of `quorate explore`.
+    pub fn distant_folder(&self) -> Option<PathBuf> {
+        let source = &self.written.place.source;
+        let folder = Path::new(".").join(source.folder());
+        let is_distant = source.path.parent() != Some(source.folder());
+        (self.steps_from == StepSource::File && is_distant && folder.is_dir()).then_some(folder)
+    }
+
     /// Keeps only what `quorate up` builds: the cluster and its workload.
     #[must_use]
     pub fn into_cluster(mut self) -> Self {

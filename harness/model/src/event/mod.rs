@@ -515,6 +515,9 @@ pub enum EventKind {
         /// The name of the test, if `cargo test` has started the run.
         #[serde(skip_serializing_if = "Option::is_none")]
         test: Option<String>,
+        /// The folder that the paths in the scenario file start from, if the file is not in it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        folder: Option<String>,
     },
     /// The provider of the machines was chosen.
     Provider(Provider),

@@ -247,14 +247,21 @@ fn again(run: &Run) -> String {
             command(&["cargo", "nextest", "run", test])
         );
     }
+    let copy = run.folder.as_ref().map(|folder| {
+        let name = Path::new(&run.path).file_name().unwrap_or_default();
+        Path::new(folder).join(name).display().to_string()
+    });
     let mut words = vec!["quorate"];
     // The options of other commands begin with their name.
     if run.options.first().is_none_or(|it| it.starts_with('-')) {
-        words.extend(["run", "--seed", &seed, &run.path]);
+        words.extend(["run", "--seed", &seed, copy.as_ref().unwrap_or(&run.path)]);
     }
     words.extend(run.options.iter().map(String::as_str));
     words.extend(run.cluster.iter().flat_map(|file| ["--cluster", file]));
-    command(&words)
+    match &copy {
+        Some(copy) => command(&["cp", &run.path, copy]) + " && " + &command(&words),
+        None => command(&words),
+    }
 }
 
 /// The work that decided the verdict: the last that ended like the run. Other work is interrupted
@@ -606,6 +613,19 @@ mod tests {
         assert_eq!(
             machine(&log.finish(), "", &[], &[]).as_deref(),
             Some("master1")
+        );
+    }
+
+    #[test]
+    fn a_schedule_runs_again_beside_the_files_that_it_names() {
+        let run = Run {
+            path: "/series/kill.yaml".to_owned(),
+            folder: Some("shop".to_owned()),
+            ..Run::default()
+        };
+        assert_eq!(
+            again(&run),
+            "cp /series/kill.yaml shop/kill.yaml && quorate run --seed 0 shop/kill.yaml"
         );
     }
 

@@ -157,6 +157,7 @@ impl Summary {
                 cluster,
                 options,
                 test,
+                folder,
                 ..
             } => {
                 self.run = Run {
@@ -169,6 +170,7 @@ impl Summary {
                     cluster,
                     options,
                     test,
+                    folder,
                     version,
                     started: event.wall,
                     ..Run::default()

@@ -65,6 +65,7 @@ impl LogBuilder {
             EventKind::RunStarted {
                 description: None,
                 test: None,
+                folder: None,
                 format: FORMAT,
                 run: "20261123-0601-k3x9".to_owned(),
                 version: "0.1.0".to_owned(),

@@ -223,6 +223,10 @@ impl Session {
                 .map(|it| it.file.display().to_string()),
             options: self.options.as_written.clone(),
             test: self.options.test.clone(),
+            folder: self
+                .scenario
+                .distant_folder()
+                .map(|it| it.display().to_string()),
         });
         if let times @ 2.. = slowness() {
             let notice = format!(
