@@ -324,7 +324,7 @@ async fn leader(engine: &Engine<'_>, part: Part, span: &Span) -> Result<MachineN
     let name = engine.wait(limit, find).await?;
     let name = name.ok_or_else(|| {
         broken(format!(
-            "cannot choose `{part}`: there was none for {}",
+            "cannot choose `{part}`: Quorate saw none for {}",
             format_duration(limit)
         ))
     })?;

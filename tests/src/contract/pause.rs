@@ -83,5 +83,18 @@ async fn pause_and_resume(
         if frozen { Ok(seen) } else { Err(seen) },
     );
     findings.add(Point::PauseReported, rig.expect_state(State::Running).await);
+    findings.add(Point::ResumeContinues, abandon_logins(rig).await);
     Ok(())
+}
+
+/// After a long pause, sshd finds many connections whose clients have given up.
+async fn abandon_logins(rig: &Rig) -> Result<&'static str, String> {
+    let script = "for _ in {1..40}; do head -n 1 < /dev/tcp/127.0.0.1/22 | grep ^SSH || exit; done";
+    let ssh = rig.fleet.ssh(rig.subject()).map_err(message)?;
+    match ssh.script(script, &[]).output().await {
+        Ok(_) => Ok("sshd still answers after 40 abandoned logins"),
+        Err(error) => Err(format!(
+            "sshd stops answering after abandoned logins: {error}"
+        )),
+    }
 }

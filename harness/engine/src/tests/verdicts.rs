@@ -690,7 +690,7 @@ fn targets_are_chosen_when_their_step_runs() {
     for (steps, reason) in [
         (
             "{ stop-service: { service: etcd, on: [master1, master2] } }, { kill: etcd-leader }",
-            "`etcd-leader`: there was none for 30s",
+            "`etcd-leader`: Quorate saw none for 30s",
         ),
         (
             "{ kill: worker-of db }",
