@@ -130,7 +130,9 @@ impl<'a> Faults<'a> {
                 "cut-off" | "local-fault" if client.machine.is_none() => continue,
                 "cut-off" => self.off(client).and(&self.separated(machine)),
                 "local-fault" => self
-                    .times(|it| it.machine == machine && it.verb != "partition")
+                    .times(|it| {
+                        it.machine == machine && !["partition", "in-pods"].contains(&it.verb)
+                    })
                     .and(&self.separated(machine)),
                 "start-up" => {
                     let success = self.log.requests(&client.name).iter().find(|it| it.ok);

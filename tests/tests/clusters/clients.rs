@@ -80,3 +80,17 @@ fn clients_meet_faults_in_pods_and_find_two_primaries_duplicates_and_one_lost_wr
             && page.contains("lost by the client of on-host")
     );
 }
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn a_partition_of_pods_has_no_hole_within_their_machine() {
+        let (bench, _registry) = with_redis();
+        bench
+            .run(&fixture("clients/neighbors.yaml"), &[])
+            .assert(Verdict::Broken)
+            .assert_reason(&["step 8", "has no network of its own"])
+            .assert_clean(&bench);
+    }
+}

@@ -64,6 +64,14 @@ fn the_pause_of_a_client_that_is_cut_off_counts_unless_the_scenario_leaves_it_ou
 }
 
 #[test]
+fn a_fault_in_pods_does_not_excuse_the_clients_on_their_machines() {
+    let steps = "{ isolate: { pods: app=db, on: workers } }, { hold: 1m }, { restore: workers }, { hold: 30s }";
+    let text = pauses("{ during: local-fault }", steps);
+    assert_verdict(&text, &[], Passed, "");
+    assert_verdict(&text, &[(10.0..40.0, AppDown)], Failed, "at least 20");
+}
+
+#[test]
 fn a_client_must_write_again_when_the_time_that_is_left_out_is_over() {
     let text = pauses("{ during: any-fault, plus: 90s }", CUT);
     assert_verdict(&text, &[(1.0..165.0, AppDown)], Passed, "");

@@ -1038,6 +1038,7 @@ impl World for Script<'_> {
             _ => Vec::new(),
         };
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
+            host_network: false,
             address: None,
             namespace: "default".to_owned(),
             name: format!("pod-{index}"),

@@ -90,10 +90,11 @@ impl History {
     }
 
     /// When a machine had a fault. A partition has two sides, and belongs to the one that is cut
-    /// off.
+    /// off. A fault in pods spares their machine.
     pub fn faulty(&self, machine: &str, topology: &Topology) -> Periods {
         self.injected()
-            .filter(|it| it.machine == machine && !matches!(it.verb, Verb::Partition { .. }))
+            .filter(|it| it.machine == machine)
+            .filter(|it| !matches!(it.verb, Verb::Partition { .. } | Verb::InPods { .. }))
             .map(ActiveFault::period)
             .chain(self.cut_off(machine, topology).iter())
             .collect()

@@ -24,6 +24,8 @@ pub struct RunningPod {
     pub machine: String,
     /// Its IP address.
     pub address: Option<String>,
+    /// Whether it shares the network of its machine.
+    pub host_network: bool,
 }
 
 /// Who holds a Lease.
@@ -102,6 +104,7 @@ async fn running(api: &Api<Pod>, params: ListParams) -> Result<Vec<RunningPod>, 
             namespace: pod.namespace()?,
             name: pod.name_any(),
             address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
+            host_network: pod.spec.as_ref()?.host_network == Some(true),
             machine: machine(pod.spec.as_ref()?.node_name.as_ref()?),
         })
     });
@@ -165,6 +168,7 @@ mod tests {
             name: name.to_owned(),
             machine: machine.to_owned(),
             address: None,
+            host_network: false,
         }
     }
 

@@ -359,6 +359,17 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
     exits.map(EventKind::Exit).collect()
 }
 
+/// When the newest of the pod's running containers started.
+pub fn last_start(pod: &Pod) -> Option<jiff::Timestamp> {
+    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
+    let running = containers
+        .iter()
+        .filter_map(|it| it.state.as_ref()?.running.as_ref());
+    running
+        .filter_map(|it| Some(it.started_at.as_ref()?.0))
+        .max()
+}
+
 fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
     let (kind, name) = workload(pod)?;
     let owner = kind.map_or_else(|| name.clone(), |kind| kind.owner(&name));
@@ -373,19 +384,6 @@ fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
         all.iter()
             .any(|condition| condition.type_ == "Ready" && condition.status == "True")
     });
-    let containers = status.and_then(|status| status.container_statuses.as_ref());
-    let started = containers.into_iter().flatten().filter_map(|container| {
-        Some(
-            container
-                .state
-                .as_ref()?
-                .running
-                .as_ref()?
-                .started_at
-                .as_ref()?
-                .0,
-        )
-    });
     Some(EventKind::Pod(event::Pod {
         owner,
         pod: key(pod),
@@ -398,7 +396,7 @@ fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
         ready,
         terminating: pod.metadata.deletion_timestamp.is_some(),
         address: status.and_then(|status| status.pod_ip.clone()),
-        started: started.max(),
+        started: last_start(pod),
     }))
 }
 

@@ -4,8 +4,10 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
+use quorate_model::history::History;
 use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, State};
 use quorate_observe::probe;
 use quorate_observe::probe::object::{Kind, Which};
@@ -162,12 +164,7 @@ impl ObjectHas {
             kind.require_namespace(client, &self.namespace).await?;
         }
         if self.at_most.is_some() && kind.resource.kind == "Pod" {
-            // The API goes on reporting the pods of a dead node.
-            objects.retain(|pod| {
-                let node =
-                    probe::machine(pod.data["spec"]["nodeName"].as_str().unwrap_or_default());
-                context.history.halted(&node) != Some(State::Stopped)
-            });
+            objects = pods_to_count(objects, &context.history);
         }
         Ok(self.judge_all(&objects, kind.resource.kind == "Secret"))
     }
@@ -178,12 +175,19 @@ impl ObjectHas {
             (self.wanted.judge(&name, &json!(object), are_secret), name)
         });
         if let Some(most) = self.at_most {
-            let matches = each.clone().any(|(it, _)| it == Judgement::True);
-            if !self.has_matched.fetch_or(matches, Ordering::Relaxed) && !matches && most > 0 {
+            // If none may have it, only the labels can be shown to be right.
+            let proof = if most == 0 {
+                &Wanted::Create
+            } else {
+                &self.wanted
+            };
+            let matches = each
+                .clone()
+                .any(|(it, _)| most == 0 || it == Judgement::True);
+            if !self.has_matched.fetch_or(matches, Ordering::Relaxed) && !matches {
                 let reason = format!(
-                    "there have never been {} {}; if they come later, add `except: {{ during: start-up }}`",
-                    self.subject(),
-                    self.wanted
+                    "there have never been {} {proof}; if they come later, add `except: {{ during: start-up }}`",
+                    self.subject()
                 );
                 return Judgement::unknown(Obstacle::Quorate, reason);
             }
@@ -194,6 +198,30 @@ impl ObjectHas {
         }
         Judgement::all(each.map(|(judgement, _)| judgement))
     }
+}
+
+/// The pods that may still run, each with the last status that kubelet has reported.
+fn pods_to_count(mut pods: Vec<DynamicObject>, history: &History) -> Vec<DynamicObject> {
+    pods.retain(|pod| {
+        let pod = serde_json::from_value(json!(pod));
+        !pod.is_ok_and(|pod| has_died_with_its_machine(&pod, history))
+    });
+    // A pod keeps running until kubelet learns of a change, such as its deletion.
+    for pod in &mut pods {
+        pod.metadata.generation = None;
+    }
+    pods
+}
+
+/// The API goes on reporting such a pod until its kubelet is back.
+fn has_died_with_its_machine(pod: &Pod, history: &History) -> bool {
+    let node = pod.spec.as_ref().and_then(|it| it.node_name.as_deref());
+    let machine = probe::machine(node.unwrap_or_default());
+    let booted = history.disturbed.get(&machine).and_then(|it| it.booted);
+    history.halted(&machine) == Some(State::Stopped)
+        || probe::last_start(pod)
+            .zip(booted)
+            .is_some_and(|(started, booted)| started.as_second() < booted.as_second())
 }
 
 /// Checks that the number of matching objects is within the limit.
@@ -248,6 +276,8 @@ impl written::Check {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::history::Disturbance;
+
     use super::*;
     use crate::written::tests::assert_documented;
 
@@ -308,21 +338,64 @@ mod tests {
         }
     }
 
-    #[test]
-    fn at_most_one_proves_nothing_until_there_has_been_one() {
+    fn running(at_most: u32) -> ObjectHas {
         let (kind, which) = parse("pods app=job").unwrap();
-        let check = ObjectHas {
+        ObjectHas {
             kind,
             which,
             namespace: "shop".to_owned(),
-            wanted: Wanted::parse("create").unwrap(),
-            at_most: Some(1),
+            wanted: Wanted::parse("jsonpath={.status.phase}=Running").unwrap(),
+            at_most: Some(at_most),
             discovered: OnceLock::new(),
             has_matched: AtomicBool::default(),
-        };
-        let pod = serde_json::from_value(json!({ "metadata": { "name": "job-1" } })).unwrap();
-        assert!(matches!(check.judge_all(&[], false), Judgement::Unknown(_)));
-        assert_eq!(check.judge_all(&[pod], false), Judgement::True);
-        assert_eq!(check.judge_all(&[], false), Judgement::True);
+        }
+    }
+
+    /// A pod whose container started at midnight.
+    fn pod(node: &str, phase: &str, generation: u32) -> DynamicObject {
+        let container = json!({ "state": { "running": { "startedAt": "2026-01-01T00:00:00Z" } } });
+        serde_json::from_value(json!({
+            "metadata": { "name": node, "generation": generation },
+            "spec": { "nodeName": node },
+            "status": { "phase": phase, "observedGeneration": 1, "containerStatuses": [container] },
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn a_deleted_pod_counts_unless_its_machine_has_booted_since_it_started() {
+        for (booted, holds) in [
+            ("2025-12-31T23:59:00Z", false),
+            ("2026-01-01T00:01:00Z", true),
+        ] {
+            let wall = booted.parse().unwrap();
+            let mut history = History::default();
+            history.disturbed.insert(
+                "a".to_owned(),
+                Disturbance {
+                    wall,
+                    booted: Some(wall),
+                },
+            );
+            let pods = vec![pod("a", "Running", 2), pod("b", "Running", 1)];
+            let problem = (!holds).then(|| "there are 2: pods/a, pods/b".to_owned());
+            assert_eq!(
+                running(1).judge_all(&pods_to_count(pods, &history), false),
+                Judgement::unless(problem)
+            );
+        }
+    }
+
+    #[test]
+    fn a_count_proves_nothing_until_an_object_has_matched() {
+        for (most, phase) in [(1, "Running"), (0, "Pending")] {
+            let check = running(most);
+            assert!(matches!(check.judge_all(&[], false), Judgement::Unknown(_)));
+            assert_eq!(
+                check.judge_all(&[pod("a", phase, 1)], false),
+                Judgement::True
+            );
+            assert_eq!(check.judge_all(&[], false), Judgement::True);
+        }
     }
 }

@@ -32,12 +32,16 @@ separate() {
     [ "$direction" = out ] || add_rule - "$chain" -s "$peer" -d "$address" -j "$1"
   done
 }
-# Prints the networks that are routed through these addresses, and all addresses of this machine if it has one of them.
+# Prints the networks in the routing table that contain an address, the smallest first.
+networks_of() { ip -4 route show to match "$1" | awk 'match($0, "[0-9.]+/[0-9]+") { print substr($0, RSTART, RLENGTH) }' | sort -t / -k 2nr; }
+# Prints the networks that are routed through these machines. For this machine, prints its addresses and the network of its pods.
 behind() {
   local peer
   for peer; do
     routed "$peer"
-    [ -z "$(ip -o -4 address show to "$peer")" ] || ip -o -4 address show scope global | awk -F '[ /]+' '{ print $4 }'
+    [ -n "$(ip -o -4 address show to "$peer")" ] || continue
+    ip -o -4 address show scope global | awk -F '[ /]+' '{ print $4 }'
+    networks_of "$address" | grep -vxF -m 1 -f <(networks_of "$peer") || true
   done
 }
 # These rules are on the machine, because only there is the address of a Service translated.

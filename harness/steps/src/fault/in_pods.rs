@@ -155,7 +155,16 @@ async fn partition(
     let own = addresses(on(tools.step_machines, pod::locate(tools, pods).await?));
     let (kind, peers) = match from {
         Peers::Others => ("others", BTreeSet::from_iter(tools.others(machine))),
-        Peers::Pods(peers) => ("pods", addresses(pod::locate(tools, peers).await?)),
+        Peers::Pods(peers) => {
+            let peers = pod::locate(tools, peers).await?;
+            if let Some(RunningPod { name, machine, .. }) = peers.iter().find(|it| it.host_network)
+            {
+                return Err(FaultError::Refused(format!(
+                    "{name} has no network of its own: write `from: {machine}`"
+                )));
+            }
+            ("pods", addresses(peers))
+        }
         _ => ("machines", machines_with_their_pods(tools, from).await?),
     };
     let peers = Vec::from_iter(&peers - &own);
