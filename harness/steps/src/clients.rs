@@ -346,7 +346,12 @@ fn cannot_reach(
     };
     let host = quoted(&address.host);
     let is_inside = address.is_in_cluster() || scope.has_machine(&address.host);
-    if address.is_in_cluster() && !has_from {
+    if address.is_in_cluster() && address.service().or(address.service_of_pod()).is_none() {
+        Some((
+            format!("{host} lacks a namespace"),
+            "write `NAME.NAMESPACE.svc`, such as `db.default.svc`",
+        ))
+    } else if address.is_in_cluster() && !has_from {
         Some((
             format!("only nodes can reach {host}"),
             "add `from: workers`",
@@ -372,6 +377,11 @@ fn cannot_reach(
 
 /// Reports a Service or a port that the workload does not have.
 fn check_service(address: &Address, place: &Place, scope: &Scope, problems: &mut Problems) {
+    // A pod has ports that its Service does not list.
+    if let Some((namespace, name)) = address.service_of_pod() {
+        let service = Object::core("Service", namespace, name);
+        return check_exists(&service, place, scope, problems);
+    }
     let Some((namespace, name)) = address.service() else {
         return;
     };

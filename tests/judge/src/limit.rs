@@ -337,9 +337,12 @@ impl Limit<'_> {
     }
 
     fn is_still_behind(&self, reader: &Client) -> bool {
+        let requests = self.log.requests(&reader.name);
+        let answered = requests.iter().filter(|it| it.ok).map(|it| it.time.end);
+        let answered = answered.fold(0.0, f64::max).min(self.log.measured().end);
         self.log.all("stale-read").iter().any(|it| {
             it["reader"] == reader.name
-                && at(it) >= self.log.measured().end - 1.0
+                && at(it) >= answered - 1.0
                 && float(&it["acknowledged"]) <= self.log.steps_ended()
         })
     }

@@ -1,6 +1,8 @@
 //! Clients that write to a real Redis, which is Debian's, and the disks below it.
 
-use quorate_model::event::Verdict;
+use quorate_model::State;
+use quorate_model::event::{Event, EventKind, Verdict};
+use quorate_model::history::log::read as read_log;
 use quorate_scenarios::registry::{MIRROR, Registry, image};
 use quorate_scenarios::{Bench, fixture};
 
@@ -35,6 +37,13 @@ fn volumes_can_be_slow_and_full_and_a_power_cut_loses_only_their_unsynced_writes
     run.assert(Verdict::Failed)
         .assert_reason(&["acknowledged writes to careless"])
         .assert_clean(&bench);
+    let events = read_log(&run.folder().join("events.jsonl")).unwrap().events;
+    let is_off =
+        |it: &Event| matches!(it.what, EventKind::Machine { state, .. } if state == State::Stopped);
+    assert!(
+        events.iter().any(is_off),
+        "checks cannot tell that the crashed machine is off"
+    );
     let careful = &run.summary().applications[0];
     assert_eq!(careful.name, "careful");
     assert_eq!(careful.read_back.as_ref().unwrap().lost, 0);
@@ -54,7 +63,7 @@ fn clients_meet_faults_in_pods_and_find_two_primaries_duplicates_and_one_lost_wr
     bench
         .run(&fixture("clients/in-pods.yaml"), &[])
         .assert(Verdict::Broken)
-        .assert_reason(&["step 29", "the fault did not last"]);
+        .assert_reason(&["step 32", "the fault did not last"]);
     bench
         .run(&fixture("clients/new-peer.yaml"), &[])
         .assert(Verdict::Broken)
@@ -85,12 +94,21 @@ mod full {
     use super::*;
 
     #[test]
-    fn a_partition_of_pods_has_no_hole_within_their_machine() {
+    fn a_partition_of_pods_has_no_hole_or_breaks_the_run() {
         let (bench, _registry) = with_redis();
+        bench.up(&fixture("clients/topology.yaml"));
         bench
             .run(&fixture("clients/neighbors.yaml"), &[])
             .assert(Verdict::Broken)
-            .assert_reason(&["step 8", "has no network of its own"])
+            .assert_reason(&["step 8", "has no network of its own"]);
+        bench
+            .run(&fixture("clients/passing-peer.yaml"), &[])
+            .assert(Verdict::Broken)
+            .assert_reason(&["step 6", "which was not cut off"]);
+        let run = bench.run(&fixture("clients/hidden-pods.yaml"), &[]);
+        bench.down();
+        run.assert(Verdict::Broken)
+            .assert_reason(&["step 2", "behind the address of its node"])
             .assert_clean(&bench);
     }
 }

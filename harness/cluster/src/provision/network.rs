@@ -127,6 +127,7 @@ async fn install_bridge(provisioner: &Provisioner, node: &Machine, subnet: &str)
 
 /// Sets the routes between nodes with these pod subnets.
 async fn set_routes(provisioner: &Provisioner, nodes: &[(&Machine, String)]) -> Result {
+    let pod_subnet = provisioner.recipe.kubernetes.pod_subnet.to_string();
     let each = nodes.iter().map(async |(node, own)| {
         let others = nodes.iter().filter(|(other, _)| other.name != node.name);
         let routes: Vec<_> = others
@@ -134,7 +135,7 @@ async fn set_routes(provisioner: &Provisioner, nodes: &[(&Machine, String)]) -> 
             .collect();
         let unit = render(
             include_str!("pod-routes.service"),
-            context! { routes, own => own.as_str() },
+            context! { routes, own => own.as_str(), pod_subnet => pod_subnet.as_str() },
         )?;
         provisioner
             .upload(node, "/etc/systemd/system/pod-routes.service", "644", &unit)

@@ -193,6 +193,11 @@ fn stale_reads_duplicates_and_two_primaries_each_fail_their_own_limit() {
     ] {
         assert_verdict(text, &[trouble], verdict, reason);
     }
+    // A replica that stops answering has not caught up. But if it never answers again, no read is stale.
+    let stuck = (27.0..99.0, ReplicaStuck);
+    let silent = [stuck.clone(), (29.0..33.0, AppDown)];
+    assert_verdict(text, &silent, Failed, "behind (limit 8s)");
+    assert_verdict(text, &[stuck, (29.0..999.0, AppDown)], Passed, "");
     let error = scenario(&text.replace("workers", "worker1")).unwrap_err();
     assert!(error.contains("a single client"), "{error}");
 }

@@ -1039,6 +1039,7 @@ impl World for Script<'_> {
         };
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
             host_network: false,
+            is_terminating: false,
             address: None,
             namespace: "default".to_owned(),
             name: format!("pod-{index}"),

@@ -12,7 +12,7 @@ static_pod_pid() {
     [[ $uid =~ ^[0-9a-f]+$ ]] || continue
     # Another static pod, such as etcd-events.
     [[ ${pod##*_} != "$name"-*-"${host,,}"?(.*) ]] || continue
-    quorate_processes "$uid" "$name/"
+    quorate_processes "$uid" "containers/$name/"
   done | quorate_oldest
 }
 
@@ -20,7 +20,7 @@ static_pod_pid() {
 pod_pid() {
   local name=$1 logs pid
   [[ $name == */* ]] || name=default/$name
-  pid=$(for logs in "${FAKE_ROOT-}/var/log/pods/${name/\//_}"*; do quorate_processes "${logs##*_}" ''; done | quorate_oldest)
+  pid=$(for logs in "${FAKE_ROOT-}/var/log/pods/${name/\//_}"*; do quorate_processes "${logs##*_}" containers/; done | quorate_oldest)
   if [ -z "$pid" ]; then
     echo "no pod $name… runs on this machine" >&2
     return 1
@@ -28,14 +28,16 @@ pod_pid() {
   echo "$pid"
 }
 
-# Prints the start time and the id of each process in a pod: quorate_processes UID [CONTAINER/]
+# Prints the start time and the id of each process in a pod: quorate_processes UID [containers/[NAME/]]
+# The second argument leaves out the sandbox and other containers, but also any process in a chroot.
 quorate_processes() {
-  local uid=$1 container=$2 group process stat fields
+  local uid=$1 folder=${2-} group process stat fields
   # With both cgroup drivers and versions, the control groups of a pod have its id in their path. systemd writes underscores.
-  grep -lsE "pod${uid//-/[-_]}(/|\.slice)" "${FAKE_ROOT-}"/proc/[0-9]*/cgroup | while read -r group; do
+  # CRI-O puts its monitor there too.
+  grep -lsP "pod${uid//-/[-_]}(/|\.slice)(?!.*conmon)" "${FAKE_ROOT-}"/proc/[0-9]*/cgroup | while read -r group; do
     process=${group%/cgroup}
     # kubelet mounts a file from this folder for the termination message. That tells a container from others in its pod.
-    grep -qsF "/$uid/containers/$container" "$process/mountinfo" || continue
+    [ -z "$folder" ] || grep -qsF "/$uid/$folder" "$process/mountinfo" || continue
     stat=$(cat "$process/stat" 2> /dev/null) || continue
     read -r -a fields <<< "${stat##*) }"
     echo "${fields[19]} ${process##*/}"

@@ -178,6 +178,13 @@ impl Address {
         self.local_name()?.rsplit('.').next()
     }
 
+    /// The namespace and the name of the Service, if the host is a pod behind one.
+    pub fn service_of_pod(&self) -> Option<(&str, &str)> {
+        let mut labels = self.local_name()?.rsplit('.');
+        let service = labels.next().zip(labels.next());
+        labels.next().and(service)
+    }
+
     /// The namespace and the name of the Service, if the host is one.
     pub fn service(&self) -> Option<(&str, &str)> {
         let (name, namespace) = self.local_name()?.split_once('.')?;

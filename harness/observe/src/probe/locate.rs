@@ -13,7 +13,7 @@ use quorate_model::{Doubt, Obstacle, Selector, Topology};
 use super::answer::ask;
 use super::machine;
 
-/// A pod that is running, and is not being deleted.
+/// A pod that is running.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningPod {
     /// Its namespace.
@@ -26,6 +26,8 @@ pub struct RunningPod {
     pub address: Option<String>,
     /// Whether it shares the network of its machine.
     pub host_network: bool,
+    /// Whether it is being deleted.
+    pub is_terminating: bool,
 }
 
 /// Who holds a Lease.
@@ -37,8 +39,17 @@ pub struct Holder {
     pub machine: String,
 }
 
-/// The running pods that a selector matches. They are all in one namespace.
+/// The running pods that a selector matches, unless they are being deleted. They are all in one
+/// namespace.
 pub async fn pods(client: &Client, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+    pods_with_terminating(client, selector).await.map(staying)
+}
+
+/// Like [`pods`], but with those that are being deleted.
+pub async fn pods_with_terminating(
+    client: &Client,
+    selector: &Selector,
+) -> Result<Vec<RunningPod>, Doubt> {
     let api = match &selector.namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
@@ -47,9 +58,15 @@ pub async fn pods(client: &Client, selector: &Selector) -> Result<Vec<RunningPod
     in_one_namespace(pods, selector)
 }
 
-/// All running pods.
+/// All running pods that are not being deleted.
 pub async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Doubt> {
-    running(&Api::all(client.clone()), ListParams::default()).await
+    let pods = running(&Api::all(client.clone()), ListParams::default()).await;
+    pods.map(staying)
+}
+
+fn staying(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
+    pods.retain(|pod| !pod.is_terminating);
+    pods
 }
 
 /// The node that a host name or an address stands for: its own, or that of one of its pods. A port
@@ -96,15 +113,13 @@ fn in_one_namespace(pods: Vec<RunningPod>, selector: &Selector) -> Result<Vec<Ru
 
 async fn running(api: &Api<Pod>, params: ListParams) -> Result<Vec<RunningPod>, Doubt> {
     let pods = ask(api.list(&params.fields("status.phase=Running"))).await?;
-    let staying = pods
-        .iter()
-        .filter(|pod| pod.metadata.deletion_timestamp.is_none());
-    let placed = staying.filter_map(|pod| {
+    let placed = pods.iter().filter_map(|pod| {
         Some(RunningPod {
             namespace: pod.namespace()?,
             name: pod.name_any(),
             address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
             host_network: pod.spec.as_ref()?.host_network == Some(true),
+            is_terminating: pod.metadata.deletion_timestamp.is_some(),
             machine: machine(pod.spec.as_ref()?.node_name.as_ref()?),
         })
     });
@@ -169,6 +184,7 @@ mod tests {
             machine: machine.to_owned(),
             address: None,
             host_network: false,
+            is_terminating: false,
         }
     }
 

@@ -44,6 +44,7 @@ pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<(
         full = full_host(testbed) => return Err(Failure::Broken(full)),
         never = report_stopped_members(testbed) => match never {},
         never = faults.renew_leases() => match never {},
+        never = faults.keep_looking_up() => match never {},
     };
     // The cluster is neither to blame nor to praise if somebody else has just switched off a
     // machine.

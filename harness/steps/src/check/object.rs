@@ -213,13 +213,16 @@ fn pods_to_count(mut pods: Vec<DynamicObject>, history: &History) -> Vec<Dynamic
     pods
 }
 
-/// The API goes on reporting such a pod until its kubelet is back.
+/// The API goes on reporting such a pod until its kubelet is back. Even then, its phase changes
+/// later than the state of its containers.
 fn has_died_with_its_machine(pod: &Pod, history: &History) -> bool {
     let node = pod.spec.as_ref().and_then(|it| it.node_name.as_deref());
     let machine = probe::machine(node.unwrap_or_default());
     let booted = history.disturbed.get(&machine).and_then(|it| it.booted);
+    let accepted = pod.status.as_ref().and_then(|it| it.start_time.as_ref());
     history.halted(&machine) == Some(State::Stopped)
         || probe::last_start(pod)
+            .or(accepted.map(|it| it.0))
             .zip(booted)
             .is_some_and(|(started, booted)| started.as_second() < booted.as_second())
 }
@@ -377,12 +380,17 @@ mod tests {
                     booted: Some(wall),
                 },
             );
-            let pods = vec![pod("a", "Running", 2), pod("b", "Running", 1)];
-            let problem = (!holds).then(|| "there are 2: pods/a, pods/b".to_owned());
-            assert_eq!(
-                running(1).judge_all(&pods_to_count(pods, &history), false),
-                Judgement::unless(problem)
-            );
+            let mut without_containers = pod("a", "Running", 1);
+            without_containers.data["status"] =
+                json!({ "phase": "Running", "startTime": "2026-01-01T00:00:00Z" });
+            for first in [pod("a", "Running", 2), without_containers] {
+                let pods = vec![first, pod("b", "Running", 1)];
+                let problem = (!holds).then(|| "there are 2: pods/a, pods/b".to_owned());
+                assert_eq!(
+                    running(1).judge_all(&pods_to_count(pods, &history), false),
+                    Judgement::unless(problem)
+                );
+            }
         }
     }
 

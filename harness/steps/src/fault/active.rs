@@ -109,6 +109,8 @@ struct Known {
     faults: ActiveFaults<MachineName>,
     /// When a step last acted on a machine, and whether it still does.
     touched: BTreeMap<MachineName, (Instant, bool)>,
+    /// What the look-ups of each fault have found since its injection.
+    found: Vec<(MachineName, Verb, BTreeSet<String>)>,
 }
 
 impl Active {
@@ -159,9 +161,26 @@ impl Active {
         known
             .touched
             .insert(machine.clone(), (Instant::now(), false));
+        known
+            .found
+            .retain(|(on, fault, _)| on != machine || fault != verb);
         let reverted = known.faults.revert(machine, verb);
         self.save_reverted(&known);
         reverted
+    }
+
+    /// Adds what a look-up of a fault has found, and returns all that it has found so far.
+    pub(super) fn add_found(
+        &self,
+        machine: &MachineName,
+        verb: &Verb,
+        new: Vec<String>,
+    ) -> BTreeSet<String> {
+        let found = &mut self.known().found;
+        let earlier = found.extract_if(.., |(on, fault, _)| on == machine && fault == verb);
+        let all: BTreeSet<String> = earlier.flat_map(|(_, _, all)| all).chain(new).collect();
+        found.push((machine.clone(), verb.clone(), all.clone()));
+        all
     }
 
     /// The active faults in words, in the order in which they were injected.

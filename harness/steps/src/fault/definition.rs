@@ -51,7 +51,7 @@ pub struct FaultSpec {
     pub(super) script: Option<Prepare>,
     /// Asks the API for more arguments of the script, just before it injects the fault.
     pub(super) look_up: Option<LookUp>,
-    /// The same before it reverts the fault.
+    /// The same while the fault lasts. The script gets all that was found when it reverts the fault.
     pub(super) look_up_again: Option<LookUp>,
     /// Its parameters as `in-pods.sh` takes them, if it can be confined to pods.
     pub(super) pod_parameters: Vec<String>,

@@ -5,7 +5,7 @@
 #   in-pods.sh ID block both|in|out PORTS -- POD...
 #   in-pods.sh ID partition both|in|out pods|machines|others PEERS SPARED -- POD...
 #   in-pods.sh ID slow RATE DELAY LOSS MACHINE... -- POD...
-#   in-pods.sh ID restore [CURRENT_PEER...]
+#   in-pods.sh ID restore [SEEN_PEER...]
 # A POD is NAME/UID/ADDRESS. Lists have commas. The function `slow` is slow.sh.
 # Before each change, the command that undoes it goes into the file of this ID.
 undo=/run/quorate/in-pods-$1 chain=quorate-pods-${1#*-} fault=$2
@@ -59,6 +59,7 @@ partition() {
     mangle - -N "$chain"
     for hook in "${hooks[@]}"; do add_rule - "$hook" -j "$chain"; done
   fi
+  if [ "$kind" = pods ]; then assert_address_is_kept "$3,$4"; else assert_address_is_kept "$4"; fi
   separate DROP "${peers[@]}"
   separate RETURN "${spared[@]}"
   assert_unreachable "$3"
@@ -66,14 +67,28 @@ partition() {
 knows_peers() { # NAMESPACE KNOWN
   local peer
   for peer in "${parameters[@]}"; do
-    [[ ,$2, == *,$peer,* ]] || ! exists "$1" || lapsed="\`from\` now includes the pod at $peer, which was not cut off; use \`block\`, or \`from: others\`"
+    [[ ,$2, == *,$peer,* ]] || ! exists "$1" || lapsed="\`from\` has gained the pod at $peer, which was not cut off; use \`block\`, or \`from: others\`"
   done
 }
-assert_unreachable() {
-  local peer answering
-  answering=$(for peer in ${1//,/ }; do
+# Prints the peers that answer a ping from the pod.
+answering() { # PEERS
+  local peer
+  for peer in ${1//,/ }; do
     { ! inside "$namespace" ping -n -q -c 1 -W 1 "$peer" > /dev/null 2>&1 || echo "$peer"; } &
-  done | paste -s -d ' ')
+  done | paste -s -d ' '
+}
+# The rules know a pod by its address. If the network replaces this pod's address on the way to other pods, it replaces theirs too.
+assert_address_is_kept() { # PEERS
+  local translated
+  add_rule - "$chain" -d "$address" -p icmp -m conntrack --ctstate SNAT
+  answering "$1" > /dev/null
+  translated=$(mangle - -L "$chain" 1 --verbose --numeric | awk '{ print $1 }')
+  [ "$translated" = 0 ] ||
+    fail "the network plugin hides $name behind the address of its node, so \`partition\` cannot tell pods apart. Use \`block\` or \`isolate\`"
+}
+assert_unreachable() {
+  local answering
+  answering=$(answering "$1")
   [ -z "$answering" ] || fail "$name still reaches $answering: the network plugin bypasses \`partition\`. Use \`block\` or \`isolate\`"
   echo "$name gets no answer to pings from ${1//,/, }"
 }
@@ -93,7 +108,7 @@ pause() {
       running=yes
       grep -qx "resume $started $pid" "$undo" || remember resume "$started" "$pid"
       kill -STOP "$pid" 2> /dev/null || true
-    done < <(quorate_processes "$uid" '' | sort -n -k 1,1 -k 2,2)
+    done < <(quorate_processes "$uid" | sort -n -k 1,1 -k 2,2)
     [ "$running" = yes ] || return 0
     sleep 0.1
   done
@@ -149,7 +164,7 @@ looking
 found=()
 for pod in "${pods[@]}"; do
   IFS=/ read -r name uid address <<< "$pod"
-  pid=$(quorate_processes "$uid" '' | quorate_oldest)
+  pid=$(quorate_processes "$uid" containers/ | quorate_oldest)
   [ -n "$pid" ] || refuse "no container of $name is running: wait until the pod is ready"
   namespace=$(ip netns identify "$pid" | head -n 1)
   if [ "$fault" = pause ]; then

@@ -156,7 +156,7 @@ async fn partition(
     let (kind, peers) = match from {
         Peers::Others => ("others", BTreeSet::from_iter(tools.others(machine))),
         Peers::Pods(peers) => {
-            let peers = pod::locate(tools, peers).await?;
+            let peers = peer_pods(tools, peers).await?;
             if let Some(RunningPod { name, machine, .. }) = peers.iter().find(|it| it.host_network)
             {
                 return Err(FaultError::Refused(format!(
@@ -211,9 +211,16 @@ async fn machines_with_their_pods(
 /// The pods that `from` names now. The partition has not cut off a new one.
 async fn current_peers(tools: &FaultTools<'_>, verb: &Verb) -> Result<Vec<String>> {
     match verb.clone().peers_mut() {
-        Some(Peers::Pods(peers)) => Ok(Vec::from_iter(addresses(pod::locate(tools, peers).await?))),
+        Some(Peers::Pods(peers)) => Ok(Vec::from_iter(addresses(peer_pods(tools, peers).await?))),
         _ => Ok(Vec::new()),
     }
+}
+
+/// A pod that is being deleted can talk until it has ended, so it counts.
+async fn peer_pods(tools: &FaultTools<'_>, peers: &Selector) -> Result<Vec<RunningPod>> {
+    let look = async |client| Ok(locate::pods_with_terminating(&client, peers).await);
+    let found = tools.ask("list the pods", look).await?;
+    found.map_err(|doubt| FaultError::Refused(doubt.reason))
 }
 
 fn on(machines: &[MachineName], mut pods: Vec<RunningPod>) -> Vec<RunningPod> {

@@ -2,6 +2,8 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
 
 use futures::FutureExt;
 use jiff::Timestamp;
@@ -21,6 +23,8 @@ use super::network;
 use super::registry::VerbExt;
 use super::rules::describe;
 use super::tools::{FaultTools, LIMIT, OtherFaults};
+
+const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Separates what was done from a problem that does not change that: something else had ended the
 /// fault before, or the cluster did not let it finish.
@@ -185,12 +189,15 @@ impl FaultContext<'_> {
         }
         if let Some(look_up) = spec.look_up_again.filter(|_| restores) {
             // The revert must not depend on the API.
-            match look_up(&tools, machine, verb).await {
-                Ok(found) => script.undo.extend(found),
-                Err(error) => self
-                    .recorder
-                    .notice(format!("cannot check that `{name}` has lasted: {error}")),
-            }
+            let found = look_up(&tools, machine, verb).await;
+            let found = found.unwrap_or_else(|error| {
+                self.recorder
+                    .notice(format!("cannot check that `{name}` has lasted: {error}"));
+                Vec::new()
+            });
+            script
+                .undo
+                .extend(self.active.add_found(machine, verb, found));
         }
         if !restores && spec.changes.is_some_and(|changes| changes.ends_itself) {
             self.take_lease(machine, verb, &script)
@@ -210,6 +217,22 @@ impl FaultContext<'_> {
             begun,
             proof: tools.script(machine, name, &text, args).await?,
         })
+    }
+
+    /// Repeats the look-ups of the active faults until this is dropped. What undermines a fault
+    /// may be gone again before its revert.
+    pub async fn keep_looking_up(&self) -> Infallible {
+        let tools = self.tools();
+        loop {
+            tokio::time::sleep(LOOK_UP_INTERVAL).await;
+            for (machine, verb) in self.active.faults().0 {
+                if let Some(look_up) = verb.spec().look_up_again
+                    && let Ok(found) = look_up(&tools, &machine, &verb).await
+                {
+                    self.active.add_found(&machine, &verb, found);
+                }
+            }
+        }
     }
 
     /// What the modules of the faults can use.

@@ -204,6 +204,12 @@ async fn tell_provider(
         Verb::Resume => fleet.resume(machine, cancel).await?,
         _ => {}
     }
+    // Checks must know that the machine is off while the step is still under way.
+    if matches!(verb, Verb::Reboot | Verb::Crash)
+        && let Ok(off) = fleet.state(machine, cancel).await
+    {
+        fleet.record_state(machine, off);
+    }
     if matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash) {
         fleet.start(machine, cancel).await?;
     }

@@ -43,7 +43,7 @@ targets_of_etcd() { # MANIFESTS
 targets_of_pods() { # UID...
   for pod; do
     folders=$(volumes_of "$pod")
-    pids=$(quorate_processes "$pod" '' | cut -d ' ' -f 2)
+    pids=$(quorate_processes "$pod" containers/ | cut -d ' ' -f 2)
     [ -n "$pids" ] || fail "one of the pods has no running container"
     for data in $folders; do
       for pid in $pids; do target "$data" "$pid"; done

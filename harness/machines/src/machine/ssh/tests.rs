@@ -111,6 +111,20 @@ fn any_pod_is_found_by_its_namespace_and_the_start_of_its_name() {
     }
 }
 
+#[test]
+fn all_processes_of_a_pod_include_one_in_a_chroot_but_not_the_monitor_of_crio() {
+    for group in GROUPS {
+        let machine = FakeMachine::with_strangers(group);
+        let uid = "11111111-89ab-cdef-0123-456789abcdef";
+        let group = group.replace("UID", uid);
+        machine.container(900, 50, "default_proxy", uid, "haproxy");
+        machine.process(901, 51, &group, "");
+        machine.process(902, 49, &group.replace("c0ffee", "conmon-c0ffee"), "");
+        let found = machine.run(&format!("quorate_processes {uid}"));
+        assert_eq!(found, "50 900\n51 901\n", "{group}");
+    }
+}
+
 /// The lease of a fault saves the function like this.
 #[test]
 fn the_function_works_in_another_shell_and_for_a_node_with_another_name() {

@@ -1,5 +1,6 @@
 //! The numbers and the evidence of `staleness-below` and `one-primary`.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quorate_model::event::names::STALENESS;
@@ -10,7 +11,7 @@ use quorate_model::{Doubt, Obstacle};
 
 use super::number::{Number, measurement};
 use super::{Client, Limit};
-use crate::check::invariant::{Traffic, Violation};
+use crate::check::invariant::{Invariant, Traffic, Violation};
 
 impl Limit<'_> {
     /// The stale reads of a client that count, and have ended at this time or later.
@@ -58,12 +59,18 @@ impl Limit<'_> {
         }
     }
 
-    /// Fails while the `last` read of a client misses a write from the steps. It may yet reach the limit.
+    /// Fails while the latest answer to a reader misses a write from the steps, and may yet reach
+    /// the limit. If its `last` read has failed, a later one could still do so.
     pub(super) fn has_caught_up(&self, reader: &Client<'_>, last: &Request) -> Result<(), Doubt> {
-        match self
-            .stale_reads(reader, last.sent)
-            .find(|it| it.acknowledged <= self.window.steps_ended)
-        {
+        let Invariant::StalenessBelow(_, bound) = self.always.invariant else {
+            return Ok(());
+        };
+        let mut reads = between(reader.requests, self.window.from, self.window.to);
+        let answered = reads.rfind(|it| it.ok).unwrap_or(last);
+        let mut missed = self
+            .stale_reads(reader, answered.sent)
+            .filter(|it| it.acknowledged <= self.window.steps_ended);
+        match missed.find(|it| last.ok || last.sent < it.acknowledged + bound.as_secs_f64()) {
             Some(read) => Err(Doubt::new(
                 Obstacle::TooEarly,
                 format!("{} still misses write {}", read.reader, read.write),
@@ -142,7 +149,7 @@ impl Limit<'_> {
         if writes
             .clone()
             .filter_map(|it| it.server.as_ref())
-            .any(|it| it.starts_with("127.") || it == "::1")
+            .any(|it| is_loopback(it))
         {
             return Some(
                 "the primary has a loopback address, as every server has behind its own proxy",
@@ -151,5 +158,34 @@ impl Limit<'_> {
         writes
             .any(|it| it.ok && it.server.is_none())
             .then_some("a client has not named the primary of a write, as in `ok db-1`")
+    }
+}
+
+/// Whether the name of a server is a loopback address, with or without a port, or a Unix socket.
+fn is_loopback(server: &str) -> bool {
+    let address = server.parse().map(|it: SocketAddr| it.ip());
+    let address = address.or_else(|_| server.parse::<IpAddr>());
+    server.starts_with('/') || address.is_ok_and(|it| it.to_canonical().is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_spelling_of_a_loopback_address_is_recognized() {
+        for server in [
+            "127.0.0.1",
+            "127.0.0.2:6379",
+            "::1",
+            "[::1]:6379",
+            "[::ffff:127.0.0.1]:6379",
+            "/run/redis.sock:0",
+        ] {
+            assert!(is_loopback(server), "{server}");
+        }
+        for server in ["10.244.1.5", "10.244.1.5:6379", "[fd00::1]:6379", "db-1"] {
+            assert!(!is_loopback(server), "{server}");
+        }
     }
 }
