@@ -1,7 +1,9 @@
 //! The settings that Quorate takes from the user's kubeadm configuration.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use ipnet::Ipv4Net;
 use jiff::SignedDuration;
 use semver::Version;
 use serde_json::Value as Json;
@@ -156,6 +158,13 @@ impl Kubeadm {
     pub fn dns_domain(&self) -> &str {
         let domain = self.cluster["networking"]["dnsDomain"].as_str();
         domain.unwrap_or("cluster.local")
+    }
+
+    /// The network of the cluster IPs of Services.
+    pub fn service_subnet(&self) -> Ipv4Net {
+        const DEFAULT: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 96, 0, 0), 12);
+        let subnet = self.cluster["networking"]["serviceSubnet"].as_str();
+        subnet.and_then(|it| it.parse().ok()).unwrap_or(DEFAULT)
     }
 
     /// How often a kubelet renews its lease: four times within its duration.

@@ -97,6 +97,15 @@ mod full {
     }
 
     #[test]
+    fn the_old_address_of_a_service_is_forgotten_and_leads_nowhere() {
+        let bench = Bench::new(QUORATE);
+        bench
+            .run(&fixture("moved-service.yaml"), &DOCKER)
+            .assert(Verdict::Passed)
+            .assert_clean(&bench);
+    }
+
+    #[test]
     fn services_work_on_hosts_without_br_netfilter() {
         let bench = Bench::new(QUORATE);
         bench

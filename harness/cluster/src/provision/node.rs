@@ -1,5 +1,5 @@
 //! Prepares every machine with a kubelet for kubeadm: iptables, no swap, a container
-//! runtime, the right node address, and no route out of the cluster for pod traffic.
+//! runtime, the right node address, and no way out of the cluster for packets to pods and Services.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use quorate_model::slowness::slowness;
 use quorate_model::{Machine, Role};
 
 use crate::kubeadm::config::PATCHES;
+use crate::network::overlap;
 use crate::provisioner::{Provisioner, Result};
 use crate::registry;
 
@@ -30,8 +31,7 @@ pub(super) async fn prepare(provisioner: &Provisioner) -> Result<String> {
 
 async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
     let work = |_| async {
-        let pod_subnet = provisioner.recipe.kubernetes.pod_subnet.to_string();
-        let unit = render(include_str!("pod-traffic.service"), context! { pod_subnet })?;
+        let unit = traffic_unit(provisioner)?;
         provisioner
             .upload(
                 machine,
@@ -61,6 +61,19 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
     provisioner
         .step("prepare the machine", Some(machine), DEADLINE, work)
         .await
+}
+
+/// The unit that keeps packets to pods and Services within the cluster.
+fn traffic_unit(provisioner: &Provisioner) -> Result<String> {
+    let kubernetes = &provisioner.recipe.kubernetes;
+    let services = kubernetes.kubeadm.service_subnet();
+    let values = context! {
+        pod_subnet => kubernetes.pod_subnet.to_string(),
+        service_subnet => services.to_string(),
+        is_shared => overlap(services, provisioner.topology.network) || overlap(services, kubernetes.pod_subnet),
+        has_kube_proxy => kubernetes.kube_proxy(),
+    };
+    Ok(render(include_str!("pod-traffic.service"), values)?)
 }
 
 /// Gives a machine what the user's settings for kubeadm need. Files may contain keys, so they do

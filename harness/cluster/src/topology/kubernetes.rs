@@ -93,11 +93,7 @@ pub(super) fn decode(
         .unwrap_or_default();
     adaptations.extend(own.adaptations);
     let pod_subnet = pod_subnet.or(own.pod_subnet);
-    let services = own.kubeadm.cluster["networking"]["serviceSubnet"].as_str();
-    if let Some(services) = services.and_then(|text| text.parse().ok())
-        && pod_subnet.is_none()
-        && network::overlap(services, default)
-    {
+    if pod_subnet.is_none() && network::overlap(own.kubeadm.service_subnet(), default) {
         problems
             .error(
                 &fields.get("kubeadm")?.place,
