@@ -1,0 +1,13 @@
+# quorate explore bugs/hunt/strict.yaml --for 20m
+name: strict
+description: Fails. A Service keeps sending requests to the pods on a lost worker until its node is NotReady.
+topology:
+  extends: single
+  machines:
+    worker1: { role: worker }
+    worker2: { role: worker }
+workload: web
+always:
+  - http: { url: "http://web.default.svc/", from: master1, error-share-below: 2% }
+steps:
+  - expect: { deployment: web, pods: 4, within: 5m }
