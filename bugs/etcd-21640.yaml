@@ -13,10 +13,11 @@ steps:
   # The others still have a quorum.
   - expect: { http: { url: "http://etcd-0.default.svc:2379/health", from: master1 }, within: 1m }
   # All releases refuse a new member until the others have been connected for 5 s, so keep trying.
+  # The Service asks any member, because one of them can take a healthy peer for dead (etcd#14523).
   - expect:
       within: 30s
       on: master1
       command: |
         # etcd accepts a learner
-        kubectl exec etcd-0 -- etcdctl member add etcd-5 --learner --peer-urls http://etcd-5:2380 2>&1 | grep ^Error || true
+        kubectl exec etcd-0 -- etcdctl --endpoints etcd:2379 member add etcd-5 --learner --peer-urls http://etcd-5:2380 2>&1 | grep ^Error || true
         kubectl exec etcd-0 -- etcdctl member list | grep --quiet etcd-5
