@@ -36,8 +36,8 @@ use quorate_reports::report::Summary;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// How long a run may take on a busy host.
-const RUN_TIMEOUT: Duration = Duration::from_secs(900);
+/// How long a run may take on a busy host. In a failed upgrade, kubeadm alone waits 15 minutes.
+const RUN_TIMEOUT: Duration = Duration::from_secs(35 * 60);
 /// How often to check a file or a process.
 const POLL: Duration = Duration::from_millis(50);
 

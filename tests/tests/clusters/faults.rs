@@ -46,12 +46,18 @@ mod full {
     use super::*;
 
     #[test]
-    fn the_panic_of_a_member_that_was_rolled_back_is_the_cause() {
+    fn the_panic_of_a_member_that_was_rolled_back_is_shown() {
         let run = assert_fails(
             "faults/member-rolled-back.yaml",
             &["step 3", "the etcd member on master"],
         );
-        run.assert_cause("panic: tocommit(");
+        run.assert_cause("fault rolled-back on master");
+        let crashes = run.summary().failure.unwrap().crashes;
+        assert!(
+            crashes.iter().any(|it| it.contains("panic: tocommit(")),
+            "{}",
+            run.details()
+        );
     }
 
     #[test]

@@ -328,8 +328,8 @@ mod full {
         let run = bench.run(&fixture("pods-come-back.yaml"), &DOCKER);
         run.assert(Verdict::Passed).assert_clean(&bench);
         let steps = run.summary().steps;
-        // Kubernetes notices after 40 s that worker1 is off. Until then, nobody knows.
-        assert!(steps[2].seconds.unwrap() > 20.0, "{}", run.details());
+        // Quorate knows that worker1 is off, although Kubernetes takes 40 s to notice.
+        assert!(steps[2].seconds.unwrap() < 20.0, "{}", run.details());
         let killed = run
             .events
             .iter()
