@@ -73,9 +73,13 @@ fi
 type crictl jq > /dev/null 2>&1 || exit 0
 # Without one, as on a balancer, crictl would wait for ten seconds.
 ps -C containerd,crio > /dev/null || exit 0
-ids=$(crictl ps --all --quiet 2> /dev/null) || exit 0
-# Newer versions of crictl print a list.
-containers=$(xargs --no-run-if-empty crictl inspect <<< "$ids" | jq --slurp 'flatten | map(.status)')
+# kubelet removes a container as soon as its successor has crashed. If one goes while we look, list them again to find the successor.
+for _ in 1 2 3; do
+  ids=$(crictl ps --all --quiet 2> /dev/null) || exit 0
+  # Newer versions of crictl print a list.
+  containers=$(xargs --no-run-if-empty crictl inspect <<< "$ids" | jq --slurp 'flatten | map(.status)') || continue
+  if [ "$(jq length <<< "$containers")" -eq "$(wc --words <<< "$ids")" ]; then break; fi
+done
 
 for name in "${control_plane[@]}"; do
   [ -e "$root/etc/kubernetes/manifests/$name.yaml" ] || continue

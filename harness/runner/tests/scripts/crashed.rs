@@ -61,7 +61,12 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
     write("log", log);
     write("journal", journal);
     let at = folder.path().display();
-    let crictl = "case $1 in ps) echo 1 2 ;; inspect) cat containers ;; logs) cat log ;; esac";
+    // A `REPLACED` container is gone when it is inspected, and the next list has its successor.
+    let crictl = "case $1 in
+        ps) jq --raw-output .status.id containers ;;
+        inspect) sed /REPLACED/d containers && sed -i s/REPLACED/EXITED/ containers ;;
+        logs) cat log ;;
+        esac";
     for (tool, script) in [
         ("crictl", crictl.to_owned()),
         ("journalctl", "cat journal".to_owned()),
@@ -132,6 +137,14 @@ fn a_container_that_runs_for_a_moment_between_crashes_is_found() {
     );
     let expected = "kube-apiserver exited with 2 after 2 restarts:\nno certificate\n";
     assert_eq!(crashed(&containers, "no certificate\n", "", 0), expected);
+}
+
+#[test]
+fn a_container_that_is_replaced_while_the_script_looks_is_found() {
+    let mut containers = HEALTHY.to_vec();
+    containers[0] = ("etcd", "REPLACED", 4);
+    let expected = "etcd exited with 2 after 4 restarts:\nno space\n";
+    assert_eq!(crashed(&containers, "no space\n", "", 0), expected);
 }
 
 #[test]
