@@ -13,7 +13,7 @@ steps:
   # The others still have a quorum.
   - expect: { http: { url: "http://etcd-0.default.svc:2379/health", from: master1 }, within: 1m }
   # All releases refuse a new member until the others have been connected for 5 s, so keep trying.
-  # The Service asks any member, because one of them can take a healthy peer for dead (etcd#14523).
+  # Go through the Service to reach different members, because one can take a healthy peer for dead (etcd#14523).
   - expect:
       within: 30s
       on: master1

@@ -74,11 +74,13 @@ type crictl jq > /dev/null 2>&1 || exit 0
 # Without one, as on a balancer, crictl would wait for ten seconds.
 ps -C containerd,crio > /dev/null || exit 0
 # kubelet removes a container as soon as its successor has crashed. If one goes while we look, list them again to find the successor.
-for _ in 1 2 3; do
+for look in 1 2 3; do
   ids=$(crictl ps --all --quiet 2> /dev/null) || exit 0
   # Newer versions of crictl print a list.
-  containers=$(xargs --no-run-if-empty crictl inspect <<< "$ids" | jq --slurp 'flatten | map(.status)') || continue
-  if [ "$(jq length <<< "$containers")" -eq "$(wc --words <<< "$ids")" ]; then break; fi
+  containers=$(xargs --no-run-if-empty crictl inspect <<< "$ids" | jq --slurp 'flatten | map(.status)') &&
+    [ "$(jq length <<< "$containers")" -eq "$(wc --words <<< "$ids")" ] && break
+  # An incomplete list would blame the containers that it lacks.
+  [ "$look" -lt 3 ] || exit 0
 done
 
 for name in "${control_plane[@]}"; do

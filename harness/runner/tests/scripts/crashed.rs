@@ -62,9 +62,10 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
     write("journal", journal);
     let at = folder.path().display();
     // A `REPLACED` container is gone when it is inspected, and the next list has its successor.
+    // A `HIDDEN` one can never be inspected.
     let crictl = "case $1 in
         ps) jq --raw-output .status.id containers ;;
-        inspect) sed /REPLACED/d containers && sed -i s/REPLACED/EXITED/ containers ;;
+        inspect) sed '/REPLACED/d; /HIDDEN/d' containers && sed -i s/REPLACED/EXITED/ containers ;;
         logs) cat log ;;
         esac";
     for (tool, script) in [
@@ -145,6 +146,13 @@ fn a_container_that_is_replaced_while_the_script_looks_is_found() {
     containers[0] = ("etcd", "REPLACED", 4);
     let expected = "etcd exited with 2 after 4 restarts:\nno space\n";
     assert_eq!(crashed(&containers, "no space\n", "", 0), expected);
+}
+
+#[test]
+fn a_container_that_cannot_be_inspected_is_not_blamed() {
+    let mut containers = HEALTHY.to_vec();
+    containers[0] = ("etcd", "HIDDEN", 0);
+    assert_eq!(crashed(&containers, "", "", 0), "");
 }
 
 #[test]
