@@ -10,59 +10,66 @@ use quorate_scenarios::{Bench, fixture, free_network};
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 const DOCKER: [&str; 2] = ["--provider", "docker"];
 
-/// Requests a URL ten times a second, and returns how long its longest outage was at least and at
-/// most.
-fn longest_outage(url: &str, stopped: &AtomicBool) -> RangeInclusive<f64> {
+/// One call of curl. Times are seconds since the first call.
+struct Request {
+    sent: f64,
+    /// When the TCP handshake succeeded, if it did.
+    connected: Option<f64>,
+    done: f64,
+    ok: bool,
+}
+
+/// Requests a URL ten times a second until it is stopped.
+fn requests(url: &str, stopped: &AtomicBool) -> Vec<Request> {
     let begun = Instant::now();
-    let mut requests = Vec::new();
-    while !stopped.load(Ordering::Relaxed) {
-        let sent = begun.elapsed();
+    let request = move || {
+        let sent = begun.elapsed().as_secs_f64();
         let limits = ["--connect-timeout", "3", "--max-time", "4"];
+        let output = ["--output", "/dev/null", "--write-out", "%{time_connect}"];
+        let arguments = [limits, output].concat();
         let curl = duct::cmd(
             "curl",
-            limits.into_iter().chain(["--silent", "--fail", url]),
-        )
-        .stdout_null()
-        .unchecked()
-        .start()
-        .unwrap();
-        requests.push(std::thread::spawn(move || {
-            (sent, curl.wait().unwrap().status.success(), begun.elapsed())
-        }));
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    let requests: Vec<_> = requests
-        .into_iter()
-        .map(|request| request.join().unwrap())
-        .collect();
-    let works = requests.iter().position(|(_, ok, _)| *ok).unwrap();
-    // The outage began between the last request that was answered and the first that was not.
-    let outages = requests[works..]
-        .chunk_by(|(_, one, _), (_, other, _)| one == other)
-        .collect::<Vec<_>>();
-    let outages = outages
-        .windows(3)
-        .filter(|around| !around[1][0].1)
-        .map(|around| {
-            let before = around[0];
-            let failed = around[1];
-            let after = requests
-                .iter()
-                .filter(|(sent, ok, _)| *ok && *sent > failed[0].0);
-            let answered = after.map(|(.., done)| *done).min().unwrap();
-            // The requests that have waited overflow the small backlog of the server. Until that is
-            // over, it takes luck to get an answer at the first attempt.
-            let after = Vec::from_iter(requests.iter().filter(|(sent, ..)| *sent > failed[0].0));
-            let steady = after.windows(10).find(|requests| {
-                requests
-                    .iter()
-                    .all(|(sent, ok, done)| *ok && *done - *sent < Duration::from_secs(1))
-            });
-            let steady = steady.map_or(answered, |requests| requests[0].2);
-            (answered - failed[0].0, steady - before[before.len() - 1].0)
-        });
-    let (least, most) = outages.max().unwrap_or_default();
-    least.as_secs_f64()..=most.as_secs_f64()
+            [&arguments[..], &["--silent", "--fail", url]].concat(),
+        );
+        let curl = curl.stdout_capture().unchecked().run().unwrap();
+        let handshake: f64 = str::from_utf8(&curl.stdout).unwrap().parse().unwrap();
+        Request {
+            sent,
+            connected: (handshake > 0.0).then_some(sent + handshake),
+            done: begun.elapsed().as_secs_f64(),
+            ok: curl.status.success(),
+        }
+    };
+    std::thread::scope(|scope| {
+        let mut calls = Vec::new();
+        while !stopped.load(Ordering::Relaxed) {
+            calls.push(scope.spawn(request));
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        calls.into_iter().map(|call| call.join().unwrap()).collect()
+    })
+}
+
+/// How many seconds the longest outage lasted for any client, at least and at most.
+///
+/// When the network is back, the requests that have waited overflow the small backlog of the
+/// server. Until that is over, it takes luck to get an answer. So an outage ends no earlier than
+/// the first handshake, and no later than when requests are answered promptly again.
+fn longest_outage(requests: &[Request]) -> RangeInclusive<f64> {
+    let is_prompt = |request: &Request| request.ok && request.done - request.sent < 1.0;
+    let outage = |cut: usize| {
+        let (before, after) = requests.split_at(cut);
+        let last_answered = before.iter().rfind(|request| request.ok)?;
+        let handshakes = after.iter().filter_map(|request| request.connected);
+        let first_handshake = handshakes.reduce(f64::min)?;
+        let steady = after.windows(10).find(|ten| ten.iter().all(is_prompt))?;
+        Some(first_handshake - after[0].sent..=steady[0].done - last_answered.sent)
+    };
+    (0..requests.len())
+        .filter(|&at| requests[at].connected.is_none())
+        .filter_map(outage)
+        .max_by(|one, other| one.start().total_cmp(other.start()))
+        .expect("curl saw no outage that ended")
 }
 
 #[test]
@@ -72,8 +79,8 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
     let url = format!("http://{}:30080/", network.hosts().nth(9).unwrap());
     let network = network.to_string();
     let stopped = AtomicBool::new(false);
-    let (run, seen) = std::thread::scope(|scope| {
-        let user = scope.spawn(|| longest_outage(&url, &stopped));
+    let (run, requests) = std::thread::scope(|scope| {
+        let user = scope.spawn(|| requests(&url, &stopped));
         let run = bench.run(
             &fixture("app-outage.yaml"),
             &[&DOCKER[..], &["--network", &network]].concat(),
@@ -114,6 +121,7 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
         "{:?}",
         summary.apps
     );
+    let seen = longest_outage(&requests);
     // Quorate asks four times a second.
     let agreed = seen.start() - 0.5..=seen.end() + 0.5;
     assert!(
