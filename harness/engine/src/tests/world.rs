@@ -994,6 +994,7 @@ impl World for Script<'_> {
         let all: Vec<_> = self.scenario.topology.machines.keys().cloned().collect();
         self.recorder.record(EventKind::Procedure {
             machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
+            at_once: procedure.at_once,
         });
         ended.ok_or(Failure::Interrupted)?;
         if procedure.command == "false" {

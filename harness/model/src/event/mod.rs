@@ -628,6 +628,9 @@ pub enum EventKind {
     Procedure {
         /// The machines that it ran on.
         machines: Vec<String>,
+        /// Whether it ran on all of them at the same time.
+        #[serde(default)]
+        at_once: bool,
     },
     /// The manifest of a static pod changed, or a unit was stopped or started. Only watched in
     /// scenarios with procedures.

@@ -474,7 +474,7 @@ impl History {
                 self.machines.insert(machine.clone(), *state);
                 faults::machine_is(&mut self.faults, machine, *state, event.began());
             }
-            EventKind::Procedure { machines } => {
+            EventKind::Procedure { machines, .. } => {
                 for machine in machines {
                     self.disturbed.entry(machine.clone()).or_default().wall = event.wall;
                 }

@@ -301,7 +301,7 @@ impl<'a> Symptom<'a> {
             .events
             .iter()
             .filter(|event| (fault.begun..=self.at).contains(&event.at));
-        later.any(|event| matches!(&event.what, EventKind::Procedure { machines } if machines.contains(&fault.machine)))
+        later.any(|event| matches!(&event.what, EventKind::Procedure { machines, .. } if machines.contains(&fault.machine)))
     }
 
     /// The restarts that were under way when an invariant was violated.

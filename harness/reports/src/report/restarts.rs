@@ -20,8 +20,8 @@ pub struct Restart {
     pub service: String,
     /// When its manifest changed, or its unit was stopped.
     pub start: f64,
-    /// When the next restart began on this machine, or else on another one, or else when the step
-    /// ended.
+    /// When the next restart began on this machine. The last one there lasts until the step ends,
+    /// or until the next machine's first restart if the machines take turns.
     pub end: f64,
     /// The requests that were sent to the API through the balancer meanwhile.
     pub api: Option<Requests>,
@@ -45,9 +45,12 @@ pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) 
             .iter()
             .filter(|event| from < event.at && event.at <= to)
     };
-    if !events().any(|event| matches!(event.what, EventKind::Procedure { .. })) {
+    let Some(at_once) = events().find_map(|event| match event.what {
+        EventKind::Procedure { at_once, .. } => Some(at_once),
+        _ => None,
+    }) else {
         return Vec::new();
-    }
+    };
     let mut begun = Vec::new();
     for event in events() {
         let EventKind::Restart {
@@ -74,7 +77,7 @@ pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) 
             let next = later
                 .iter()
                 .find(|(_, other, _)| *other == machine)
-                .or(later.first());
+                .or(later.first().filter(|_| !at_once));
             let end = next.map_or(to, |(at, ..)| *at);
             // A request that hangs may only fail during the next restart.
             let sent = |all: &[Request]| {
@@ -130,6 +133,7 @@ mod tests {
             20.0,
             EventKind::Procedure {
                 machines: Vec::new(),
+                at_once: false,
             },
         );
         let events = log.finish();
@@ -155,5 +159,25 @@ mod tests {
         ];
         assert_eq!(until(20.0), expected);
         assert!(until(19.0).is_empty(), "a fault restarted them");
+    }
+
+    #[test]
+    fn restarts_on_different_machines_overlap_only_if_the_step_runs_at_once() {
+        for (at_once, expected) in [(true, [20.0, 20.0]), (false, [3.0, 20.0])] {
+            let mut log = LogBuilder::new("restarts");
+            for (at, machine) in [(2.0, "m1"), (3.0, "m2")] {
+                let restart = EventKind::Restart {
+                    machine: machine.to_owned(),
+                    service: Etcd,
+                    since: None,
+                };
+                log.add(at, restart);
+            }
+            let machines = Vec::new();
+            log.add(20.0, EventKind::Procedure { machines, at_once });
+            let events = log.finish();
+            let restarts = restarts(&events, &History::of(&events), 1.0, 20.0);
+            assert_eq!(Vec::from_iter(restarts.iter().map(|it| it.end)), expected);
+        }
     }
 }

@@ -50,7 +50,10 @@ pub(super) async fn run(
     let ended = work.await;
     testbed.active.touch(all.iter(), false);
     let machines = on.unwrap_or(&all).iter().map(ToString::to_string).collect();
-    testbed.recorder.record(EventKind::Procedure { machines });
+    testbed.recorder.record(EventKind::Procedure {
+        machines,
+        at_once: procedure.at_once,
+    });
     ended
 }
 

@@ -817,6 +817,7 @@ fn a_procedure_may_have_silenced_kubelets() {
             11.0,
             EventKind::Procedure {
                 machines: vec!["master3".into()],
+                at_once: false,
             },
         )
         .listed(12.0);

@@ -197,6 +197,7 @@ fn a_fault_that_has_ended_is_the_cause_only_on_the_machine_of_the_failure() {
         55.0,
         EventKind::Procedure {
             machines: vec!["master2".to_owned()],
+            at_once: false,
         },
     );
     assert_eq!(cause(&failed(changed, MEMBER)), None);
