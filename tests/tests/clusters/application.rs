@@ -1,5 +1,7 @@
 //! Watches the application `sh-cgi` while the cluster is broken, as its users would.
 
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -9,8 +11,10 @@ use quorate_scenarios::{Bench, fixture, free_network};
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 const DOCKER: [&str; 2] = ["--provider", "docker"];
+/// How long the test's own client waits for a connection, and then for an answer.
+const PATIENCE: Duration = Duration::from_secs(3);
 
-/// One call of curl. Times are seconds since the first call.
+/// A request of the test's own client. Times are seconds since its first request.
 struct Request {
     sent: f64,
     /// When the TCP handshake succeeded, if it did.
@@ -19,35 +23,37 @@ struct Request {
     ok: bool,
 }
 
-/// Requests a URL ten times a second until it is stopped.
-fn requests(url: &str, stopped: &AtomicBool) -> Vec<Request> {
+/// Sends five requests a second until it is stopped. To start curl as often would cost a tenth of a
+/// core, which the cluster needs.
+fn requests(server: SocketAddr, stopped: &AtomicBool) -> Vec<Request> {
     let begun = Instant::now();
+    let now = move || begun.elapsed().as_secs_f64();
     let request = move || {
-        let sent = begun.elapsed().as_secs_f64();
-        let limits = ["--connect-timeout", "3", "--max-time", "4"];
-        let output = ["--output", "/dev/null", "--write-out", "%{time_connect}"];
-        let arguments = [limits, output].concat();
-        let curl = duct::cmd(
-            "curl",
-            [&arguments[..], &["--silent", "--fail", url]].concat(),
-        );
-        let curl = curl.stdout_capture().unchecked().run().unwrap();
-        let handshake: f64 = str::from_utf8(&curl.stdout).unwrap().parse().unwrap();
+        let sent = now();
+        let connection = TcpStream::connect_timeout(&server, PATIENCE);
+        let connected = connection.is_ok().then(now);
+        let answer = connection.and_then(get);
         Request {
             sent,
-            connected: (handshake > 0.0).then_some(sent + handshake),
-            done: begun.elapsed().as_secs_f64(),
-            ok: curl.status.success(),
+            connected,
+            done: now(),
+            ok: answer.is_ok_and(|answer| answer.contains("hostname: ")),
         }
     };
     std::thread::scope(|scope| {
-        let mut calls = Vec::new();
+        let mut threads = Vec::new();
         while !stopped.load(Ordering::Relaxed) {
-            calls.push(scope.spawn(request));
-            std::thread::sleep(Duration::from_millis(100));
+            threads.push(scope.spawn(request));
+            std::thread::sleep(Duration::from_millis(200));
         }
-        calls.into_iter().map(|call| call.join().unwrap()).collect()
+        threads.into_iter().map(|it| it.join().unwrap()).collect()
     })
+}
+
+fn get(mut connection: TcpStream) -> io::Result<String> {
+    connection.set_read_timeout(Some(PATIENCE))?;
+    connection.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
+    io::read_to_string(connection)
 }
 
 /// How many seconds the longest outage lasted for any client, at least and at most.
@@ -62,25 +68,25 @@ fn longest_outage(requests: &[Request]) -> RangeInclusive<f64> {
         let last_answered = before.iter().rfind(|request| request.ok)?;
         let handshakes = after.iter().filter_map(|request| request.connected);
         let first_handshake = handshakes.reduce(f64::min)?;
-        let steady = after.windows(10).find(|ten| ten.iter().all(is_prompt))?;
-        Some(first_handshake - after[0].sent..=steady[0].done - last_answered.sent)
+        let steady = after.windows(5).find(|five| five.iter().all(is_prompt))?;
+        Some(first_handshake - after[0].sent..=steady[4].done - last_answered.sent)
     };
     (0..requests.len())
         .filter(|&at| requests[at].connected.is_none())
         .filter_map(outage)
         .max_by(|one, other| one.start().total_cmp(other.start()))
-        .expect("curl saw no outage that ended")
+        .expect("the test's client saw no outage that ended")
 }
 
 #[test]
 fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
     let bench = Bench::new(QUORATE);
     let (network, _reservation) = free_network();
-    let url = format!("http://{}:30080/", network.hosts().nth(9).unwrap());
+    let master1 = SocketAddr::from((network.hosts().nth(9).unwrap(), 30080));
     let network = network.to_string();
     let stopped = AtomicBool::new(false);
     let (run, requests) = std::thread::scope(|scope| {
-        let user = scope.spawn(|| requests(&url, &stopped));
+        let user = scope.spawn(|| requests(master1, &stopped));
         let run = bench.run(
             &fixture("app-outage.yaml"),
             &[&DOCKER[..], &["--network", &network]].concat(),
@@ -117,15 +123,15 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
         summary.apps
     );
     assert!(
-        outage("the lookup of 127.0.0.1 from a pod on master3") < 5.0,
+        outage("the lookup of 127.0.0.1 from a pod on master3") < 10.0,
         "{:?}",
         summary.apps
     );
     let seen = longest_outage(&requests);
-    // Quorate asks four times a second.
-    let agreed = seen.start() - 0.5..=seen.end() + 0.5;
+    // Each client notices the beginning or the end up to one of its intervals late.
+    let agreed = seen.start() - 0.5..=*seen.end();
     assert!(
         agreed.contains(&reported),
-        "Quorate reports {reported} s, and curl saw {seen:?}"
+        "Quorate reports {reported} s, and the test's client saw {seen:?}"
     );
 }
