@@ -1,11 +1,12 @@
 //! Watches the application `sh-cgi` while the cluster is broken, as its users would.
 
 use std::io::{self, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use ipnet::Ipv4Net;
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture, free_network};
 
@@ -23,9 +24,10 @@ struct Request {
     ok: bool,
 }
 
-/// Sends five requests a second until it is stopped. To start curl as often would cost a tenth of a
-/// core, which the cluster needs.
-fn requests(server: SocketAddr, stopped: &AtomicBool) -> Vec<Request> {
+/// Sends master1 five requests a second until it is stopped. To start curl as often would cost a
+/// tenth of a core, which the cluster needs.
+fn requests(network: Ipv4Net, stopped: &AtomicBool) -> Vec<Request> {
+    let server = SocketAddr::from((network.hosts().nth(9).unwrap(), 30080));
     let begun = Instant::now();
     let now = move || begun.elapsed().as_secs_f64();
     let request = move || {
@@ -43,11 +45,19 @@ fn requests(server: SocketAddr, stopped: &AtomicBool) -> Vec<Request> {
     std::thread::scope(|scope| {
         let mut threads = Vec::new();
         while !stopped.load(Ordering::Relaxed) {
-            threads.push(scope.spawn(request));
+            if exists(network) {
+                threads.push(scope.spawn(request));
+            }
             std::thread::sleep(Duration::from_millis(200));
         }
         threads.into_iter().map(|it| it.join().unwrap()).collect()
     })
+}
+
+/// Whether this host has the first address of the network. If not, requests into it would leave the
+/// host by its default route.
+fn exists(network: Ipv4Net) -> bool {
+    UdpSocket::bind((network.hosts().next().unwrap(), 0)).is_ok()
 }
 
 fn get(mut connection: TcpStream) -> io::Result<String> {
@@ -82,14 +92,12 @@ fn longest_outage(requests: &[Request]) -> RangeInclusive<f64> {
 fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
     let bench = Bench::new(QUORATE);
     let (network, _reservation) = free_network();
-    let master1 = SocketAddr::from((network.hosts().nth(9).unwrap(), 30080));
-    let network = network.to_string();
     let stopped = AtomicBool::new(false);
     let (run, requests) = std::thread::scope(|scope| {
-        let user = scope.spawn(|| requests(master1, &stopped));
+        let user = scope.spawn(|| requests(network, &stopped));
         let run = bench.run(
             &fixture("app-outage.yaml"),
-            &[&DOCKER[..], &["--network", &network]].concat(),
+            &[&DOCKER[..], &["--network", &network.to_string()]].concat(),
         );
         stopped.store(true, Ordering::Relaxed);
         (run, user.join().unwrap())
