@@ -125,11 +125,12 @@ impl ObserverContext {
 /// Why a script could not send requests from a pod. That says nothing about what the requests are
 /// for.
 pub fn doubt(machine: &MachineName, error: &ProcessError) -> Doubt {
-    let error = error
-        .tail()
-        .last()
-        .cloned()
-        .unwrap_or_else(|| error.to_string());
+    let message = error.to_string();
+    let error = match error.tail().last() {
+        Some(line) if attempt(line).is_none() => line,
+        // The script was stopped, and gave no reason itself.
+        _ => message.split(":\n").next().unwrap_or_default(),
+    };
     let obstacle = if error.starts_with(NO_POD) {
         Obstacle::Cluster
     } else {
@@ -157,4 +158,28 @@ pub(super) async fn address_of_api(client: Client) -> SocketAddr {
 pub fn attempt(line: &str) -> Option<(f64, &str)> {
     let (latency, error) = line.split_once(' ').unwrap_or((line, ""));
     Some((latency.parse().ok()?, error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reason_is_the_error_of_the_script_and_never_one_of_its_attempts() {
+        let late = "`from-pod.sh` did not finish within 12s";
+        for (line, obstacle, reason) in [
+            (NO_POD, Obstacle::Cluster, NO_POD),
+            ("3254 ", Obstacle::Quorate, late),
+        ] {
+            let error = ProcessError::Deadline {
+                command: "from-pod.sh".to_owned(),
+                deadline: Duration::from_secs(12),
+                tail: vec![line.to_owned()],
+                log: None,
+            };
+            let reason = format!("Quorate cannot send requests from a pod on m1: {reason}");
+            let found = doubt(&MachineName("m1".into()), &error);
+            assert_eq!(found, Doubt::new(obstacle, reason));
+        }
+    }
 }
