@@ -131,7 +131,7 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
         summary.apps
     );
     assert!(
-        outage("the lookup of 127.0.0.1 from a pod on master3") < 10.0,
+        outage("the lookup of 127.0.0.1 from a pod on master3") < 5.0,
         "{:?}",
         summary.apps
     );
