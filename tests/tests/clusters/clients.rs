@@ -105,6 +105,10 @@ mod full {
             .run(&fixture("clients/passing-peer.yaml"), &[])
             .assert(Verdict::Broken)
             .assert_reason(&["step 6", "which was not cut off"]);
+        bench
+            .run(&fixture("clients/starting-peer.yaml"), &[])
+            .assert(Verdict::Broken)
+            .assert_reason(&["step 10", "which was not cut off"]);
         let run = bench.run(&fixture("clients/hidden-pods.yaml"), &[]);
         bench.down();
         run.assert(Verdict::Broken)

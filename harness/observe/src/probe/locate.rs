@@ -13,6 +13,9 @@ use quorate_model::{Doubt, Obstacle, Selector, Topology};
 use super::answer::ask;
 use super::machine;
 
+const RUNNING: &str = "status.phase=Running";
+const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+
 /// A pod that is running.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningPod {
@@ -42,26 +45,27 @@ pub struct Holder {
 /// The running pods that a selector matches, unless they are being deleted. They are all in one
 /// namespace.
 pub async fn pods(client: &Client, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
-    pods_with_terminating(client, selector).await.map(staying)
+    in_one_namespace(
+        staying(matching(client, selector, RUNNING).await?),
+        selector,
+    )
 }
 
-/// Like [`pods`], but with those that are being deleted.
-pub async fn pods_with_terminating(
+/// The pods that a selector matches and that can use the network. That includes those that run an
+/// init container or are being deleted. They may be in several namespaces.
+pub async fn pods_with_address(
     client: &Client,
     selector: &Selector,
 ) -> Result<Vec<RunningPod>, Doubt> {
-    let api = match &selector.namespace {
-        Some(namespace) => Api::namespaced(client.clone(), namespace),
-        None => Api::all(client.clone()),
-    };
-    let pods = running(&api, ListParams::default().labels(&selector.labels)).await?;
-    in_one_namespace(pods, selector)
+    let mut pods = matching(client, selector, UNFINISHED).await?;
+    pods.retain(|pod| pod.address.is_some());
+    Ok(pods)
 }
 
 /// All running pods that are not being deleted.
 pub async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Doubt> {
-    let pods = running(&Api::all(client.clone()), ListParams::default()).await;
-    pods.map(staying)
+    let params = ListParams::default().fields(RUNNING);
+    list(&Api::all(client.clone()), &params).await.map(staying)
 }
 
 fn staying(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
@@ -111,8 +115,21 @@ fn in_one_namespace(pods: Vec<RunningPod>, selector: &Selector) -> Result<Vec<Ru
     Err(Doubt::new(Obstacle::Quorate, reason))
 }
 
-async fn running(api: &Api<Pod>, params: ListParams) -> Result<Vec<RunningPod>, Doubt> {
-    let pods = ask(api.list(&params.fields("status.phase=Running"))).await?;
+async fn matching(
+    client: &Client,
+    selector: &Selector,
+    phases: &str,
+) -> Result<Vec<RunningPod>, Doubt> {
+    let api = match &selector.namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
+    };
+    let params = ListParams::default().labels(&selector.labels);
+    list(&api, &params.fields(phases)).await
+}
+
+async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Doubt> {
+    let pods = ask(api.list(params)).await?;
     let placed = pods.iter().filter_map(|pod| {
         Some(RunningPod {
             namespace: pod.namespace()?,

@@ -49,7 +49,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-pub use watch::{last_start, machine, workload};
+pub use watch::{machine, workload};
 pub use writer::NAMESPACE;
 use writer::{Writer, Writes};
 

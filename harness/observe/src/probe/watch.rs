@@ -360,7 +360,7 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
 }
 
 /// When the newest of the pod's running containers started.
-pub fn last_start(pod: &Pod) -> Option<jiff::Timestamp> {
+fn last_start(pod: &Pod) -> Option<jiff::Timestamp> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
     let running = containers
         .iter()

@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
@@ -164,7 +165,7 @@ impl ObjectHas {
             kind.require_namespace(client, &self.namespace).await?;
         }
         if self.at_most.is_some() && kind.resource.kind == "Pod" {
-            objects = pods_to_count(objects, &context.history);
+            objects = pods_to_count(objects, &self.wanted, &context.history);
         }
         Ok(self.judge_all(&objects, kind.resource.kind == "Secret"))
     }
@@ -200,11 +201,17 @@ impl ObjectHas {
     }
 }
 
-/// The pods that may still run, each with the last status that kubelet has reported.
-fn pods_to_count(mut pods: Vec<DynamicObject>, history: &History) -> Vec<DynamicObject> {
+/// The pods that count, each with the last status that kubelet has reported. Of what the API says
+/// about a dead pod, only a condition that is not true can be believed, such as `Ready=False`.
+fn pods_to_count(
+    mut pods: Vec<DynamicObject>,
+    wanted: &Wanted,
+    history: &History,
+) -> Vec<DynamicObject> {
+    let dead_count = matches!(wanted, Wanted::Condition { status, .. } if status != "True");
     pods.retain(|pod| {
         let pod = serde_json::from_value(json!(pod));
-        !pod.is_ok_and(|pod| has_died_with_its_machine(&pod, history))
+        dead_count || !pod.is_ok_and(|pod| has_died_with_its_machine(&pod, history))
     });
     // A pod keeps running until kubelet learns of a change, such as its deletion.
     for pod in &mut pods {
@@ -219,12 +226,23 @@ fn has_died_with_its_machine(pod: &Pod, history: &History) -> bool {
     let node = pod.spec.as_ref().and_then(|it| it.node_name.as_deref());
     let machine = probe::machine(node.unwrap_or_default());
     let booted = history.disturbed.get(&machine).and_then(|it| it.booted);
-    let accepted = pod.status.as_ref().and_then(|it| it.start_time.as_ref());
     history.halted(&machine) == Some(State::Stopped)
-        || probe::last_start(pod)
-            .or(accepted.map(|it| it.0))
+        || last_started(pod)
             .zip(booted)
             .is_some_and(|(started, booted)| started.as_second() < booted.as_second())
+}
+
+/// When the pod or any of its containers last started, even if that has ended since.
+fn last_started(pod: &Pod) -> Option<Timestamp> {
+    let status = pod.status.as_ref()?;
+    let containers = [&status.init_container_statuses, &status.container_statuses];
+    let containers = containers.into_iter().flatten().flatten();
+    let states = containers.flat_map(|it| [&it.state, &it.last_state]);
+    let starts = states.flatten().filter_map(|state| match &state.running {
+        Some(running) => running.started_at.as_ref(),
+        None => state.terminated.as_ref()?.started_at.as_ref(),
+    });
+    starts.chain(&status.start_time).map(|it| it.0).max()
 }
 
 /// Checks that the number of matching objects is within the limit.
@@ -365,21 +383,25 @@ mod tests {
         .unwrap()
     }
 
+    /// The machine `a` has booted at this time.
+    fn after_boot(time: &str) -> History {
+        let wall = time.parse().unwrap();
+        let booted = Some(wall);
+        let mut history = History::default();
+        history
+            .disturbed
+            .insert("a".to_owned(), Disturbance { wall, booted });
+        history
+    }
+
     #[test]
     fn a_deleted_pod_counts_unless_its_machine_has_booted_since_it_started() {
+        let check = running(1);
         for (booted, holds) in [
             ("2025-12-31T23:59:00Z", false),
             ("2026-01-01T00:01:00Z", true),
         ] {
-            let wall = booted.parse().unwrap();
-            let mut history = History::default();
-            history.disturbed.insert(
-                "a".to_owned(),
-                Disturbance {
-                    wall,
-                    booted: Some(wall),
-                },
-            );
+            let history = after_boot(booted);
             let mut without_containers = pod("a", "Running", 1);
             without_containers.data["status"] =
                 json!({ "phase": "Running", "startTime": "2026-01-01T00:00:00Z" });
@@ -387,10 +409,46 @@ mod tests {
                 let pods = vec![first, pod("b", "Running", 1)];
                 let problem = (!holds).then(|| "there are 2: pods/a, pods/b".to_owned());
                 assert_eq!(
-                    running(1).judge_all(&pods_to_count(pods, &history), false),
+                    check.judge_all(&pods_to_count(pods, &check.wanted, &history), false),
                     Judgement::unless(problem)
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_pod_counts_again_once_any_of_its_containers_has_started() {
+        let history = after_boot("2026-01-01T00:01:00Z");
+        let since = json!({ "startedAt": "2026-01-01T00:02:00Z" });
+        for (containers, container) in [
+            (
+                "initContainerStatuses",
+                json!({ "state": { "running": since } }),
+            ),
+            (
+                "containerStatuses",
+                json!({ "state": { "terminated": since } }),
+            ),
+            (
+                "containerStatuses",
+                json!({ "lastState": { "terminated": since } }),
+            ),
+        ] {
+            let mut pod = pod("a", "Running", 1);
+            pod.data["status"]["startTime"] = json!("2026-01-01T00:00:00Z");
+            pod.data["status"][containers] = json!([container]);
+            let counted = pods_to_count(vec![pod], &Wanted::Create, &history);
+            assert_eq!(counted.len(), 1, "{container}");
+        }
+    }
+
+    #[test]
+    fn a_dead_pod_counts_as_not_ready_but_never_as_ready() {
+        let history = after_boot("2026-01-01T00:01:00Z");
+        for (wanted, count) in [("condition=Ready=False", 1), ("condition=Ready", 0)] {
+            let wanted = Wanted::parse(wanted).unwrap();
+            let counted = pods_to_count(vec![pod("a", "Running", 1)], &wanted, &history);
+            assert_eq!(counted.len(), count, "{wanted}");
         }
     }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use k8s_openapi::api::core::v1::Pod;
 use quorate_model::{MachineName, Verb};
 
 use super::error::FaultError;
@@ -111,6 +112,8 @@ struct Known {
     touched: BTreeMap<MachineName, (Instant, bool)>,
     /// What the look-ups of each fault have found since its injection.
     found: Vec<(MachineName, Verb, BTreeSet<String>)>,
+    /// The pods that each fault in pods has hit, the latest fault last.
+    hit: Vec<(MachineName, Verb, Vec<Pod>)>,
 }
 
 impl Active {
@@ -291,6 +294,16 @@ impl OtherFaults for Active {
 
     fn wiped(&self, machine: &MachineName) -> bool {
         self.any(machine, |fault| *fault == Verb::Wipe)
+    }
+
+    fn hits(&self, machine: &MachineName, verb: &Verb, pods: Vec<Pod>) {
+        self.known().hit.push((machine.clone(), verb.clone(), pods));
+    }
+
+    fn hit_by(&self, machine: &MachineName, verb: &Verb) -> Vec<Pod> {
+        let hit = &self.known().hit;
+        let last = hit.iter().rfind(|(on, it, _)| on == machine && it == verb);
+        last.map(|(_, _, pods)| pods.clone()).unwrap_or_default()
     }
 
     fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<(), FaultError> {

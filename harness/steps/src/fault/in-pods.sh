@@ -6,7 +6,8 @@
 #   in-pods.sh ID partition both|in|out pods|machines|others PEERS SPARED -- POD...
 #   in-pods.sh ID slow RATE DELAY LOSS MACHINE... -- POD...
 #   in-pods.sh ID restore [SEEN_PEER...]
-# A POD is NAME/UID/ADDRESS. Lists have commas. The function `slow` is slow.sh.
+# A POD is NAME/UID/ADDRESS. A SEEN_PEER is ADDRESS, or ADDRESS/UID if it existed at the same time as that pod.
+# Lists have commas. The function `slow` is slow.sh.
 # Before each change, the command that undoes it goes into the file of this ID.
 undo=/run/quorate/in-pods-$1 chain=quorate-pods-${1#*-} fault=$2
 shift 2
@@ -50,7 +51,7 @@ partition() {
   IFS=, read -r -a peers <<< "$3"
   IFS=, read -r -a spared <<< "$4"
   case $kind in
-  pods) remember knows_peers "$namespace" "$3,$4" ;;
+  pods) remember knows_peers "$namespace" "$uid" "$3,$4" ;;
   machines) mapfile -t -O "${#peers[@]}" peers < <(behind "${peers[@]}") ;;
   others) peers=(0.0.0.0/0) hooks=(FORWARD) ;;
   esac
@@ -64,10 +65,15 @@ partition() {
   separate RETURN "${spared[@]}"
   assert_unreachable "$3"
 }
-knows_peers() { # NAMESPACE KNOWN
-  local peer
-  for peer in "${parameters[@]}"; do
-    [[ ,$2, == *,$peer,* ]] || ! exists "$1" || lapsed="\`from\` has gained the pod at $peer, which was not cut off; use \`block\`, or \`from: others\`"
+# A peer that came after the end of the pod is no hole. It may be its successor.
+knows_peers() { # NAMESPACE UID KNOWN
+  local seen peer
+  for seen in "${parameters[@]}"; do
+    peer=${seen%/*}
+    [[ ,$3, != *,$peer,* ]] || continue
+    if [ "$seen" = "$peer/$2" ] || exists "$1"; then
+      lapsed="\`from\` has gained the pod at $peer, which was not cut off; use \`block\`, or \`from: others\`"
+    fi
   done
 }
 # Prints the peers that answer a ping from the pod.
@@ -97,7 +103,8 @@ slow_inside() {
   ! exists "$1" || SLOW_STATE=$undo-$1 inside "$1" bash -euo pipefail -c "$(declare -f); slow \"\$@\"" slow "${@:2}"
 }
 
-is_stopped() { grep -qs '^State:.[Tt]' "/proc/$1/status"; }
+# Whether each thread of a process has stopped or ended. A zombie never stops.
+is_stopped() { ! grep -qs '^State:.[^TtZX]' "/proc/$1/task/"*/status; }
 # Parents come first, so that they do not see their children stop. A process may start another one meanwhile.
 pause() {
   local started pid running
@@ -118,7 +125,7 @@ resume() { # START_TIME PID
   local stat fields
   stat=$(cat "/proc/$2/stat" 2> /dev/null)
   read -r -a fields <<< "${stat##*) }"
-  if [ "${fields[19]-}" != "$1" ] || [ "${fields[0]}" = Z ]; then replaced=yes; else is_stopped "$2" && kill -CONT "$2"; fi
+  if [ "${fields[19]-}" != "$1" ]; then replaced=yes; else is_stopped "$2" && kill -CONT "$2"; fi
 }
 
 inject() {

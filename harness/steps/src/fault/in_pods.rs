@@ -97,7 +97,7 @@ pub(super) fn spec(verb: &Verb, on_machines: Specify) -> Option<FaultSpec> {
             undo: args(&[&id, &"restore"]),
         })),
         look_up: Some(|tools, machine, verb| look_up(tools, machine, verb).boxed_local()),
-        look_up_again: Some(|tools, _, verb| current_peers(tools, verb).boxed_local()),
+        look_up_again: Some(|tools, on, verb| current_peers(tools, on, verb).boxed_local()),
         ..FaultSpec::on_machine(name, how)
     })
 }
@@ -121,6 +121,7 @@ async fn look_up(
     for pod in &here {
         arguments.push(argument(pod, **fault != Verb::Pause)?);
     }
+    tools.active.hits(machine, verb, here);
     Ok(arguments)
 }
 
@@ -208,17 +209,28 @@ async fn machines_with_their_pods(
     Ok(all)
 }
 
-/// The pods that `from` names now. The partition has not cut off a new one.
-async fn current_peers(tools: &FaultTools<'_>, verb: &Verb) -> Result<Vec<String>> {
-    match verb.clone().peers_mut() {
-        Some(Peers::Pods(peers)) => Ok(Vec::from_iter(addresses(peer_pods(tools, peers).await?))),
-        _ => Ok(Vec::new()),
+/// The pods that `from` names now, as the `SEEN_PEER`s of the script. The partition has not cut off
+/// a new one.
+async fn current_peers(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &Verb,
+) -> Result<Vec<String>> {
+    let peers = match verb.clone().peers_mut() {
+        Some(Peers::Pods(peers)) => addresses(peer_pods(tools, peers).await?),
+        _ => return Ok(Vec::new()),
+    };
+    // Asked second, so that a pod is never paired with a peer that came after its end.
+    let remaining = tools.remaining(&tools.active.hit_by(machine, verb)).await?;
+    let mut seen = Vec::from_iter(peers.clone());
+    for uid in remaining.iter().filter_map(ResourceExt::uid) {
+        seen.extend(peers.iter().map(|peer| format!("{peer}/{uid}")));
     }
+    Ok(seen)
 }
 
-/// A pod that is being deleted can talk until it has ended, so it counts.
 async fn peer_pods(tools: &FaultTools<'_>, peers: &Selector) -> Result<Vec<RunningPod>> {
-    let look = async |client| Ok(locate::pods_with_terminating(&client, peers).await);
+    let look = async |client| Ok(locate::pods_with_address(&client, peers).await);
     let found = tools.ask("list the pods", look).await?;
     found.map_err(|doubt| FaultError::Refused(doubt.reason))
 }

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::Pod;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::power::Together;
@@ -65,6 +66,12 @@ pub(super) trait OtherFaults {
 
     /// Whether the etcd member of a machine is wiped.
     fn wiped(&self, machine: &MachineName) -> bool;
+
+    /// Remembers the pods that a fault hits. Their labels may change afterwards.
+    fn hits(&self, machine: &MachineName, verb: &Verb, pods: Vec<Pod>);
+
+    /// The pods that a fault hit when it was last injected.
+    fn hit_by(&self, machine: &MachineName, verb: &Verb) -> Vec<Pod>;
 
     /// A step is about to act on a machine.
     fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<()>;

@@ -161,11 +161,15 @@ impl Limit<'_> {
     }
 }
 
-/// Whether the name of a server is a loopback address, with or without a port, or a Unix socket.
+/// Whether the name of a server is a Unix socket, `localhost` or a loopback address. A port or a
+/// prefix length may follow.
 fn is_loopback(server: &str) -> bool {
-    let address = server.parse().map(|it: SocketAddr| it.ip());
-    let address = address.or_else(|_| server.parse::<IpAddr>());
-    server.starts_with('/') || address.is_ok_and(|it| it.to_canonical().is_loopback())
+    let host = server.split('/').next().unwrap_or(server);
+    let address = host.parse().map(|it: SocketAddr| it.ip());
+    let address = address.or_else(|_| host.parse::<IpAddr>());
+    server.starts_with('/')
+        || host.split(':').next() == Some("localhost")
+        || address.is_ok_and(|it| it.to_canonical().is_loopback())
 }
 
 #[cfg(test)]
@@ -177,6 +181,9 @@ mod tests {
         for server in [
             "127.0.0.1",
             "127.0.0.2:6379",
+            "127.0.0.1/32",
+            "localhost",
+            "localhost:5432",
             "::1",
             "[::1]:6379",
             "[::ffff:127.0.0.1]:6379",
