@@ -34,6 +34,8 @@ steps:
         ctr --namespace k8s.io images tag --force "$intact" "${intact%-intact}"
   # kubeadm refuses to go on until master1 is Ready again.
   - expect: { nodes: ready, within: 3m }
+  # Even then, its kubelet may take a minute to notice new pods, and kubeadm gives a test pod only 15 s. This step waits for kubelet.
+  - delete-pod: { pods: name=sh-cgi, on: master1 }
   - upgrade: masters
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, members: 3, within: 1m }

@@ -194,7 +194,7 @@ mod full {
     #[test]
     fn a_failed_upgrade_cannot_go_on_while_the_image_is_damaged() {
         let reason = [
-            "step 8",
+            "step 9",
             "upgrade Kubernetes on master1",
             "kubeadm has tried to recover everything",
         ];
