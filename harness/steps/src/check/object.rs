@@ -208,10 +208,10 @@ fn pods_to_count(
     wanted: &Wanted,
     history: &History,
 ) -> Vec<DynamicObject> {
-    let dead_count = matches!(wanted, Wanted::Condition { status, .. } if status != "True");
+    let counts_dead_pods = matches!(wanted, Wanted::Condition { status, .. } if status != "True");
     pods.retain(|pod| {
         let pod = serde_json::from_value(json!(pod));
-        dead_count || !pod.is_ok_and(|pod| has_died_with_its_machine(&pod, history))
+        counts_dead_pods || !pod.is_ok_and(|pod| has_died_with_its_machine(&pod, history))
     });
     // A pod keeps running until kubelet learns of a change, such as its deletion.
     for pod in &mut pods {

@@ -296,7 +296,7 @@ impl OtherFaults for Active {
         self.any(machine, |fault| *fault == Verb::Wipe)
     }
 
-    fn hits(&self, machine: &MachineName, verb: &Verb, pods: Vec<Pod>) {
+    fn remember_hit(&self, machine: &MachineName, verb: &Verb, pods: Vec<Pod>) {
         self.known().hit.push((machine.clone(), verb.clone(), pods));
     }
 

@@ -121,7 +121,7 @@ async fn look_up(
     for pod in &here {
         arguments.push(argument(pod, **fault != Verb::Pause)?);
     }
-    tools.active.hits(machine, verb, here);
+    tools.active.remember_hit(machine, verb, here);
     Ok(arguments)
 }
 

@@ -68,7 +68,7 @@ pub(super) trait OtherFaults {
     fn wiped(&self, machine: &MachineName) -> bool;
 
     /// Remembers the pods that a fault hits. Their labels may change afterwards.
-    fn hits(&self, machine: &MachineName, verb: &Verb, pods: Vec<Pod>);
+    fn remember_hit(&self, machine: &MachineName, verb: &Verb, pods: Vec<Pod>);
 
     /// The pods that a fault hit when it was last injected.
     fn hit_by(&self, machine: &MachineName, verb: &Verb) -> Vec<Pod>;
