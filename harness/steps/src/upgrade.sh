@@ -28,9 +28,11 @@ skip_dns() {
 }
 
 # kubeadm gives up after a single failed request or a slow answer. Its documentation says to run it again then.
+# After a rollback, a second attempt would hide the failure, or replace its cause with a complaint about the state of the master.
 kubeadm_upgrade() {
-  until kubeadm upgrade "$@" "${options[@]}"; do
-    ((--attempts > 0)) || return 1
+  local log=/var/lib/quorate/next/kubeadm.log
+  until kubeadm upgrade "$@" "${options[@]}" 2>&1 | tee "$log"; do
+    if ((--attempts == 0)) || grep -qE 'tried to recover everything|rolled the state back' "$log"; then return 1; fi
     echo 'kubeadm failed: running it again'
     sleep 5
   done

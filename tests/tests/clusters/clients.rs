@@ -109,6 +109,13 @@ mod full {
             .run(&fixture("clients/starting-peer.yaml"), &[])
             .assert(Verdict::Broken)
             .assert_reason(&["step 10", "which was not cut off"]);
+        bench
+            .run(&fixture("clients/successor.yaml"), &[])
+            .assert(Verdict::Passed);
+        bench
+            .run(&fixture("clients/unfiltered-bridge.yaml"), &[])
+            .assert(Verdict::Broken)
+            .assert_reason(&["step 4", "still reaches"]);
         let run = bench.run(&fixture("clients/hidden-pods.yaml"), &[]);
         bench.down();
         run.assert(Verdict::Broken)

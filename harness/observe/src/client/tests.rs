@@ -269,6 +269,30 @@ async fn a_fast_client_logs_every_write_but_records_few_events() {
     assert!(std::fs::read_to_string(log).unwrap().lines().count() > 1900);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_loopback_address_is_not_recorded_as_the_name_of_a_primary() {
+    fn acknowledged_by(name: &str) -> (bool, Option<Outcome>) {
+        let primary = Some(name.to_owned());
+        (true, Some(Outcome::Acknowledged { primary }))
+    }
+    let cases: [(Behavior, _); 2] = [
+        (|_| acknowledged_by("db-1"), Some("db-1")),
+        (|_| acknowledged_by("127.0.0.1:40001"), None),
+    ];
+    for (behavior, expected) in cases {
+        let bench = Bench::new(&[store(&Numbers::default(), behavior)], 4);
+        let mut events = bench.recorder.follow();
+        bench.start().await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let mut events = std::iter::from_fn(|| events.try_recv().ok());
+        let server = events.find_map(|it| match &it.what {
+            EventKind::ClientWrite { server, .. } => Some(server.clone()),
+            _ => None,
+        });
+        assert_eq!(server.unwrap().as_deref(), expected);
+    }
+}
+
 /// A program whose answers to `write` and `read` are these commands.
 fn program(folder: &TempDir, write: &str, read: &str) -> Factory {
     let script = format!(

@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -224,7 +225,7 @@ impl Writer {
         let (kind, details) = describe(outcome);
         let details = details.map(str::to_owned);
         let (server, error) = match kind {
-            WriteOutcome::Acknowledged => (details, None),
+            WriteOutcome::Acknowledged => (details.filter(|it| !is_loopback(it)), None),
             _ => (None, details),
         };
         lock(&self.last_error).clone_from(&error);
@@ -254,10 +255,47 @@ fn describe(outcome: &Outcome) -> (WriteOutcome, Option<&str>) {
     }
 }
 
+/// Whether the name of a server is a Unix socket, `localhost` or a loopback address. A port or a
+/// prefix length may follow. Such a name says nothing: servers behind their own proxies share one,
+/// and one server has another in each tunnel.
+fn is_loopback(server: &str) -> bool {
+    let host = server.split('/').next().unwrap_or(server);
+    let address = host.parse().map(|it: SocketAddr| it.ip());
+    let address = address.or_else(|_| host.parse::<IpAddr>());
+    server.starts_with('/')
+        || host.split(':').next() == Some("localhost")
+        || address.is_ok_and(|it| it.to_canonical().is_loopback())
+}
+
 fn too_late(limit: Duration) -> String {
     format!("no answer within {}", format_duration(limit))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_spelling_of_a_loopback_address_is_recognized() {
+        for server in [
+            "127.0.0.1",
+            "127.0.0.2:6379",
+            "127.0.0.1/32",
+            "localhost",
+            "localhost:5432",
+            "::1",
+            "[::1]:6379",
+            "[::ffff:127.0.0.1]:6379",
+            "/run/redis.sock:0",
+        ] {
+            assert!(is_loopback(server), "{server}");
+        }
+        for server in ["10.244.1.5", "10.244.1.5:6379", "[fd00::1]:6379", "db-1"] {
+            assert!(!is_loopback(server), "{server}");
+        }
+    }
 }

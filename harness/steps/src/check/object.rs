@@ -160,64 +160,69 @@ impl ObjectHas {
                 self.discovered.get_or_init(|| kind)
             }
         };
-        let mut objects = kind.read(client, &self.namespace, &self.which).await?;
+        let objects = kind.read(client, &self.namespace, &self.which).await?;
         if objects.is_empty() {
             kind.require_namespace(client, &self.namespace).await?;
         }
-        if self.at_most.is_some() && kind.resource.kind == "Pod" {
-            objects = pods_to_count(objects, &self.wanted, &context.history);
-        }
-        Ok(self.judge_all(&objects, kind.resource.kind == "Secret"))
+        Ok(self.judge_all(objects, &kind.resource.kind, &context.history))
     }
 
-    fn judge_all(&self, objects: &[DynamicObject], are_secret: bool) -> Judgement {
-        let each = objects.iter().map(|object| {
+    fn judge_all(
+        &self,
+        mut objects: Vec<DynamicObject>,
+        kind: &str,
+        history: &History,
+    ) -> Judgement {
+        let judge = |object: &DynamicObject| {
             let name = format!("{}/{}", self.kind, object.name_any());
-            (self.wanted.judge(&name, &json!(object), are_secret), name)
-        });
-        if let Some(most) = self.at_most {
-            // If none may have it, only the labels can be shown to be right.
-            let proof = if most == 0 {
-                &Wanted::Create
-            } else {
-                &self.wanted
-            };
-            let matches = each
-                .clone()
-                .any(|(it, _)| most == 0 || it == Judgement::True);
-            if !self.has_matched.fetch_or(matches, Ordering::Relaxed) && !matches {
-                let reason = format!(
-                    "there have never been {} {proof}; if they come later, add `except: {{ during: start-up }}`",
-                    self.subject()
-                );
-                return Judgement::unknown(Obstacle::Quorate, reason);
+            (
+                self.wanted.judge(&name, &json!(object), kind == "Secret"),
+                name,
+            )
+        };
+        let Some(most) = self.at_most else {
+            if objects.is_empty() && self.wanted != Wanted::Delete {
+                return Judgement::False(format!("the API has no {}", self.subject()));
             }
-            return at_most(most as usize, each);
+            return Judgement::all(objects.iter().map(|it| judge(it).0));
+        };
+        if kind == "Pod" {
+            // A pod keeps running until kubelet learns of a change, such as its deletion.
+            for pod in &mut objects {
+                pod.metadata.generation = None;
+            }
         }
-        if objects.is_empty() && self.wanted != Wanted::Delete {
-            return Judgement::False(format!("the API has no {}", self.subject()));
+        // If none may have it, only the labels can be shown to be right.
+        let proof = if most == 0 {
+            &Wanted::Create
+        } else {
+            &self.wanted
+        };
+        let matches = objects
+            .iter()
+            .any(|it| most == 0 || judge(it).0 == Judgement::True);
+        if !self.has_matched.fetch_or(matches, Ordering::Relaxed) && !matches {
+            let reason = format!(
+                "there have never been {} {proof}; if they come later, add `except: {{ during: start-up }}`",
+                self.subject()
+            );
+            return Judgement::unknown(Obstacle::Quorate, reason);
         }
-        Judgement::all(each.map(|(judgement, _)| judgement))
+        if kind == "Pod" {
+            objects.retain(|pod| counts(pod, &self.wanted, history));
+        }
+        at_most(most as usize, objects.iter().map(judge))
     }
 }
 
-/// The pods that count, each with the last status that kubelet has reported. Of what the API says
-/// about a dead pod, only a condition that is not true can be believed, such as `Ready=False`.
-fn pods_to_count(
-    mut pods: Vec<DynamicObject>,
-    wanted: &Wanted,
-    history: &History,
-) -> Vec<DynamicObject> {
-    let counts_dead_pods = matches!(wanted, Wanted::Condition { status, .. } if status != "True");
-    pods.retain(|pod| {
-        let pod = serde_json::from_value(json!(pod));
-        counts_dead_pods || !pod.is_ok_and(|pod| has_died_with_its_machine(&pod, history))
-    });
-    // A pod keeps running until kubelet learns of a change, such as its deletion.
-    for pod in &mut pods {
-        pod.metadata.generation = None;
-    }
-    pods
+/// Whether `at-most` counts a pod. If the API is wrong to say that it runs, only a condition that
+/// is not true can be believed, such as `Ready=False`.
+fn counts(pod: &DynamicObject, wanted: &Wanted, history: &History) -> bool {
+    let is_believable = matches!(wanted, Wanted::Condition { status, .. } if status != "True");
+    let is_outdated = pod.data["status"]["phase"] == "Running"
+        && serde_json::from_value(json!(pod))
+            .is_ok_and(|pod| has_died_with_its_machine(&pod, history));
+    is_believable || !is_outdated
 }
 
 /// The API goes on reporting such a pod until its kubelet is back. Even then, its phase changes
@@ -323,7 +328,10 @@ mod tests {
                 has_matched: AtomicBool::default(),
             };
             let expected = Judgement::unless(problem.map(str::to_owned));
-            assert_eq!(check.judge_all(&[], false), expected);
+            assert_eq!(
+                check.judge_all(vec![], "Pod", &History::default()),
+                expected
+            );
         }
     }
 
@@ -409,7 +417,7 @@ mod tests {
                 let pods = vec![first, pod("b", "Running", 1)];
                 let problem = (!holds).then(|| "there are 2: pods/a, pods/b".to_owned());
                 assert_eq!(
-                    check.judge_all(&pods_to_count(pods, &check.wanted, &history), false),
+                    check.judge_all(pods, "Pod", &history),
                     Judgement::unless(problem)
                 );
             }
@@ -437,18 +445,40 @@ mod tests {
             let mut pod = pod("a", "Running", 1);
             pod.data["status"]["startTime"] = json!("2026-01-01T00:00:00Z");
             pod.data["status"][containers] = json!([container]);
-            let counted = pods_to_count(vec![pod], &Wanted::Create, &history);
-            assert_eq!(counted.len(), 1, "{container}");
+            assert!(counts(&pod, &Wanted::Create, &history), "{container}");
         }
     }
 
     #[test]
     fn a_dead_pod_counts_as_not_ready_but_never_as_ready() {
         let history = after_boot("2026-01-01T00:01:00Z");
-        for (wanted, count) in [("condition=Ready=False", 1), ("condition=Ready", 0)] {
+        for (wanted, expected) in [("condition=Ready=False", true), ("condition=Ready", false)] {
             let wanted = Wanted::parse(wanted).unwrap();
-            let counted = pods_to_count(vec![pod("a", "Running", 1)], &wanted, &history);
-            assert_eq!(counted.len(), count, "{wanted}");
+            let pod = pod("a", "Running", 1);
+            assert_eq!(counts(&pod, &wanted, &history), expected, "{wanted}");
+        }
+    }
+
+    #[test]
+    fn only_a_running_pod_can_die_with_its_machine() {
+        let history = after_boot("2026-01-01T00:01:00Z");
+        for phase in ["Pending", "Succeeded", "Failed"] {
+            assert!(
+                counts(&pod("a", phase, 1), &Wanted::Create, &history),
+                "{phase}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_dead_pod_shows_that_the_check_is_spelled_right() {
+        let history = after_boot("2026-01-01T00:01:00Z");
+        for most in [0, 1] {
+            let pods = vec![pod("a", "Running", 1)];
+            assert_eq!(
+                running(most).judge_all(pods, "Pod", &history),
+                Judgement::True
+            );
         }
     }
 
@@ -456,12 +486,10 @@ mod tests {
     fn a_count_proves_nothing_until_an_object_has_matched() {
         for (most, phase) in [(1, "Running"), (0, "Pending")] {
             let check = running(most);
-            assert!(matches!(check.judge_all(&[], false), Judgement::Unknown(_)));
-            assert_eq!(
-                check.judge_all(&[pod("a", phase, 1)], false),
-                Judgement::True
-            );
-            assert_eq!(check.judge_all(&[], false), Judgement::True);
+            let judge = |pods| check.judge_all(pods, "Pod", &History::default());
+            assert!(matches!(judge(vec![]), Judgement::Unknown(_)));
+            assert_eq!(judge(vec![pod("a", phase, 1)]), Judgement::True);
+            assert_eq!(judge(vec![]), Judgement::True);
         }
     }
 }

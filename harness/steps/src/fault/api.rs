@@ -106,6 +106,12 @@ pub(super) fn only(pod: &Pod) -> Preconditions {
     }
 }
 
+/// Whether the pod has ended for good. It stays in the API until somebody deletes it.
+pub(super) fn has_ended(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+    matches!(phase, Some("Succeeded" | "Failed"))
+}
+
 /// Whether kubelet runs the pod from a file, so that the API has only a copy.
 pub(super) fn is_static(pod: &Pod) -> bool {
     let annotations = pod.annotations();

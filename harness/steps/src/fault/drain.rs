@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::api::{EVICTION_TIMEOUT, PAUSE, beside, is_static, names, only};
+use super::api::{EVICTION_TIMEOUT, PAUSE, beside, has_ended, is_static, names, only};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::{FaultFields, Key, Shape};
@@ -154,8 +154,7 @@ async fn pods_to_evict(tools: &FaultTools<'_>, node: &Node) -> Result<Vec<Pod>> 
 
 /// Whether a drain evicts a pod. Quorate's own pods stay, because they observe the node.
 fn must_leave(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
-    !matches!(phase, Some("Succeeded" | "Failed"))
+    !has_ended(pod)
         && !is_static(pod)
         && controller(pod) != Some("DaemonSet")
         && pod.namespace().as_deref() != Some(probe::NAMESPACE)

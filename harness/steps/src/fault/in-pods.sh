@@ -86,9 +86,9 @@ answering() { # PEERS
 # The rules know a pod by its address. If the network replaces this pod's address on the way to other pods, it replaces theirs too.
 assert_address_is_kept() { # PEERS
   local translated
-  add_rule - "$chain" -d "$address" -p icmp -m conntrack --ctstate SNAT
+  add_rule - "$chain" -s "$1" -d "$address" -p icmp --icmp-type echo-reply -m conntrack --ctstate SNAT
   answering "$1" > /dev/null
-  translated=$(mangle - -L "$chain" 1 --verbose --numeric | awk '{ print $1 }')
+  translated=$(mangle - -L "$chain" --verbose --numeric | awk '/SNAT/ { packets += $1 } END { print packets }')
   [ "$translated" = 0 ] ||
     fail "the network plugin hides $name behind the address of its node, so \`partition\` cannot tell pods apart. Use \`block\` or \`isolate\`"
 }

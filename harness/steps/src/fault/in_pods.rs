@@ -12,6 +12,7 @@ use quorate_observe::probe::locate::RunningPod;
 use quorate_syntax::{Field, Problems, target, text_schema};
 use sha2::{Digest, Sha256};
 
+use super::api::{has_ended, is_static};
 use super::definition::{FaultSpec, Script, args};
 use super::error::{FaultError, Result};
 use super::key::{FaultFields, Specify};
@@ -127,7 +128,7 @@ async fn look_up(
 
 fn argument(pod: &Pod, is_about_network: bool) -> Result<String> {
     let name = pod.name_any();
-    if super::api::is_static(pod) {
+    if is_static(pod) {
         return Err(FaultError::Refused(format!(
             "{name} is a static pod: use a fault of its machine or its service"
         )));
@@ -155,7 +156,14 @@ async fn partition(
 ) -> Result<Vec<String>> {
     let own = addresses(on(tools.step_machines, pod::locate(tools, pods).await?));
     let (kind, peers) = match from {
-        Peers::Others => ("others", BTreeSet::from_iter(tools.others(machine))),
+        Peers::Others => {
+            // The rules cover all addresses. These are for the proof.
+            let mut neighbors = all_pods(tools).await?;
+            neighbors.retain(|pod| pod.machine == machine.as_str() && !pod.host_network);
+            let mut peers = addresses(neighbors);
+            peers.extend(tools.others(machine));
+            ("others", peers)
+        }
         Peers::Pods(peers) => {
             let peers = peer_pods(tools, peers).await?;
             if let Some(RunningPod { name, machine, .. }) = peers.iter().find(|it| it.host_network)
@@ -193,12 +201,7 @@ async fn machines_with_their_pods(
     if *from == Peers::OtherMasters {
         machines.retain(|it| !tools.step_machines.contains(it));
     }
-    let list = async |client| Ok(locate::all_pods(&client).await);
-    let pods = tools
-        .ask("list the pods", list)
-        .await?
-        .map_err(|doubt| FaultError::Refused(doubt.reason))?;
-    let mut all = addresses(on(&machines, pods));
+    let mut all = addresses(on(&machines, all_pods(tools).await?));
     all.extend(machines.iter().map(|it| tools.address(it).to_string()));
     all.extend(
         tools
@@ -221,12 +224,19 @@ async fn current_peers(
         _ => return Ok(Vec::new()),
     };
     // Asked second, so that a pod is never paired with a peer that came after its end.
-    let remaining = tools.remaining(&tools.active.hit_by(machine, verb)).await?;
+    let mut remaining = tools.remaining(&tools.active.hit_by(machine, verb)).await?;
+    remaining.retain(|pod| !has_ended(pod));
     let mut seen = Vec::from_iter(peers.clone());
     for uid in remaining.iter().filter_map(ResourceExt::uid) {
         seen.extend(peers.iter().map(|peer| format!("{peer}/{uid}")));
     }
     Ok(seen)
+}
+
+async fn all_pods(tools: &FaultTools<'_>) -> Result<Vec<RunningPod>> {
+    let look = async |client| Ok(locate::all_pods(&client).await);
+    let found = tools.ask("list the pods", look).await?;
+    found.map_err(|doubt| FaultError::Refused(doubt.reason))
 }
 
 async fn peer_pods(tools: &FaultTools<'_>, peers: &Selector) -> Result<Vec<RunningPod>> {

@@ -1,6 +1,5 @@
 //! The numbers and the evidence of `staleness-below` and `one-primary`.
 
-use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use quorate_model::event::names::STALENESS;
@@ -146,53 +145,8 @@ impl Limit<'_> {
             );
         }
         let mut writes = clients.iter().flat_map(|it| it.requests);
-        if writes
-            .clone()
-            .filter_map(|it| it.server.as_ref())
-            .any(|it| is_loopback(it))
-        {
-            return Some(
-                "the primary has a loopback address, as every server has behind its own proxy",
-            );
-        }
         writes
             .any(|it| it.ok && it.server.is_none())
-            .then_some("a client has not named the primary of a write, as in `ok db-1`")
-    }
-}
-
-/// Whether the name of a server is a Unix socket, `localhost` or a loopback address. A port or a
-/// prefix length may follow.
-fn is_loopback(server: &str) -> bool {
-    let host = server.split('/').next().unwrap_or(server);
-    let address = host.parse().map(|it: SocketAddr| it.ip());
-    let address = address.or_else(|_| host.parse::<IpAddr>());
-    server.starts_with('/')
-        || host.split(':').next() == Some("localhost")
-        || address.is_ok_and(|it| it.to_canonical().is_loopback())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_spelling_of_a_loopback_address_is_recognized() {
-        for server in [
-            "127.0.0.1",
-            "127.0.0.2:6379",
-            "127.0.0.1/32",
-            "localhost",
-            "localhost:5432",
-            "::1",
-            "[::1]:6379",
-            "[::ffff:127.0.0.1]:6379",
-            "/run/redis.sock:0",
-        ] {
-            assert!(is_loopback(server), "{server}");
-        }
-        for server in ["10.244.1.5", "10.244.1.5:6379", "[fd00::1]:6379", "db-1"] {
-            assert!(!is_loopback(server), "{server}");
-        }
+            .then_some("a client has not named the primary of a write, as in `ok db-1`; a loopback address is no name")
     }
 }
