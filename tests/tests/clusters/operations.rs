@@ -87,13 +87,23 @@ mod full {
     }
 
     #[test]
-    fn upgrading_a_master_before_the_previous_one_is_back_costs_etcd_its_quorum() {
+    fn kubeadm_refuses_to_upgrade_a_master_before_the_previous_one_is_back() {
         let bench = Bench::new(QUORATE);
         let run = bench.run(&fixture("upgrade-too-early.yaml"), &DOCKER);
+        let reason = [
+            "step 5",
+            "upgrade Kubernetes on master2",
+            "etcd cluster is not healthy",
+        ];
         run.assert(Verdict::Failed)
-            .assert_reason(&["the API did not answer"])
+            .assert_reason(&reason)
             .assert_clean(&bench);
-        run.assert_cause("a quorum needs 2");
+        run.assert_cause("stop-service etcd on master1");
+        let limits = run.summary().always;
+        assert!(
+            limits.iter().all(|it| it.violation.is_none()),
+            "{limits:#?}"
+        );
     }
 
     #[test]
