@@ -94,6 +94,19 @@ mod full {
     use super::*;
 
     #[test]
+    fn at_most_counts_a_dead_pod_as_stuck_but_not_as_running() {
+        let bench = Bench::new(QUORATE);
+        bench
+            .run(
+                &fixture("clients/stuck-pod.yaml"),
+                &["--provider", "docker"],
+            )
+            .assert(Verdict::Failed)
+            .assert_reason(&["step 7", "there are 1: pods/pinging-"])
+            .assert_clean(&bench);
+    }
+
+    #[test]
     fn a_partition_of_pods_has_no_hole_or_breaks_the_run() {
         let (bench, _registry) = with_redis();
         bench.up(&fixture("clients/topology.yaml"));

@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -255,16 +255,16 @@ fn describe(outcome: &Outcome) -> (WriteOutcome, Option<&str>) {
     }
 }
 
-/// Whether the name of a server is a Unix socket, `localhost` or a loopback address. A port or a
-/// prefix length may follow. Such a name says nothing: servers behind their own proxies share one,
-/// and one server has another in each tunnel.
+/// Whether the name of a server is a Unix socket, or has `localhost` or a loopback address in it.
+/// Such a name says nothing: servers behind their own proxies share one, and one server has another
+/// in each tunnel.
 fn is_loopback(server: &str) -> bool {
-    let host = server.split('/').next().unwrap_or(server);
-    let address = host.parse().map(|it: SocketAddr| it.ip());
-    let address = address.or_else(|_| host.parse::<IpAddr>());
+    let words = server.split(|it: char| !it.is_alphanumeric() && !".:-_".contains(it));
+    // A colon is part of an IPv6 address, or else it ends a host.
+    let mut hosts = words.flat_map(|word| word.split(':').chain([word]));
+    let is_local = |it: IpAddr| it.to_canonical().is_loopback();
     server.starts_with('/')
-        || host.split(':').next() == Some("localhost")
-        || address.is_ok_and(|it| it.to_canonical().is_loopback())
+        || hosts.any(|host| host == "localhost" || host.parse().is_ok_and(is_local))
 }
 
 fn too_late(limit: Duration) -> String {
@@ -291,10 +291,19 @@ mod tests {
             "[::1]:6379",
             "[::ffff:127.0.0.1]:6379",
             "/run/redis.sock:0",
+            "http://127.0.0.1:40001/",
+            "127.0.0.1 40001",
+            "('127.0.0.1', 40001)",
         ] {
             assert!(is_loopback(server), "{server}");
         }
-        for server in ["10.244.1.5", "10.244.1.5:6379", "[fd00::1]:6379", "db-1"] {
+        for server in [
+            "10.244.1.5",
+            "10.244.1.5:6379",
+            "[fd00::1]:6379",
+            "db-1",
+            "http://db-1:8008/",
+        ] {
             assert!(!is_loopback(server), "{server}");
         }
     }

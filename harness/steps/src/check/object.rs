@@ -209,20 +209,43 @@ impl ObjectHas {
             return Judgement::unknown(Obstacle::Quorate, reason);
         }
         if kind == "Pod" {
-            objects.retain(|pod| counts(pod, &self.wanted, history));
+            for pod in &mut objects {
+                if serde_json::from_value(json!(pod))
+                    .is_ok_and(|pod| has_died_with_its_machine(&pod, history))
+                {
+                    mark_as_dead(&mut pod.data["status"]);
+                }
+            }
         }
         at_most(most as usize, objects.iter().map(judge))
     }
 }
 
-/// Whether `at-most` counts a pod. If the API is wrong to say that it runs, only a condition that
-/// is not true can be believed, such as `Ready=False`.
-fn counts(pod: &DynamicObject, wanted: &Wanted, history: &History) -> bool {
-    let is_believable = matches!(wanted, Wanted::Condition { status, .. } if status != "True");
-    let is_outdated = pod.data["status"]["phase"] == "Running"
-        && serde_json::from_value(json!(pod))
-            .is_ok_and(|pod| has_died_with_its_machine(&pod, history));
-    is_believable || !is_outdated
+/// Corrects all that the status of a pod says about running and being ready.
+fn mark_as_dead(status: &mut Json) {
+    if status["phase"] == "Running" {
+        status["phase"] = json!("Unknown");
+    }
+    for condition in items(status, "conditions") {
+        if condition["type"] == "Ready" || condition["type"] == "ContainersReady" {
+            condition["status"] = json!("False");
+        }
+    }
+    for containers in ["initContainerStatuses", "containerStatuses"] {
+        for container in items(status, containers) {
+            if container["state"].get("running").is_some() {
+                container["state"] = json!({});
+                container["started"] = json!(false);
+                container["ready"] = json!(false);
+            }
+        }
+    }
+}
+
+/// The items of a list in an object, if it has one.
+fn items<'a>(object: &'a mut Json, list: &str) -> impl Iterator<Item = &'a mut Json> + use<'a> {
+    let list = object.get_mut(list).and_then(Json::as_array_mut);
+    list.into_iter().flatten()
 }
 
 /// The API goes on reporting such a pod until its kubelet is back. Even then, its phase changes
@@ -367,13 +390,19 @@ mod tests {
         }
     }
 
+    const RUNNING: &str = "jsonpath={.status.phase}=Running";
+
     fn running(at_most: u32) -> ObjectHas {
+        limit(at_most, RUNNING)
+    }
+
+    fn limit(at_most: u32, wanted: &str) -> ObjectHas {
         let (kind, which) = parse("pods app=job").unwrap();
         ObjectHas {
             kind,
             which,
             namespace: "shop".to_owned(),
-            wanted: Wanted::parse("jsonpath={.status.phase}=Running").unwrap(),
+            wanted: Wanted::parse(wanted).unwrap(),
             at_most: Some(at_most),
             discovered: OnceLock::new(),
             has_matched: AtomicBool::default(),
@@ -402,6 +431,12 @@ mod tests {
         history
     }
 
+    /// Whether a pod of the machine `a` counts, after a boot one minute past midnight.
+    fn counts(pod: &DynamicObject, wanted: &str) -> bool {
+        let history = after_boot("2026-01-01T00:01:00Z");
+        limit(0, wanted).judge_all(vec![pod.clone()], "Pod", &history) != Judgement::True
+    }
+
     #[test]
     fn a_deleted_pod_counts_unless_its_machine_has_booted_since_it_started() {
         let check = running(1);
@@ -426,7 +461,6 @@ mod tests {
 
     #[test]
     fn a_pod_counts_again_once_any_of_its_containers_has_started() {
-        let history = after_boot("2026-01-01T00:01:00Z");
         let since = json!({ "startedAt": "2026-01-01T00:02:00Z" });
         for (containers, container) in [
             (
@@ -445,28 +479,53 @@ mod tests {
             let mut pod = pod("a", "Running", 1);
             pod.data["status"]["startTime"] = json!("2026-01-01T00:00:00Z");
             pod.data["status"][containers] = json!([container]);
-            assert!(counts(&pod, &Wanted::Create, &history), "{container}");
+            assert!(counts(&pod, RUNNING), "{container}");
         }
     }
 
     #[test]
-    fn a_dead_pod_counts_as_not_ready_but_never_as_ready() {
-        let history = after_boot("2026-01-01T00:01:00Z");
-        for (wanted, expected) in [("condition=Ready=False", true), ("condition=Ready", false)] {
-            let wanted = Wanted::parse(wanted).unwrap();
-            let pod = pod("a", "Running", 1);
-            assert_eq!(counts(&pod, &wanted, &history), expected, "{wanted}");
+    fn a_dead_pod_counts_for_everything_but_running_and_being_ready() {
+        let mut pod = pod("a", "Running", 1);
+        pod.data["status"]["containerStatuses"][0]["ready"] = json!(true);
+        pod.data["status"]["conditions"] = json!([
+            { "type": "Ready", "status": "True" },
+            { "type": "ContainersReady", "status": "True" },
+            { "type": "DisruptionTarget", "status": "True" },
+        ]);
+        for wanted in [
+            "create",
+            "condition=Ready=False",
+            "condition=DisruptionTarget",
+            "jsonpath={.spec.nodeName}=a",
+        ] {
+            assert!(counts(&pod, wanted), "{wanted}");
+        }
+        for wanted in [
+            RUNNING,
+            "condition=Ready",
+            "condition=ContainersReady",
+            "jsonpath={.status.containerStatuses[0].ready}=true",
+            "jsonpath={.status.containerStatuses[0].state.running.startedAt}",
+        ] {
+            assert!(!counts(&pod, wanted), "{wanted}");
         }
     }
 
     #[test]
-    fn only_a_running_pod_can_die_with_its_machine() {
-        let history = after_boot("2026-01-01T00:01:00Z");
-        for phase in ["Pending", "Succeeded", "Failed"] {
-            assert!(
-                counts(&pod("a", phase, 1), &Wanted::Create, &history),
-                "{phase}"
-            );
+    fn a_pod_that_died_in_an_init_container_is_pending_and_runs_nothing() {
+        let mut pod = pod("a", "Pending", 1);
+        let status = &mut pod.data["status"];
+        status["initContainerStatuses"] = status["containerStatuses"].take();
+        assert!(counts(&pod, "jsonpath={.status.phase}=Pending"));
+        let runs = "jsonpath={.status.initContainerStatuses[0].state.running.startedAt}";
+        assert!(!counts(&pod, runs));
+    }
+
+    #[test]
+    fn a_finished_pod_keeps_its_phase_when_its_machine_dies() {
+        for phase in ["Succeeded", "Failed"] {
+            let wanted = format!("jsonpath={{.status.phase}}={phase}");
+            assert!(counts(&pod("a", phase, 1), &wanted), "{phase}");
         }
     }
 
