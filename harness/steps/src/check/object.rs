@@ -221,7 +221,7 @@ impl ObjectHas {
     }
 }
 
-/// Corrects all that the status of a pod says about running and being ready.
+/// Changes the status of a pod so that it is neither running nor ready.
 fn mark_as_dead(status: &mut Json) {
     if status["phase"] == "Running" {
         status["phase"] = json!("Unknown");
