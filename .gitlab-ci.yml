@@ -23,4 +23,4 @@ check:
     when: always
     expire_in: 30 days
     reports:
-      junit: target/nextest/ci/junit.xml
+      junit: target/nextest/*/junit.xml

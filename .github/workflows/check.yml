@@ -20,10 +20,12 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      # ci/offline needs a user namespace.
+      - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
       - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: tests
-          path: target/nextest/ci/junit.xml
+          path: target/nextest/*/junit.xml
           retention-days: 30

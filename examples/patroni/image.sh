@@ -15,7 +15,7 @@ apt-config dump | sed -n '/^Acquire::.*;$/p' > "$work/apt.conf"
 # Unpacking is much faster than installing, and all that these programs need is a user.
 # Half of the files are for compiling queries and for Debian's scripts in Perl.
 # shellcheck disable=SC2016 # mmdebstrap sets $1
-mmdebstrap --variant=extract --aptopt="$work/apt.conf" --include=patroni,postgresql-17,dash \
+mmdebstrap --mode=chrootless --variant=extract --aptopt="$work/apt.conf" --include=patroni,postgresql-17,dash \
   --extract-hook='cd "$1"
     echo postgres:x:999:999::/tmp:/usr/bin/sh > etc/passwd
     ln -sfn usr/bin bin; ln -sfn usr/lib lib; ln -sfn usr/lib64 lib64

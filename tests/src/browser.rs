@@ -48,6 +48,16 @@ pub const NARROW_PHONE: Screen = Screen {
     dark: false,
 };
 
+/// A temporary folder that the browser can use. A snap has its own /tmp, and cannot read hidden folders.
+pub fn readable_folder() -> TempDir {
+    if !crate::host::which("chromium").ends_with("snap/bin/chromium") {
+        return tempfile::tempdir().unwrap();
+    }
+    let common = std::env::home_dir().unwrap().join("snap/chromium/common");
+    std::fs::create_dir_all(&common).unwrap();
+    tempfile::tempdir_in(common).unwrap()
+}
+
 /// A browser with one tab.
 #[derive(Debug)]
 pub struct Browser {
@@ -63,7 +73,7 @@ pub struct Browser {
 impl Browser {
     /// Starts Chromium, which `./quickstart test` installs.
     pub fn start() -> Self {
-        let profile = tempfile::tempdir().unwrap();
+        let profile = readable_folder();
         let (commands, input) = std::io::pipe().unwrap();
         let (answers, answer_writer) = std::io::pipe().unwrap();
         let child = duct::cmd!(
@@ -80,6 +90,8 @@ impl Browser {
             "--disable-background-networking",
             "--disable-component-update",
             "--disable-sync",
+            // In spite of the options above, it would look up Google's servers.
+            "--host-resolver-rules=MAP * ~NOTFOUND",
             "--hide-scrollbars",
             "--remote-debugging-pipe",
             format!("--user-data-dir={}", profile.path().display()),

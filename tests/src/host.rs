@@ -32,6 +32,33 @@ pub fn output(program: &str, args: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// A command that runs as root. Its test needs [`Need::Root`](crate::needs::Need::Root).
+pub fn as_root(command: &[&str]) -> Expression {
+    if rustix::process::geteuid().is_root() {
+        return cmd(command[0], &command[1..]);
+    }
+    // Ignore a password that sudo remembers: it may expire during the test.
+    cmd(
+        "sudo",
+        [&["--non-interactive", "--reset-timestamp"], command].concat(),
+    )
+}
+
+/// The machines, networks and disks of a run that exist now, according to the provider's own tool.
+pub fn created_by(provider: &str, label: &str) -> Vec<String> {
+    match provider {
+        "docker" => containers_and_networks(label),
+        _ => Resources::of(provider, label).list(),
+    }
+}
+
+/// Whether a process is one of the servers that VirtualBox starts on demand. They inherit the
+/// environment of the first `VBoxManage`, but serve all of the user's machines, and end by themselves.
+pub(crate) fn is_virtualbox_server(command_line: &str) -> bool {
+    let program = Path::new(command_line.split(' ').next().unwrap_or_default());
+    program.ends_with("VBoxSVC") || program.ends_with("VBoxXPCOMIPCD")
+}
+
 /// The Docker containers and networks with the label of a run.
 pub fn containers_and_networks(label: &str) -> Vec<String> {
     let filter = format!("label=quorate.run={label}");
@@ -282,18 +309,12 @@ impl SmallDisk {
             .prefix("quorate-disk-")
             .tempdir()
             .unwrap();
-        let size = format!("size={mebibytes}m");
-        output(
-            "mount",
-            &[
-                "-t",
-                "tmpfs",
-                "-o",
-                &size,
-                "quorate-test",
-                folder.path().to_str().unwrap(),
-            ],
-        );
+        let user = rustix::process::geteuid().as_raw();
+        let options = format!("size={mebibytes}m,uid={user},mode=700");
+        let path = folder.path().to_str().unwrap();
+        as_root(&["mount", "-t", "tmpfs", "-o", &options, "quorate-test", path])
+            .run()
+            .unwrap();
         Self { folder }
     }
 
@@ -316,6 +337,10 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        let _ = capture(&cmd!("umount", "--lazy", self.folder.path()));
+        let _ = capture(&as_root(&[
+            "umount",
+            "--lazy",
+            self.folder().to_str().unwrap(),
+        ]));
     }
 }

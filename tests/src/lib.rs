@@ -1,7 +1,7 @@
 //! Helpers for end-to-end tests, which run the real `quorate` command.
 //!
-//! Each [`Bench`] has its own state folder, so a test only sees its own runs. If the test fails,
-//! the folder is kept. Tests do not sleep until a run reaches a phase: they follow its event log.
+//! Each [`Bench`] has its own state folder, or that of a [`shared`] cluster. If the test fails, the
+//! folder is kept. Tests do not sleep until a run reaches a phase: they follow its event log.
 
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
@@ -9,13 +9,18 @@ pub mod browser;
 pub mod contract;
 pub mod fake_run;
 pub mod host;
+pub mod needs;
 pub mod planted;
 pub mod registry;
+pub mod shared;
 pub mod terminal;
+pub mod timing;
 pub mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io::{BufRead, BufReader};
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -40,6 +45,10 @@ use tempfile::TempDir;
 const RUN_TIMEOUT: Duration = Duration::from_secs(35 * 60);
 /// How often to check a file or a process.
 const POLL: Duration = Duration::from_millis(50);
+/// What `quorate up` knows about its cluster, in the folder of the run that built it.
+const RECORD_OF_UP: &str = "credentials/up.json";
+/// What `quorate up` has printed, in the state folder.
+const OUTPUT_OF_UP: &str = "up.log";
 
 /// The root of the repository.
 pub fn workspace() -> PathBuf {
@@ -53,16 +62,33 @@ pub fn fixture(name: &str) -> PathBuf {
     workspace().join("tests/fixtures").join(name)
 }
 
+/// The folder that has the state folders of all tests.
+///
+/// It is not in /tmp: `./quickstart test` cleans all state folders that it finds, and in /tmp any user
+/// could create one.
+fn benches() -> PathBuf {
+    let folder = workspace()
+        .join(quorate_model::paths::state())
+        .join("tests");
+    std::fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&folder)
+        .unwrap();
+    folder
+}
+
+/// Waits for a future in a test that has no runtime.
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+    tokio::runtime::Runtime::new().unwrap().block_on(future)
+}
+
 /// A free network for something other than a run. No run uses it until the reservation is dropped.
 pub fn free_network() -> (Ipv4Net, Reservation) {
     let mut topology = load_topology(None, &LoadOptions::default()).unwrap();
     let host = Host::here();
     let docker = providers::by_name("docker").unwrap();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
-    let reservation = runtime.block_on(reserve_network(&host, docker.as_ref(), &mut topology));
+    let reservation = block_on(reserve_network(&host, docker.as_ref(), &mut topology));
     (topology.network, reservation.expect("a free network"))
 }
 
@@ -74,6 +100,8 @@ pub struct Bench {
     runner: Option<PathBuf>,
     temp: Option<TempDir>,
     state: PathBuf,
+    /// The runs that were in the state folder before this test.
+    earlier_runs: BTreeSet<PathBuf>,
     env: Vec<(OsString, OsString)>,
 
     _lock: MutexGuard<'static, ()>,
@@ -96,19 +124,9 @@ impl Bench {
             "the binary under test does not exist: {}",
             binary.display()
         );
-        // Not in /tmp: `./quickstart test` cleans all state folders that it finds, and in /tmp any
-        // user could create one.
-        let benches = workspace()
-            .join(quorate_model::paths::state())
-            .join("tests");
-        std::fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&benches)
-            .unwrap();
         let temp = tempfile::Builder::new()
             .prefix("test-")
-            .tempdir_in(benches)
+            .tempdir_in(benches())
             .unwrap();
         let state = temp.path().join("state");
         Self {
@@ -116,6 +134,7 @@ impl Bench {
             runner: None,
             temp: Some(temp),
             state,
+            earlier_runs: BTreeSet::new(),
             env: Vec::new(),
 
             _lock: lock,
@@ -141,6 +160,7 @@ impl Bench {
     #[must_use]
     pub fn state_in(mut self, state: impl Into<PathBuf>) -> Self {
         self.state = state.into();
+        self.earlier_runs = runs(&self.state);
         self
     }
 
@@ -180,19 +200,37 @@ impl Bench {
     /// Runs `quorate up` on containers.
     #[track_caller]
     pub fn up(&self, file: &Path) -> String {
-        self.succeed(&["up", file.to_str().unwrap(), "--provider", "docker"])
+        let printed = self.succeed(&["up", file.to_str().unwrap(), "--provider", "docker"]);
+        std::fs::write(self.state.join(OUTPUT_OF_UP), &printed).unwrap();
+        printed
+    }
+
+    /// What [`Self::up`] has printed, perhaps for an earlier test.
+    pub fn output_of_up(&self) -> String {
+        std::fs::read_to_string(self.state.join(OUTPUT_OF_UP)).unwrap()
+    }
+
+    /// The folder of the run that built the cluster of `quorate up`, while that is up.
+    pub fn standing(&self) -> Option<PathBuf> {
+        let mut runs = runs(&self.state).into_iter();
+        runs.rfind(|it| it.join(RECORD_OF_UP).exists())
+    }
+
+    /// The network of the cluster that is up.
+    pub fn network(&self) -> Ipv4Net {
+        let record = std::fs::read(self.standing().unwrap().join(RECORD_OF_UP)).unwrap();
+        let record: serde_json::Value = serde_json::from_slice(&record).unwrap();
+        record["network"].as_str().unwrap().parse().unwrap()
     }
 
     /// Runs `quorate down`, and asserts that nothing is left.
     #[track_caller]
     pub fn down(&self) {
+        let label = label(&self.standing().unwrap());
         self.succeed(&["down"]);
         self.wait_for_processes(Duration::from_secs(10));
         assert!(self.ls().starts_with("nothing"), "{}", self.ls());
-        assert_eq!(
-            host::containers_and_networks(&label(&self.runs()[0])),
-            [""; 0]
-        );
+        assert_eq!(host::containers_and_networks(&label), [""; 0]);
     }
 
     /// The output of `quorate runs --machines`.
@@ -210,6 +248,7 @@ impl Bench {
         let processes = host::processes_with(&format!("QUORATE_STATE={}", self.state.display()));
         processes
             .into_iter()
+            .filter(|(_, command_line)| !host::is_virtualbox_server(command_line))
             .map(|(process, command_line)| format!("{process}: {command_line}"))
             .collect()
     }
@@ -319,6 +358,11 @@ impl Bench {
 
 impl Drop for Bench {
     fn drop(&mut self) {
+        for run in runs(&self.state).difference(&self.earlier_runs) {
+            if let Ok(log) = read_log(&run.join("events.jsonl")) {
+                timing::record_run(&log.events);
+            }
+        }
         if !std::thread::panicking() {
             return;
         }
@@ -366,20 +410,25 @@ impl Running<'_> {
         self.folder.clone().unwrap()
     }
 
-    /// The label of the run's containers and networks.
+    /// The label of the containers and networks that the run uses.
     pub fn label(&mut self) -> String {
-        label(&self.folder())
+        label(&self.bench.standing().unwrap_or_else(|| self.folder()))
     }
 
     /// Waits for an event.
     pub fn wait_for_event(&mut self, description: &str, matches: impl Fn(&EventKind) -> bool) {
-        let log = self.folder().join("events.jsonl");
+        let mut log = BufReader::new(File::open(self.folder().join("events.jsonl")).unwrap());
+        // The run may be in the middle of a line.
+        let mut line = Vec::new();
         self.wait_for(description, move || {
-            let log = read_log(&log).ok()?;
-            log.events
-                .iter()
-                .any(|event| matches(&event.what))
-                .then_some(())
+            while log.read_until(b'\n', &mut line).is_ok() && line.ends_with(b"\n") {
+                let event: Event = serde_json::from_slice(&line).unwrap();
+                if matches(&event.what) {
+                    return Some(());
+                }
+                line.clear();
+            }
+            None
         });
     }
 
@@ -631,12 +680,13 @@ impl Finished {
         }
     }
 
-    /// Asserts that the run left nothing on the host except its evidence.
+    /// Asserts that the run left nothing on the host except its evidence. A cluster that is up may
+    /// stay, but without faults.
     pub fn assert_clean(&self, bench: &Bench) {
-        self.assert_no_processes(bench);
         let label = label(self.folder());
+        let left = self.provider().map(|it| host::created_by(it, &label));
         assert_eq!(
-            host::containers_and_networks(&label),
+            left.unwrap_or_default(),
             Vec::<String>::new(),
             "left behind{}",
             self.details()
@@ -649,11 +699,25 @@ impl Finished {
             self.details()
         );
         let listed = bench.ls();
+        let is_clean = if bench.standing().is_some() {
+            !listed.contains("active fault")
+        } else {
+            self.assert_no_processes(bench);
+            listed.starts_with("nothing")
+        };
         assert!(
-            listed.starts_with("nothing"),
+            is_clean,
             "quorate runs --machines lists\n{listed}{}",
             self.details()
         );
+    }
+
+    /// The provider of its machines, if it has chosen one.
+    fn provider(&self) -> Option<&str> {
+        self.events.iter().find_map(|event| match &event.what {
+            EventKind::Provider(provider) => Some(provider.name.as_str()),
+            _ => None,
+        })
     }
 
     fn assert_no_processes(&self, bench: &Bench) {

@@ -28,8 +28,13 @@ impl Registry {
         Self::start_with(&json!(null))
     }
 
-    /// Starts an empty registry with this `auth` in its configuration.
-    pub fn start_with(auth: &serde_json::Value) -> Self {
+    /// Starts an empty registry that only `ada` may use, with the password `secret`.
+    pub fn start_private() -> Self {
+        let path = crate::fixture("images/htpasswd");
+        Self::start_with(&json!({ "htpasswd": { "realm": "test", "path": path } }))
+    }
+
+    fn start_with(auth: &serde_json::Value) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr();
         let address = free.unwrap().to_string();

@@ -1,4 +1,4 @@
-//! Tests that need a provider: which of them run on this host, which are ignored, and which fail.
+//! Tests that not every host can run: which of them run here, which are skipped, and which fail.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,35 @@ use quorate_machines::machine::host::Host;
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::providers;
 use quorate_machines::process::is_on_path;
+
+use crate::needs::Need;
+
+/// A test that is skipped if this host does not meet one of its needs.
+pub fn needing(needs: &[Need], name: &str, test: impl FnOnce() + Send + 'static) -> Trial {
+    if !is_selected()
+        && let Some(problem) = needs.iter().find_map(|it| it.problem())
+    {
+        return skipped(name.to_owned(), &problem);
+    }
+    Trial::test(name, || {
+        test();
+        Ok(())
+    })
+}
+
+/// Whether nextest has started this process for a test that it has found able to run. Examining the
+/// host again would take seconds.
+pub fn is_selected() -> bool {
+    // The name of a skipped test begins with the reason in brackets.
+    std::env::var("NEXTEST_TEST_NAME").is_ok_and(|name| !name.starts_with('['))
+}
+
+/// The value of `QUORATE_PROVIDER`.
+pub(crate) fn requested_provider() -> Option<String> {
+    std::env::var("QUORATE_PROVIDER")
+        .ok()
+        .filter(|name| !name.is_empty())
+}
 
 /// Why a provider does not work on this host.
 pub async fn problem(provider: &dyn Provider) -> Option<String> {
@@ -35,12 +64,9 @@ impl ProviderTests {
     pub fn from_env() -> Self {
         let mut arguments = Arguments::from_args();
         arguments.test_threads.get_or_insert(1);
-        let requested = std::env::var("QUORATE_PROVIDER")
-            .ok()
-            .filter(|name| !name.is_empty());
         Self {
             arguments,
-            requested,
+            requested: requested_provider(),
             trials: Vec::new(),
             ignored_because: BTreeSet::new(),
         }
@@ -70,11 +96,7 @@ impl ProviderTests {
             (Some(problem), None) => problem,
         };
         let reason = format!("{provider}: {reason}");
-        self.trials.push(
-            failing(name, reason.clone())
-                .with_kind(&reason)
-                .with_ignored_flag(true),
-        );
+        self.trials.push(skipped(name, &reason));
         self.ignored_because.insert(reason);
     }
 
@@ -105,4 +127,12 @@ impl ProviderTests {
 
 fn failing(name: String, reason: String) -> Trial {
     Trial::test(name, move || Err(reason.into()))
+}
+
+/// A test that is ignored, and fails with the reason if somebody runs it anyway.
+fn skipped(name: String, reason: &str) -> Trial {
+    let summary = reason.lines().next().unwrap_or_default();
+    failing(name, reason.to_owned())
+        .with_kind(summary)
+        .with_ignored_flag(true)
 }

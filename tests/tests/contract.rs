@@ -6,12 +6,10 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
-use std::future::Future;
-
 use libtest_mimic::Failed;
 use quorate_machines::machine::providers;
 use quorate_scenarios::trials::ProviderTests;
-use quorate_scenarios::{contract, trials};
+use quorate_scenarios::{block_on, contract, trials};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -60,8 +58,4 @@ fn cancelled_by_signals() -> CancellationToken {
         });
     }
     cancel
-}
-
-fn block_on(test: impl Future<Output = Result<(), Failed>>) -> Result<(), Failed> {
-    tokio::runtime::Runtime::new().unwrap().block_on(test)
 }

@@ -27,7 +27,7 @@ async fn main() {
         let provider_problem = trials::problem(provider.as_ref()).await;
         for file in scenarios() {
             let problem = match &provider_problem {
-                None => unsupported(provider.as_ref(), &file).await,
+                None if !trials::is_selected() => unsupported(provider.as_ref(), &file).await,
                 known => known.clone(),
             };
             let name = file.file_stem().unwrap().to_string_lossy().into_owned();

@@ -7,14 +7,14 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Arguments, Failed};
 use quorate_machines::machine::power::Switch;
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::site::{Site, VmBox};
 use quorate_machines::machine::{MachineError, providers};
-use quorate_machines::process::is_on_path;
 use quorate_model::State;
-use quorate_scenarios::host;
+use quorate_scenarios::needs::Need;
+use quorate_scenarios::{block_on, host, trials};
 use tempfile::TempDir;
 
 const TOOL: &str = "VBoxManage";
@@ -31,16 +31,7 @@ const USAGE_ERRORS: [&str; 5] = [
 
 fn main() {
     let name = "vboxmanage_accepts_all_calls_and_quorate_understands_its_output";
-    let trial = if is_on_path(TOOL) {
-        Trial::test(name, || {
-            tokio::runtime::Runtime::new().unwrap().block_on(test())
-        })
-    } else {
-        let reason = "VBoxManage is not on the PATH: install it with ci/real-vboxmanage exec";
-        Trial::test(name, move || Err(reason.into()))
-            .with_kind(reason)
-            .with_ignored_flag(true)
-    };
+    let trial = trials::needing(&[Need::VBoxManage], name, || block_on(test()).unwrap());
     libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit();
 }
 
@@ -91,7 +82,13 @@ async fn test() -> Result<(), Failed> {
     let vm = Vm::create();
     test_state_and_cable(provider.as_ref(), &vm).await?;
     test_calls_for_running_machines(provider.as_ref(), &vm).await?;
-    test_removal(provider.as_ref(), &vm).await
+    let left = || host::created_by("virtualbox", &vm.site.prefix());
+    check(
+        left() == [vm.name.as_str()],
+        "tests must notice a machine that is left",
+    )?;
+    test_removal(provider.as_ref(), &vm).await?;
+    check(left().is_empty(), "tests must notice that it is gone")
 }
 
 async fn test_state_and_cable(provider: &dyn Provider, vm: &Vm) -> Result<(), Failed> {

@@ -3,20 +3,23 @@
 
 #![allow(clippy::print_stderr)]
 
+use std::cell::Cell;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{ObjectMeta, PostParams};
-use quorate::{Check, Cluster, Fault, Target, Writes};
+use quorate::{Check, Cluster, Fault, Requests, Target, Writes};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let name = std::env::args().nth(2).unwrap_or_default();
-    let test = quorate::test("single").always(Writes::to_api().none_lost());
+    let test = quorate::test("single")
+        .always(Requests::api().outage_below(MINUTE))
+        .always(Writes::to_api().none_lost());
     let ended = test.run(async |cluster| {
         create_the_only_config_map(&cluster).await?;
         let fault = cluster
@@ -27,6 +30,7 @@ async fn main() -> ExitCode {
                 // This blocks the test's runtime, but not the observers.
                 std::thread::sleep(Duration::from_secs(3));
                 fault.revert().await?;
+                succeed_at_the_second_attempt(&cluster).await?;
                 cluster.expect(Check::etcd_healthy(), MINUTE).await
             }
             "panics" => panic!("no widget"),
@@ -44,6 +48,20 @@ async fn main() -> ExitCode {
             error.verdict().exit_code().into()
         }
     }
+}
+
+async fn succeed_at_the_second_attempt(cluster: &Cluster) -> quorate::Result {
+    let has_tried = Cell::new(false);
+    let attempt = async || -> quorate::Result {
+        if has_tried.replace(true) {
+            Ok(())
+        } else {
+            Err("not yet".into())
+        }
+    };
+    cluster
+        .eventually("a second attempt", MINUTE, attempt)
+        .await
 }
 
 /// Fails if the test sees the ConfigMap of an earlier one.

@@ -1,17 +1,19 @@
-//! Watches the application `sh-cgi` while the cluster is broken, as its users would.
+//! Watches an application while the cluster is broken, as its users would.
 
 use std::io::{self, Write};
-use std::net::{SocketAddr, TcpStream, UdpSocket};
+use std::net::{SocketAddr, TcpStream};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use ipnet::Ipv4Net;
 use quorate_model::event::Verdict;
-use quorate_scenarios::{Bench, fixture, free_network};
+use quorate_scenarios::{Bench, fixture};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
-const DOCKER: [&str; 2] = ["--provider", "docker"];
+crate::case::cases! {
+    Ci, Workers: outages_are_reported_as_users_outside_and_in_pods_see_them;
+}
+
 /// How long the test's own client waits for a connection, and then for an answer.
 const PATIENCE: Duration = Duration::from_secs(3);
 
@@ -24,10 +26,10 @@ struct Request {
     ok: bool,
 }
 
-/// Sends master1 five requests a second until it is stopped. To start curl as often would cost a
+/// Sends worker1 five requests a second until it is stopped. To start curl as often would cost a
 /// tenth of a core, which the cluster needs.
 fn requests(network: Ipv4Net, stopped: &AtomicBool) -> Vec<Request> {
-    let server = SocketAddr::from((network.hosts().nth(9).unwrap(), 30080));
+    let server = SocketAddr::from((network.hosts().nth(59).unwrap(), 30082));
     let begun = Instant::now();
     let now = move || begun.elapsed().as_secs_f64();
     let request = move || {
@@ -45,19 +47,11 @@ fn requests(network: Ipv4Net, stopped: &AtomicBool) -> Vec<Request> {
     std::thread::scope(|scope| {
         let mut threads = Vec::new();
         while !stopped.load(Ordering::Relaxed) {
-            if exists(network) {
-                threads.push(scope.spawn(request));
-            }
+            threads.push(scope.spawn(request));
             std::thread::sleep(Duration::from_millis(200));
         }
         threads.into_iter().map(|it| it.join().unwrap()).collect()
     })
-}
-
-/// Whether this host has the first address of the network. If not, requests into it would leave the
-/// host by its default route.
-fn exists(network: Ipv4Net) -> bool {
-    UdpSocket::bind((network.hosts().next().unwrap(), 0)).is_ok()
 }
 
 fn get(mut connection: TcpStream) -> io::Result<String> {
@@ -88,22 +82,17 @@ fn longest_outage(requests: &[Request]) -> RangeInclusive<f64> {
         .expect("the test's client saw no outage that ended")
 }
 
-#[test]
-fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
-    let bench = Bench::new(QUORATE);
-    let (network, _reservation) = free_network();
+fn outages_are_reported_as_users_outside_and_in_pods_see_them(bench: Bench) {
+    let network = bench.network();
     let stopped = AtomicBool::new(false);
     let (run, requests) = std::thread::scope(|scope| {
         let user = scope.spawn(|| requests(network, &stopped));
-        let run = bench.run(
-            &fixture("app-outage.yaml"),
-            &[&DOCKER[..], &["--network", &network.to_string()]].concat(),
-        );
+        let run = bench.run(&fixture("app-outage.yaml"), &[]);
         stopped.store(true, Ordering::Relaxed);
         (run, user.join().unwrap())
     });
     let reason = [
-        "http://master1:30080/ from a pod on master3 did not work for",
+        "http://worker1:30082/ from a pod on worker2 did not work for",
         "(limit 30s)",
     ];
     run.assert(Verdict::Failed)
@@ -117,21 +106,21 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them() {
             .find(|app| app.name == name && app.requests.samples > 100);
         app.unwrap().requests.longest_outage
     };
-    let reported = outage("http://master1:30080/");
+    let reported = outage("http://worker1:30082/");
     assert!(reported > 10.0, "{reported}");
     assert!(
-        outage("master1:30080 from a pod on master3") > 25.0,
+        outage("worker1:30082 from a pod on worker2") > 25.0,
         "{:?}",
         summary.apps
     );
-    // The other two API servers answer all the time.
+    // Only the way to worker1 is cut.
     assert!(
-        outage("the API from a pod on master3") < 25.0,
+        outage("the API from a pod on worker2") < 25.0,
         "{:?}",
         summary.apps
     );
     assert!(
-        outage("the lookup of 127.0.0.1 from a pod on master3") < 5.0,
+        outage("the lookup of 127.0.0.1 from a pod on worker2") < 5.0,
         "{:?}",
         summary.apps
     );

@@ -1,31 +1,32 @@
 //! Other balancers than the default one: an HAProxy configuration that was written for another
 //! cluster, and kube-vip.
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
-
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
-#[test]
-fn a_configuration_for_another_cluster_works_unchanged() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(
-        &fixture("haproxy-of-another-cluster.yaml"),
-        &["--provider", "docker"],
-    );
-    run.assert(Verdict::Passed).assert_clean(&bench);
-    let behavior = "haproxy-of-another-cluster.cfg: balance leastconn";
-    assert!(
-        run.output.contains(behavior),
-        "the run does not say what the file does{}",
-        run.details()
-    );
+crate::case::cases! {
+    Ci, Company: a_configuration_for_another_cluster_works_unchanged;
+    Lifecycle, OwnLarge, KubeVip: kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends;
+    Ci, OwnSmall: nginx_and_keepalived_of_another_cluster_work_unchanged;
+    Ci, Separate: a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason;
+    Lifecycle, OwnLarge: keepalived_checks_its_file_and_the_error_names_the_users_line;
+    Lifecycle, OwnLarge: a_script_that_needs_another_host_breaks_the_run;
+    Lifecycle, OwnLarge: keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server;
+    Lifecycle, OwnLarge: keepalived_alone_passes_if_it_watches_the_api_server;
+    Lifecycle, OwnLarge: a_worker_whose_balancer_knows_one_master_loses_the_api_with_it;
 }
 
-#[test]
-#[ignore = "needs the kube-vip program: set QUORATE_TEST_KUBE_VIP to its absolute path"]
-fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends() {
-    let bench = Bench::new(QUORATE);
+fn a_configuration_for_another_cluster_works_unchanged(bench: Bench) {
+    let run = bench.run(&fixture("haproxy-of-another-cluster.yaml"), &[]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
+    let behavior = "haproxy-of-another-cluster.cfg: balance leastconn";
+    let printed = bench.output_of_up();
+    assert!(printed.contains(behavior), "{printed}");
+}
+
+fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends(
+    bench: Bench,
+) {
     let program = std::env::var("QUORATE_TEST_KUBE_VIP").unwrap();
     std::fs::copy(program, bench.folder().join("kube-vip")).unwrap();
     let shipped =
@@ -73,15 +74,10 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
 }
 
 fn run(bench: &Bench, name: &str) -> Finished {
-    bench.run(
-        &fixture(&format!("balancers/{name}")),
-        &["--provider", "docker"],
-    )
+    bench.run(&fixture(&format!("balancers/{name}")), &[])
 }
 
-#[test]
-fn nginx_and_keepalived_of_another_cluster_work_unchanged() {
-    let bench = Bench::new(QUORATE);
+fn nginx_and_keepalived_of_another_cluster_work_unchanged(bench: Bench) {
     run(&bench, "own-files.yaml")
         .assert(Verdict::Passed)
         .assert_clean(&bench);
@@ -99,12 +95,10 @@ fn two_balancers(bench: &Bench, name: &str) -> Finished {
         shipped.unwrap().replace("stacked-3-vip", topology),
     )
     .unwrap();
-    bench.run(&scenario, &["--provider", "docker"])
+    bench.run(&scenario, &[])
 }
 
-#[test]
-fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason() {
-    let bench = Bench::new(QUORATE);
+fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason(bench: Bench) {
     let run = run(&bench, "unwatched.yaml");
     run.assert(Verdict::Failed).assert_clean(&bench);
     run.assert_cause("stop-service haproxy");
@@ -112,64 +106,41 @@ fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason() {
     assert!(run.output.contains(reason), "{}", run.details());
 }
 
-/// Only `--profile full` runs these tests.
-mod full {
-    use super::*;
+fn keepalived_checks_its_file_and_the_error_names_the_users_line(bench: Bench) {
+    two_balancers(&bench, "mistaken.conf")
+        .assert(Verdict::Broken)
+        .assert_reason(&["keepalived.conf:5)", "VRID '300' not valid"])
+        .assert_clean(&bench);
+}
 
-    #[test]
-    fn keepalived_checks_its_file_and_the_error_names_the_users_line() {
-        let bench = Bench::new(QUORATE);
-        two_balancers(&bench, "mistaken.conf")
-            .assert(Verdict::Broken)
-            .assert_reason(&["keepalived.conf:5)", "VRID '300' not valid"])
-            .assert_clean(&bench);
-    }
+fn a_script_that_needs_another_host_breaks_the_run(bench: Bench) {
+    two_balancers(&bench, "foreign-host.conf")
+        .assert(Verdict::Broken)
+        .assert_reason(&["fails although nothing is broken", "theirs.invalid"])
+        .assert_clean(&bench);
+}
 
-    #[test]
-    fn a_script_that_needs_another_host_breaks_the_run() {
-        let bench = Bench::new(QUORATE);
-        two_balancers(&bench, "foreign-host.conf")
-            .assert(Verdict::Broken)
-            .assert_reason(&["fails although nothing is broken", "theirs.invalid"])
-            .assert_clean(&bench);
-    }
+fn keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server(bench: Bench) {
+    let run = run(&bench, "keepalived-alone.yaml");
+    run.assert(Verdict::Failed).assert_clean(&bench);
+    let reason = "kept the virtual address, because keepalived does not watch the API server";
+    assert!(run.output.contains(reason), "{}", run.details());
+}
 
-    #[test]
-    fn a_keepalived_that_watches_haproxy_passes() {
-        let bench = Bench::new(QUORATE);
-        two_balancers(&bench, "watching.conf")
-            .assert(Verdict::Passed)
-            .assert_clean(&bench);
-    }
+fn keepalived_alone_passes_if_it_watches_the_api_server(bench: Bench) {
+    let [scenario, file] = ["scenario.yaml", "watching.conf"].map(|it| bench.folder().join(it));
+    std::fs::copy(fixture("balancers/watching-api.conf"), file).unwrap();
+    let text = std::fs::read_to_string(fixture("balancers/keepalived-alone.yaml")).unwrap();
+    std::fs::write(&scenario, text.replace("unwatched", "watching")).unwrap();
+    bench
+        .run(&scenario, &[])
+        .assert(Verdict::Passed)
+        .assert_clean(&bench);
+}
 
-    #[test]
-    fn keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server() {
-        let bench = Bench::new(QUORATE);
-        let run = run(&bench, "keepalived-alone.yaml");
-        run.assert(Verdict::Failed).assert_clean(&bench);
-        let reason = "kept the virtual address, because keepalived does not watch the API server";
-        assert!(run.output.contains(reason), "{}", run.details());
-    }
-
-    #[test]
-    fn keepalived_alone_passes_if_it_watches_the_api_server() {
-        let bench = Bench::new(QUORATE);
-        let [scenario, file] = ["scenario.yaml", "watching.conf"].map(|it| bench.folder().join(it));
-        std::fs::copy(fixture("balancers/watching-api.conf"), file).unwrap();
-        let text = std::fs::read_to_string(fixture("balancers/keepalived-alone.yaml")).unwrap();
-        std::fs::write(&scenario, text.replace("unwatched", "watching")).unwrap();
-        bench
-            .run(&scenario, &["--provider", "docker"])
-            .assert(Verdict::Passed)
-            .assert_clean(&bench);
-    }
-
-    #[test]
-    fn a_worker_whose_balancer_knows_one_master_loses_the_api_with_it() {
-        let bench = Bench::new(QUORATE);
-        run(&bench, "worker-knows-one-master.yaml")
-            .assert(Verdict::Failed)
-            .assert_reason(&["the API through the balancer on worker"])
-            .assert_clean(&bench);
-    }
+fn a_worker_whose_balancer_knows_one_master_loses_the_api_with_it(bench: Bench) {
+    run(&bench, "worker-knows-one-master.yaml")
+        .assert(Verdict::Failed)
+        .assert_reason(&["the API through the balancer on worker"])
+        .assert_clean(&bench);
 }

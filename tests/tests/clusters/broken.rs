@@ -8,10 +8,19 @@ use quorate_scenarios::host::{Foreign, SmallDisk};
 use quorate_scenarios::{Bench, fixture, free_network, host, label};
 use rustix::process::Signal;
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Quick, OwnSmall: without_a_docker_daemon_the_fix_is_to_start_it;
+    Quick, OwnSmall: without_vagrant_the_fix_is_to_install_it;
+    Quick, OwnSmall: haproxy_errors_in_a_template_are_shown;
+    Quick, OwnSmall: a_chosen_network_in_use_is_reported_and_not_removed;
+    Quick, OwnSmall: runs_that_start_at_the_same_time_use_different_networks;
+    Quick, OwnSmall: if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept;
+    Quick, OwnSmall: if_vagrant_fails_halfway_the_created_machines_are_removed;
+    Quick, OwnSmall, Root: a_full_disk_ends_the_run_but_machines_are_still_removed;
+}
 
 fn assert_broken(bench: &Bench, reason: &[&str]) {
-    let run = bench.run(&fixture("hold.yaml"), &["--provider", "docker"]);
+    let run = bench.run(&fixture("hold-single.yaml"), &[]);
     run.assert(Verdict::Broken)
         .assert_reason(reason)
         .assert_clean(bench);
@@ -22,9 +31,7 @@ fn assert_broken(bench: &Bench, reason: &[&str]) {
     );
 }
 
-#[test]
-fn without_a_docker_daemon_the_fix_is_to_start_it() {
-    let bench = Bench::new(QUORATE);
+fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
     let missing_socket = format!("unix://{}", bench.folder().join("missing.sock").display());
     assert_broken(
         &bench.env("DOCKER_HOST", missing_socket),
@@ -32,9 +39,7 @@ fn without_a_docker_daemon_the_fix_is_to_start_it() {
     );
 }
 
-#[test]
-fn without_vagrant_the_fix_is_to_install_it() {
-    let bench = Bench::new(QUORATE);
+fn without_vagrant_the_fix_is_to_install_it(bench: Bench) {
     let path = host::path_without(bench.folder(), "vagrant");
     assert_broken(
         &bench.env("PATH", path),
@@ -42,10 +47,8 @@ fn without_vagrant_the_fix_is_to_install_it() {
     );
 }
 
-#[test]
-fn haproxy_errors_in_a_template_are_shown() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("haproxy-refuses.yaml"), &["--provider", "docker"]);
+fn haproxy_errors_in_a_template_are_shown(bench: Bench) {
+    let run = bench.run(&fixture("haproxy-refuses.yaml"), &[]);
     let reason = [
         "start the balancer on balancer",
         "haproxy-refuses.cfg:6",
@@ -56,24 +59,11 @@ fn haproxy_errors_in_a_template_are_shown() {
         .assert_clean(&bench);
 }
 
-#[test]
-fn an_unknown_provider_gets_a_list_of_known_ones() {
-    let bench = Bench::new(QUORATE);
-    let output = bench.quorate(&["run", "kill-one-master", "--provider", "dokcer"]);
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{errors}");
-    for text in ["there is no provider `dokcer`", "fix:", "docker"] {
-        assert!(errors.contains(text), "{errors}");
-    }
-    assert!(bench.ls().starts_with("nothing"), "{}", bench.ls());
-}
-
-#[test]
-fn a_chosen_network_in_use_is_reported_and_not_removed() {
+fn a_chosen_network_in_use_is_reported_and_not_removed(bench: Bench) {
     let (network, _reservation) = free_network();
     let network = network.to_string();
     let foreign = Foreign::network(&network);
-    let bench = Bench::new(QUORATE).env("QUORATE_NETWORK", &network);
+    let bench = bench.env("QUORATE_NETWORK", &network);
     assert_broken(&bench, &["is in use", "fix:", "--network"]);
     assert!(
         foreign.exists(),
@@ -81,11 +71,9 @@ fn a_chosen_network_in_use_is_reported_and_not_removed() {
     );
 }
 
-#[test]
-fn runs_that_start_at_the_same_time_use_different_networks() {
-    let bench = Bench::new(QUORATE);
+fn runs_that_start_at_the_same_time_use_different_networks(bench: Bench) {
     let start = || {
-        let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
+        let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
         run.folder();
         run
     };
@@ -112,10 +100,8 @@ fn runs_that_start_at_the_same_time_use_different_networks() {
     }
 }
 
-#[test]
-fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept() {
-    let bench = Bench::new(QUORATE);
-    let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
+fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept(bench: Bench) {
+    let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
     run.wait_for_start("initialize the cluster");
     let master = format!("{}-master1", run.label());
     duct::cmd!("docker", "exec", "-i", master, "bash", "-s")
@@ -148,16 +134,14 @@ fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept() {
     );
 }
 
-#[test]
-fn if_vagrant_fails_halfway_the_created_machines_are_removed() {
-    let bench = Bench::new(QUORATE);
+fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
     let path = host::path_with_script(bench.folder(), "vagrant", "vagrant-name-taken.sh");
     let bench = bench
         .env("PATH", path)
         .env("QUORATE_TEST_VAGRANT", host::which("vagrant"));
-    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+    let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
     let run_label = run.label();
-    let foreign = Foreign::container_named(format!("{run_label}-master2"));
+    let foreign = Foreign::container_named(format!("{run_label}-master1"));
     run.wait_for("it created a machine", || {
         (!host::containers(&run_label).is_empty()).then_some(())
     });
@@ -176,9 +160,9 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed() {
     for (file, expected) in [
         (
             "events.jsonl",
-            "the logs of master2 are incomplete: the machine does not exist (Vagrant has not created it)",
+            "the logs of master1 are incomplete: the machine does not exist (Vagrant has not created it)",
         ),
-        ("report.html", "the logs of master2 are incomplete"),
+        ("report.html", "the logs of master1 are incomplete"),
         ("logs/removal.log", "Deleting the container"),
     ] {
         let text = std::fs::read_to_string(run.folder().join(file)).unwrap();
@@ -190,12 +174,10 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed() {
     }
 }
 
-#[test]
-fn a_full_disk_ends_the_run_but_machines_are_still_removed() {
-    let bench = Bench::new(QUORATE);
+fn a_full_disk_ends_the_run_but_machines_are_still_removed(bench: Bench) {
     let disk = SmallDisk::mount(8);
     let bench = bench.state_in(disk.folder());
-    let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
+    let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
     let label = label(&run.folder());
     run.wait_for_event("a machine started", |what| {
         matches!(what, EventKind::Machine { .. })

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use quorate_scenarios::{Bench, workspace};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, OwnSmall, Helm, Micromamba: a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green;
+}
 
 /// Asserts the exit code of `bugs/run`, and the cells that it writes.
 fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
@@ -32,15 +34,15 @@ fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
     assert_eq!(output.status.code(), Some(code));
 }
 
-#[test]
-fn a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green() {
-    let bench = Bench::new(QUORATE);
+fn a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green(bench: Bench) {
+    bench.up(&workspace().join("bugs/topologies/one-node.yaml"));
     assert_row(
         &bench,
-        QUORATE.as_ref(),
+        crate::QUORATE.as_ref(),
         0,
         "| 7.2.4 | 7.2.5 | 1 of 1 | 1 of 1 |",
     );
+    bench.down();
 
     // The same series again, with another reason.
     let replay = bench.folder().join("replay");

@@ -8,16 +8,18 @@ use quorate_scenarios::terminal::{Terminal, eventually};
 use quorate_scenarios::{Bench, fixture, host, label};
 use rustix::process::{Signal, kill_process};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, OwnSmall, Images, Tmux: a_cluster_stays_until_down_whatever_happens_to_its_consoles;
+}
+
 const IMAGE: &str = "shop/by-hand:dev";
 const PROMPT: &str = "Tab completes";
 const FAULT: &str = "stop-service: { service: haproxy, on: balancer }";
 
-#[test]
-fn a_cluster_stays_until_down_whatever_happens_to_its_consoles() {
+fn a_cluster_stays_until_down_whatever_happens_to_its_consoles(bench: Bench) {
     let registry = Registry::start();
     registry.push_busybox("shop/later:1");
-    let desk = Desk(Bench::new(QUORATE).env(MIRROR, registry.url()));
+    let desk = Desk(bench.env(MIRROR, registry.url()));
     for name in ["shop.yaml", "pods.yaml"] {
         std::fs::copy(fixture("by-hand").join(name), desk.file(name)).unwrap();
     }

@@ -6,23 +6,20 @@
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture, workspace};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Calico, OwnLarge: calico_connects_pods_with_and_without_an_api;
+    Calico, OwnLarge: pods_that_a_network_policy_separates_are_reported;
+    Calico, OwnLarge: an_unhealthy_calico_breaks_the_run_before_the_first_step;
+}
 
-#[test]
-fn calico_connects_pods_with_and_without_an_api() {
-    let bench = Bench::new(QUORATE);
+fn calico_connects_pods_with_and_without_an_api(bench: Bench) {
     let file = workspace().join("scenarios/pods-without-api.yaml");
-    let run = bench.run(
-        &file,
-        &["--provider", "docker", "--network-plugin", "calico"],
-    );
+    let run = bench.run(&file, &["--network-plugin", "calico"]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
-#[test]
-fn pods_that_a_network_policy_separates_are_reported() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("calico-denies.yaml"), &["--provider", "docker"]);
+fn pods_that_a_network_policy_separates_are_reported(bench: Bench) {
+    let run = bench.run(&fixture("calico-denies.yaml"), &[]);
     let reason = [
         "step 2",
         "the pods of sh-cgi connected",
@@ -33,10 +30,8 @@ fn pods_that_a_network_policy_separates_are_reported() {
         .assert_clean(&bench);
 }
 
-#[test]
-fn an_unhealthy_calico_breaks_the_run_before_the_first_step() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("calico-unwell.yaml"), &["--provider", "docker"]);
+fn an_unhealthy_calico_breaks_the_run_before_the_first_step(bench: Bench) {
+    let run = bench.run(&fixture("calico-unwell.yaml"), &[]);
     let reason = ["calico-node", "not ready"];
     run.assert(Verdict::Broken)
         .assert_reason(&reason)

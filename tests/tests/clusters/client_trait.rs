@@ -1,67 +1,70 @@
-//! A client in Rust writes to a real Redis. Only `--profile full` runs this.
+//! A client in Rust writes to a real Redis.
 
-mod full {
-    use std::time::Duration;
+use std::time::Duration;
 
-    use quorate::{Client, Clients, Endpoint, Fault, Outcome, ReadError, Target, Verdict, Writes};
-    use quorate_scenarios::registry::image;
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::TcpStream;
+use quorate::{Client, Clients, Endpoint, Fault, Outcome, ReadError, Target, Verdict, Writes};
+use quorate_scenarios::Bench;
+use quorate_scenarios::registry::image;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
-    struct Redis(Endpoint);
+crate::case::cases! {
+    Lifecycle, OwnSmall, Images, Redis: a_redis_without_a_disk_loses_its_writes_with_its_pod;
+}
 
-    impl Redis {
-        async fn ask(&self, command: &str) -> std::io::Result<String> {
-            let mut stream = TcpStream::connect((self.0.host.as_str(), self.0.port)).await?;
-            let password = self.0.password.as_deref().unwrap_or_default();
-            let request = format!("auth {password}\r\n{command}\r\nquit\r\n");
-            stream.write_all(request.as_bytes()).await?;
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await?;
-            Ok(answer)
+struct Redis(Endpoint);
+
+impl Redis {
+    async fn ask(&self, command: &str) -> std::io::Result<String> {
+        let mut stream = TcpStream::connect((self.0.host.as_str(), self.0.port)).await?;
+        let password = self.0.password.as_deref().unwrap_or_default();
+        let request = format!("auth {password}\r\n{command}\r\nquit\r\n");
+        stream.write_all(request.as_bytes()).await?;
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await?;
+        Ok(answer)
+    }
+}
+
+impl Client for Redis {
+    async fn write(&mut self, number: u64) -> Outcome {
+        match self.ask(&format!("sadd numbers {number}")).await {
+            Ok(answer) if answer.contains(":1") => Outcome::Acknowledged { primary: None },
+            other => Outcome::Unknown(format!("{other:?}")),
         }
     }
 
-    impl Client for Redis {
-        async fn write(&mut self, number: u64) -> Outcome {
-            match self.ask(&format!("sadd numbers {number}")).await {
-                Ok(answer) if answer.contains(":1") => Outcome::Acknowledged { primary: None },
-                other => Outcome::Unknown(format!("{other:?}")),
-            }
+    async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
+        let answer = self.ask("smembers numbers").await?;
+        if answer.matches("+OK").count() != 2 {
+            return Err(answer.into());
         }
-
-        async fn read(&mut self) -> Result<Vec<u64>, ReadError> {
-            let answer = self.ask("smembers numbers").await?;
-            if answer.matches("+OK").count() != 2 {
-                return Err(answer.into());
-            }
-            Ok(answer.lines().filter_map(|it| it.parse().ok()).collect())
-        }
+        Ok(answer.lines().filter_map(|it| it.parse().ok()).collect())
     }
+}
 
-    #[tokio::test]
-    async fn a_redis_without_a_disk_loses_its_writes_with_its_pod() {
-        // A test can only read files in its repository.
-        let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let programs = ["redis-server=redis-check-rdb"];
-        image(folder.path(), "test/redis:1", "redis-server", &programs);
-        let topology = folder.path().join("topology.yaml");
-        std::fs::write(&topology, "extends: single\nimages: [./busybox.tar]").unwrap();
+#[tokio::main]
+async fn a_redis_without_a_disk_loses_its_writes_with_its_pod(_: Bench) {
+    // A test can only read files in its repository.
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let programs = ["redis-server=redis-check-rdb"];
+    image(folder.path(), "test/redis:1", "redis-server", &programs);
+    let topology = folder.path().join("topology.yaml");
+    std::fs::write(&topology, "extends: single\nimages: [./busybox.tar]").unwrap();
 
-        let clients = Clients::new("redis.default.svc:6379", Redis)
-            .from(Target::Nodes)
-            .password_from("redis", "password");
-        let ended = quorate::test(topology.to_str().unwrap())
-            .workload("fixtures/clients/redis.yaml")
-            .clients("db", clients)
-            .always(Writes::to("db").none_lost())
-            .run(async |cluster| {
-                cluster.inject(Fault::kill_pod("app=redis")).await?;
-                let writes = Writes::to("db").acknowledged();
-                cluster.expect(writes, Duration::from_secs(60)).await
-            });
-        let error = ended.await.unwrap_err();
-        assert_eq!(error.verdict(), Verdict::Failed, "{error}");
-        assert!(error.reason().contains("lost of"), "{error}");
-    }
+    let clients = Clients::new("redis.default.svc:6379", Redis)
+        .from(Target::Nodes)
+        .password_from("redis", "password");
+    let ended = quorate::test(topology.to_str().unwrap())
+        .workload("fixtures/clients/redis.yaml")
+        .clients("db", clients)
+        .always(Writes::to("db").none_lost())
+        .run(async |cluster| {
+            cluster.inject(Fault::kill_pod("app=redis")).await?;
+            let writes = Writes::to("db").acknowledged();
+            cluster.expect(writes, Duration::from_secs(60)).await
+        });
+    let error = ended.await.unwrap_err();
+    assert_eq!(error.verdict(), Verdict::Failed, "{error}");
+    assert!(error.reason().contains("lost of"), "{error}");
 }

@@ -6,12 +6,26 @@ use quorate_model::history::log::read as read_log;
 use quorate_scenarios::registry::{MIRROR, Registry, image};
 use quorate_scenarios::{Bench, fixture};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, OneMaster, Images, Redis: volumes_can_be_slow_and_full;
+    Ci, OneMaster, Images, Redis: a_power_cut_loses_only_unsynced_writes;
+    Ci, Workers, Images, Redis: clients_find_two_primaries_and_duplicates;
+    Ci, Workers, Images, Redis: faults_in_pods_hit_only_those_pods;
+    Ci, Workers, Images, Redis: a_replaced_peer_breaks_a_partition;
+    Ci, Workers, Images, Redis: each_kind_of_client_survives_its_node_and_one_lost_write_is_found;
+    Verdicts, Workers: at_most_counts_a_dead_pod_as_stuck_but_not_as_running;
+    Verdicts, Workers, Images, Redis: a_partition_from_a_machine_covers_its_new_pods;
+    Verdicts, Workers, Images, Redis: a_peer_that_comes_and_goes_breaks_a_partition;
+    Verdicts, Workers: a_peer_in_its_init_container_breaks_a_partition;
+    Verdicts, Workers: the_successor_of_a_pod_is_no_hole_in_its_partition;
+    Verdicts, Workers, Images, Redis: a_bridge_without_a_filter_breaks_a_partition;
+    Verdicts, Workers, Images, Redis: pods_behind_the_address_of_their_node_break_a_partition;
+}
 
 /// A bench whose machines can pull `test/redis:1` as long as the registry exists.
-fn with_redis() -> (Bench, Registry) {
+fn with_redis(bench: Bench) -> (Bench, Registry) {
     let registry = Registry::start();
-    let bench = Bench::new(QUORATE).env(MIRROR, registry.url());
+    let bench = bench.env(MIRROR, registry.url());
     let client = format!("client={}", fixture("clients/client.sh").display());
     // Debian's tool for checking files is the server under another name.
     let programs = [
@@ -24,16 +38,17 @@ fn with_redis() -> (Bench, Registry) {
     (bench, registry)
 }
 
-#[test]
-fn volumes_can_be_slow_and_full_and_a_power_cut_loses_only_their_unsynced_writes() {
-    let (bench, _registry) = with_redis();
-    bench.up("single".as_ref());
+fn volumes_can_be_slow_and_full(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
     bench
         .run(&fixture("power/volumes.yaml"), &[])
         .assert(Verdict::Broken)
         .assert_reason(&["step 9", "has no volume"]);
+}
+
+fn a_power_cut_loses_only_unsynced_writes(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
     let run = bench.run(&fixture("power/unsynced.yaml"), &[]);
-    bench.down();
     run.assert(Verdict::Failed)
         .assert_reason(&["acknowledged writes to careless"])
         .assert_clean(&bench);
@@ -49,10 +64,8 @@ fn volumes_can_be_slow_and_full_and_a_power_cut_loses_only_their_unsynced_writes
     assert_eq!(careful.read_back.as_ref().unwrap().lost, 0);
 }
 
-#[test]
-fn clients_meet_faults_in_pods_and_find_two_primaries_duplicates_and_one_lost_write() {
-    let (bench, _registry) = with_redis();
-    bench.up(&fixture("clients/topology.yaml"));
+fn clients_find_two_primaries_and_duplicates(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
     let split = bench.run(&fixture("clients/split-brain.yaml"), &[]);
     split.assert(Verdict::Failed);
     let limits = split.summary().always;
@@ -60,17 +73,27 @@ fn clients_meet_faults_in_pods_and_find_two_primaries_duplicates_and_one_lost_wr
         limits.iter().all(|it| it.violation.is_some()),
         "{limits:#?}"
     );
+}
+
+fn faults_in_pods_hit_only_those_pods(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
     bench
         .run(&fixture("clients/in-pods.yaml"), &[])
         .assert(Verdict::Broken)
         .assert_reason(&["step 32", "the fault did not last"]);
+}
+
+fn a_replaced_peer_breaks_a_partition(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
     bench
         .run(&fixture("clients/new-peer.yaml"), &[])
         .assert(Verdict::Broken)
         .assert_reason(&["step 6", "which was not cut off"]);
+}
 
+fn each_kind_of_client_survives_its_node_and_one_lost_write_is_found(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
     let run = bench.run(&fixture("clients/one-lost.yaml"), &[]);
-    bench.down();
     run.assert(Verdict::Failed)
         .assert_reason(&["1 lost of", "acknowledged writes to on-host"])
         .assert_clean(&bench);
@@ -90,49 +113,55 @@ fn clients_meet_faults_in_pods_and_find_two_primaries_duplicates_and_one_lost_wr
     );
 }
 
-mod full {
-    use super::*;
+fn at_most_counts_a_dead_pod_as_stuck_but_not_as_running(bench: Bench) {
+    bench
+        .run(&fixture("clients/stuck-pod.yaml"), &[])
+        .assert(Verdict::Failed)
+        .assert_reason(&["step 7", "there are 1: pods/pinging-"])
+        .assert_clean(&bench);
+}
 
-    #[test]
-    fn at_most_counts_a_dead_pod_as_stuck_but_not_as_running() {
-        let bench = Bench::new(QUORATE);
-        bench
-            .run(
-                &fixture("clients/stuck-pod.yaml"),
-                &["--provider", "docker"],
-            )
-            .assert(Verdict::Failed)
-            .assert_reason(&["step 7", "there are 1: pods/pinging-"])
-            .assert_clean(&bench);
-    }
+fn a_partition_from_a_machine_covers_its_new_pods(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
+    bench
+        .run(&fixture("clients/neighbors.yaml"), &[])
+        .assert(Verdict::Broken)
+        .assert_reason(&["step 8", "has no network of its own"]);
+}
 
-    #[test]
-    fn a_partition_of_pods_has_no_hole_or_breaks_the_run() {
-        let (bench, _registry) = with_redis();
-        bench.up(&fixture("clients/topology.yaml"));
-        bench
-            .run(&fixture("clients/neighbors.yaml"), &[])
-            .assert(Verdict::Broken)
-            .assert_reason(&["step 8", "has no network of its own"]);
-        bench
-            .run(&fixture("clients/passing-peer.yaml"), &[])
-            .assert(Verdict::Broken)
-            .assert_reason(&["step 6", "which was not cut off"]);
-        bench
-            .run(&fixture("clients/starting-peer.yaml"), &[])
-            .assert(Verdict::Broken)
-            .assert_reason(&["step 10", "which was not cut off"]);
-        bench
-            .run(&fixture("clients/successor.yaml"), &[])
-            .assert(Verdict::Passed);
-        bench
-            .run(&fixture("clients/unfiltered-bridge.yaml"), &[])
-            .assert(Verdict::Broken)
-            .assert_reason(&["step 4", "still reaches"]);
-        let run = bench.run(&fixture("clients/hidden-pods.yaml"), &[]);
-        bench.down();
-        run.assert(Verdict::Broken)
-            .assert_reason(&["step 2", "behind the address of its node"])
-            .assert_clean(&bench);
-    }
+fn a_peer_that_comes_and_goes_breaks_a_partition(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
+    bench
+        .run(&fixture("clients/passing-peer.yaml"), &[])
+        .assert(Verdict::Broken)
+        .assert_reason(&["step 6", "which was not cut off"]);
+}
+
+fn a_peer_in_its_init_container_breaks_a_partition(bench: Bench) {
+    bench
+        .run(&fixture("clients/starting-peer.yaml"), &[])
+        .assert(Verdict::Broken)
+        .assert_reason(&["step 10", "which was not cut off"]);
+}
+
+fn the_successor_of_a_pod_is_no_hole_in_its_partition(bench: Bench) {
+    bench
+        .run(&fixture("clients/successor.yaml"), &[])
+        .assert(Verdict::Passed);
+}
+
+fn a_bridge_without_a_filter_breaks_a_partition(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
+    bench
+        .run(&fixture("clients/unfiltered-bridge.yaml"), &[])
+        .assert(Verdict::Broken)
+        .assert_reason(&["step 4", "still reaches"]);
+}
+
+fn pods_behind_the_address_of_their_node_break_a_partition(bench: Bench) {
+    let (bench, _registry) = with_redis(bench);
+    let run = bench.run(&fixture("clients/hidden-pods.yaml"), &[]);
+    run.assert(Verdict::Broken)
+        .assert_reason(&["step 2", "behind the address of its node"])
+        .assert_clean(&bench);
 }

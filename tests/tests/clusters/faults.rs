@@ -1,30 +1,46 @@
-//! Faults of the user's, and faults that act on pods.
+//! Faults begin and end on real machines, and have the effect that their names promise.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, ThreeMasters: another_master_replaces_each_part_of_the_control_plane;
+    Ci, OwnLarge: etcd_recovers_from_a_full_database_and_a_full_disk;
+    Ci, ThreeMasters: the_remaining_faults_begin_and_end_and_a_master_without_a_pod_is_named;
+    Ci, Workers: pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it;
+    Lifecycle, OwnLarge: the_panic_of_a_member_that_was_rolled_back_is_shown;
+    Verdicts, ThreeMasters: a_master_that_gets_no_large_packets_fails_its_clients;
+}
 
-fn assert_fails(file: &str, reason: &[&str]) -> Finished {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture(file), &["--provider", "docker"]);
+fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
+    let run = bench.run(&fixture(file), &[]);
     run.assert(Verdict::Failed)
         .assert_reason(reason)
-        .assert_clean(&bench);
+        .assert_clean(bench);
     run
 }
 
-#[test]
-fn the_remaining_faults_begin_and_end_and_a_master_without_a_pod_is_named() {
+fn another_master_replaces_each_part_of_the_control_plane(bench: Bench) {
+    let run = bench.run(&fixture("faults/control-plane.yaml"), &[]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
+}
+
+fn etcd_recovers_from_a_full_database_and_a_full_disk(bench: Bench) {
+    let run = bench.run(&fixture("faults/no-space.yaml"), &[]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
+}
+
+fn the_remaining_faults_begin_and_end_and_a_master_without_a_pod_is_named(bench: Bench) {
     assert_fails(
+        &bench,
         "faults/remaining.yaml",
         &["step 24", "master3 has no such pod"],
     );
 }
 
-#[test]
-fn pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it() {
+fn pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it(bench: Bench) {
     let run = assert_fails(
+        &bench,
         "faults/pods.yaml",
         &["step 16", "master1 was not drained", "disruption budget db"],
     );
@@ -41,28 +57,22 @@ fn pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it() {
     );
 }
 
-/// Only `--profile full` runs these tests.
-mod full {
-    use super::*;
+fn the_panic_of_a_member_that_was_rolled_back_is_shown(bench: Bench) {
+    let run = assert_fails(
+        &bench,
+        "faults/member-rolled-back.yaml",
+        &["step 3", "the etcd member on master"],
+    );
+    run.assert_cause("fault rolled-back on master");
+    let crashes = run.summary().failure.unwrap().crashes;
+    assert!(
+        crashes.iter().any(|it| it.contains("panic: tocommit(")),
+        "{}",
+        run.details()
+    );
+}
 
-    #[test]
-    fn the_panic_of_a_member_that_was_rolled_back_is_shown() {
-        let run = assert_fails(
-            "faults/member-rolled-back.yaml",
-            &["step 3", "the etcd member on master"],
-        );
-        run.assert_cause("fault rolled-back on master");
-        let crashes = run.summary().failure.unwrap().crashes;
-        assert!(
-            crashes.iter().any(|it| it.contains("panic: tocommit(")),
-            "{}",
-            run.details()
-        );
-    }
-
-    #[test]
-    fn a_master_that_gets_no_large_packets_fails_its_clients() {
-        assert_fails("faults/mtu-black-hole.yaml", &["requests"])
-            .assert_cause("fault black-hole on master");
-    }
+fn a_master_that_gets_no_large_packets_fails_its_clients(bench: Bench) {
+    assert_fails(&bench, "faults/mtu-black-hole.yaml", &["requests"])
+        .assert_cause("fault black-hole on master");
 }

@@ -10,14 +10,20 @@ use quorate_scenarios::host::Foreign;
 use quorate_scenarios::{Bench, Running, fixture, host};
 use rustix::process::Signal;
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, OneMaster: sigint_ends_a_step_at_once;
+    Quick, OwnSmall: sigint_while_machines_start_leaves_nothing;
+    Quick, OwnSmall: sigterm_while_kubeadm_runs_leaves_nothing;
+    Ci, OwnSmall: after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded;
+    Quick, OwnSmall: clean_removes_what_a_killed_run_left_and_nothing_else;
+}
+
 /// A shared SSH connection needs about a minute to notice that its machine is gone.
 const SSH_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// Starts a run, waits until `reach_phase` returns, and sends the signal.
-fn assert_interrupted(signal: Signal, reach_phase: impl FnOnce(&mut Running<'_>)) {
-    let bench = Bench::new(QUORATE);
-    let mut run = bench.start(&fixture("hold-single.yaml"), &["--provider", "docker"]);
+fn assert_interrupted(bench: Bench, signal: Signal, reach_phase: impl FnOnce(&mut Running<'_>)) {
+    let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
     reach_phase(&mut run);
     run.signal(signal);
     let run = run.finish();
@@ -39,27 +45,27 @@ fn wait_for_first_machine(run: &mut Running<'_>) {
     });
 }
 
-#[test]
-fn sigint_while_machines_start_leaves_nothing() {
-    assert_interrupted(Signal::INT, wait_for_first_machine);
+fn sigint_while_machines_start_leaves_nothing(bench: Bench) {
+    assert_interrupted(bench, Signal::INT, wait_for_first_machine);
 }
 
-#[test]
-fn sigterm_while_kubeadm_runs_leaves_nothing() {
-    assert_interrupted(Signal::TERM, |run| {
+fn sigterm_while_kubeadm_runs_leaves_nothing(bench: Bench) {
+    assert_interrupted(bench, Signal::TERM, |run| {
         run.wait_for_start("initialize the cluster");
     });
 }
 
-#[test]
-fn sigint_during_a_step_leaves_nothing() {
-    assert_interrupted(Signal::INT, |run| run.wait_for_start("hold for"));
+fn sigint_ends_a_step_at_once(bench: Bench) {
+    let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
+    run.wait_for_start("hold for");
+    run.signal(Signal::INT);
+    run.finish()
+        .assert(Verdict::Interrupted)
+        .assert_clean(&bench);
 }
 
-#[test]
-fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
-    let bench = Bench::new(QUORATE);
-    let mut run = bench.start(&fixture("started-again.yaml"), &["--provider", "docker"]);
+fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: Bench) {
+    let mut run = bench.start(&fixture("started-again.yaml"), &[]);
     run.wait_for_start("start master1");
     let name = format!("{}-master1", run.label());
     let running = || {
@@ -105,10 +111,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded() {
     );
 }
 
-#[test]
-fn clean_removes_what_a_killed_run_left_and_nothing_else() {
-    let bench = Bench::new(QUORATE);
-
+fn clean_removes_what_a_killed_run_left_and_nothing_else(bench: Bench) {
     // This run stays in progress: the fixture hangs after the first machine.
     let path = host::path_with_script(bench.folder(), "vagrant", "vagrant-stands-still.sh");
     let env = [
@@ -118,11 +121,11 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else() {
             host::which("vagrant").into_os_string(),
         ),
     ];
-    let file = fixture("hold.yaml");
-    let mut alive = bench.start_with(&file, &["--provider", "docker"], &env);
+    let file = fixture("hold-single.yaml");
+    let mut alive = bench.start_with(&file, &[], &env);
     wait_for_first_machine(&mut alive);
 
-    let mut killed = bench.start(&file, &["--provider", "docker"]);
+    let mut killed = bench.start(&file, &[]);
     killed.wait_for_start("initialize the cluster");
     let label = killed.label();
     let folder = killed.folder();
@@ -150,7 +153,7 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else() {
         .split_once('\n')
         .unwrap();
     assert!(line.contains("orphaned"), "{listed}");
-    for machine in ["balancer", "master1", "master2", "master3"] {
+    for machine in ["balancer", "master1"] {
         assert!(
             resources.contains(&format!("container {label}-{machine}")),
             "{machine} is not listed:\n{listed}"

@@ -3,10 +3,12 @@
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, OwnSmall: what_kubernetes_would_refuse_is_refused_before_machines_start;
+    Ci, Company: a_cluster_has_the_settings_of_a_kubeadm_file;
+}
 
-#[test]
-fn what_kubernetes_would_refuse_is_refused_before_machines_start() {
+fn what_kubernetes_would_refuse_is_refused_before_machines_start(bench: Bench) {
     for (scenario, reason) in [
         (
             "kubeadm/unknown-flag.yaml",
@@ -17,8 +19,7 @@ fn what_kubernetes_would_refuse_is_refused_before_machines_start() {
         ),
         ("kubeadm/bad-file.yaml", ["bad-policy.yaml:4", "Everything"]),
     ] {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(&fixture(scenario), &["--provider", "docker"]);
+        let run = bench.run(&fixture(scenario), &[]);
         run.assert(Verdict::Broken)
             .assert_reason(&reason)
             .assert_clean(&bench);
@@ -30,10 +31,8 @@ fn what_kubernetes_would_refuse_is_refused_before_machines_start() {
     }
 }
 
-#[test]
-fn a_cluster_has_the_settings_of_a_kubeadm_file() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("kubeadm/settings.yaml"), &["--provider", "docker"]);
+fn a_cluster_has_the_settings_of_a_kubeadm_file(bench: Bench) {
+    let run = bench.run(&fixture("kubeadm/settings.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
     let report = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
     assert!(report.contains("node-monitor-grace-period: 20s"));

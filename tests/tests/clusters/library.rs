@@ -8,12 +8,14 @@ use quorate_model::event::EventKind;
 use quorate_scenarios::{Bench, Finished, Running, host, label};
 use rustix::process::Signal;
 
-fn bench() -> Bench {
-    let bench = Bench::new(env!("CARGO_BIN_EXE_quorate-under-test"));
-    bench
-        .starting(env!("CARGO_BIN_EXE_rust-test"))
-        .env("QUORATE_PROVIDER", "docker")
+crate::case::cases! {
+    Ci, OwnSmall: tests_take_turns_on_one_cluster_and_the_last_one_removes_it;
+    Quick, OwnSmall: without_a_provider_a_test_fails_and_says_what_to_install;
+    Lifecycle, OwnSmall: sigterm_reverts_the_faults_and_leaves_nothing;
+    Lifecycle, OwnSmall: the_next_test_cleans_up_after_one_that_was_killed;
 }
+
+const RUST_TEST: &str = env!("CARGO_BIN_EXE_rust-test");
 
 fn start<'a>(bench: &'a Bench, test: &str) -> Running<'a> {
     bench.start(Path::new(test), &[])
@@ -30,9 +32,8 @@ fn verbs(run: &Finished) -> Vec<String> {
     verbs.map(|verb| verb.replace('"', "")).collect()
 }
 
-#[test]
-fn tests_take_turns_on_one_cluster_and_the_last_one_removes_it() {
-    let bench = bench();
+fn tests_take_turns_on_one_cluster_and_the_last_one_removes_it(bench: Bench) {
+    let bench = bench.starting(RUST_TEST);
     let mut first = start(&bench, "panics");
     let cluster = first.label();
     let second = start(&bench, "passes");
@@ -73,9 +74,8 @@ fn tests_take_turns_on_one_cluster_and_the_last_one_removes_it() {
     second.assert_clean(&bench);
 }
 
-#[test]
-fn without_a_provider_a_test_fails_and_says_what_to_install() {
-    let bench = bench();
+fn without_a_provider_a_test_fails_and_says_what_to_install(bench: Bench) {
+    let bench = bench.starting(RUST_TEST);
     let path = host::path_without(bench.folder(), "vagrant");
     let bench = bench.env("PATH", path);
     let run = start(&bench, "passes").finish();
@@ -84,35 +84,29 @@ fn without_a_provider_a_test_fails_and_says_what_to_install() {
         .assert_clean(&bench);
 }
 
-mod full {
-    use super::*;
+/// nextest ends a test that takes too long like this.
+fn sigterm_reverts_the_faults_and_leaves_nothing(bench: Bench) {
+    let bench = bench.starting(RUST_TEST);
+    let mut run = start(&bench, "hangs");
+    run.wait_for_start("hang");
+    run.signal(Signal::TERM);
+    let run = run.finish();
+    run.assert(Verdict::Interrupted).assert_clean(&bench);
+    assert_eq!(verbs(&run), ["block", "restore"], "{}", run.details());
+}
 
-    /// nextest ends a test that takes too long like this.
-    #[test]
-    fn sigterm_reverts_the_faults_and_leaves_nothing() {
-        let bench = bench();
-        let mut run = start(&bench, "hangs");
-        run.wait_for_start("hang");
-        run.signal(Signal::TERM);
-        let run = run.finish();
-        run.assert(Verdict::Interrupted).assert_clean(&bench);
-        assert_eq!(verbs(&run), ["block", "restore"], "{}", run.details());
-    }
+fn the_next_test_cleans_up_after_one_that_was_killed(bench: Bench) {
+    let bench = bench.starting(RUST_TEST);
+    let mut killed = start(&bench, "hangs");
+    killed.wait_for_start("hang");
+    killed.signal(Signal::KILL);
+    let cluster = label(killed.finish().folder());
+    assert!(!host::containers(&cluster).is_empty());
 
-    #[test]
-    fn the_next_test_cleans_up_after_one_that_was_killed() {
-        let bench = bench();
-        let mut killed = start(&bench, "hangs");
-        killed.wait_for_start("hang");
-        killed.signal(Signal::KILL);
-        let cluster = label(killed.finish().folder());
-        assert!(!host::containers(&cluster).is_empty());
-
-        let next = start(&bench, "passes").finish();
-        next.assert(Verdict::Passed).assert_clean(&bench);
-        assert_eq!(
-            host::containers_and_networks(&cluster),
-            Vec::<String>::new()
-        );
-    }
+    let next = start(&bench, "passes").finish();
+    next.assert(Verdict::Passed).assert_clean(&bench);
+    assert_eq!(
+        host::containers_and_networks(&cluster),
+        Vec::<String>::new()
+    );
 }

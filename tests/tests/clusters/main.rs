@@ -1,6 +1,7 @@
 //! Tests that start machines. They are one program, because each program takes seconds to link.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
+#![allow(clippy::needless_pass_by_value, reason = "each test owns its bench")]
 
 mod application;
 mod attach;
@@ -9,6 +10,7 @@ mod broken;
 mod bugs;
 mod by_hand;
 mod calico;
+mod case;
 mod client_trait;
 mod clients;
 mod evidence;
@@ -25,4 +27,43 @@ mod patroni;
 mod reasons;
 mod secrets;
 mod series;
+mod shipped;
 mod workload;
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+
+fn main() {
+    let modules = [
+        application::cases(),
+        attach::cases(),
+        balancer::cases(),
+        broken::cases(),
+        bugs::cases(),
+        by_hand::cases(),
+        calico::cases(),
+        client_trait::cases(),
+        clients::cases(),
+        evidence::cases(),
+        faults::cases(),
+        handover::cases(),
+        images::cases(),
+        interrupt::cases(),
+        kubeadm::cases(),
+        library::cases(),
+        meddling::cases(),
+        negative::cases(),
+        operations::cases(),
+        patroni::cases(),
+        reasons::cases(),
+        secrets::cases(),
+        series::cases(),
+        shipped::cases(),
+        workload::cases(),
+    ];
+    let mut trials = Vec::from_iter(modules.into_iter().flatten());
+    // Without nextest too, the tests of a cluster must follow each other.
+    trials.sort_by(|one, other| one.name().cmp(other.name()));
+    let mut arguments = libtest_mimic::Arguments::from_args();
+    arguments.test_threads = Some(1);
+    libtest_mimic::run(&arguments, trials).exit();
+}

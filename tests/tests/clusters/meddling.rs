@@ -3,7 +3,14 @@
 use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::{Bench, Running, fixture, host};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, ThreeMasters: an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks_the_run;
+    Lifecycle, OwnLarge: faults_that_cannot_be_injected_or_do_not_last_break_the_run;
+    Lifecycle, OwnLarge: no_member_is_wiped_while_another_one_is_dead;
+    Lifecycle, OwnLarge: two_wiped_members_of_five_are_replaced;
+    Verdicts, ThreeMasters: a_stranger_called_etcd_is_not_killed;
+    Lifecycle, OwnLarge: removing_an_etcd_member_by_hand_fails_the_run;
+}
 
 /// Runs a command on a machine and returns its output.
 fn exec(run: &mut Running<'_>, machine: &str, command: &[&str]) -> String {
@@ -20,13 +27,10 @@ fn exec_script(run: &mut Running<'_>, script: &str, argument: &str) -> String {
     exec(run, "master1", &["bash", "-c", &text, script, argument])
 }
 
-#[test]
-fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks_the_run() {
-    // Settings for the user's own Vagrantfiles must not reach those of a run.
-    let bench = Bench::new(QUORATE)
-        .env("VAGRANT_DOTFILE_PATH", ".theirs")
-        .env("VAGRANT_VAGRANTFILE", "Theirs");
-    let mut run = bench.start(&fixture("hold.yaml"), &["--provider", "docker"]);
+fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks_the_run(
+    bench: Bench,
+) {
+    let mut run = bench.start(&fixture("hold.yaml"), &[]);
     run.wait_for_start("hold for");
     exec(&mut run, "master1", &["pkill", "-KILL", "-x", "etcd"]);
     run.wait_for_event(
@@ -50,105 +54,78 @@ fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks
     );
 }
 
-/// Only `--profile full` runs these tests.
-mod full {
-    use super::*;
-
-    #[test]
-    fn faults_that_cannot_be_injected_or_do_not_last_break_the_run() {
-        let bench = Bench::new(QUORATE);
-        let mut run = bench.start(
-            &fixture("faults-that-do-not-last.yaml"),
-            &["--provider", "docker"],
-        );
-        run.wait_for_start("hold for");
-        exec(
-            &mut run,
-            "master1",
-            &[
-                "iptables",
-                "--table",
-                "mangle",
-                "--flush",
-                "quorate-partition-in",
-            ],
-        );
-        exec(
-            &mut run,
-            "master2",
-            &["cp", "/bin/false", "/usr/local/sbin/iptables"],
-        );
-        let run = run.finish();
-        run.assert(Verdict::Broken)
-            .assert_reason(&["step 6", "partition master2", "exit status: 1"])
-            .assert_clean(&bench);
-        for master in ["master1", "master3"] {
-            let reported = run.events.iter().any(|event| {
-                matches!(&event.what, EventKind::Fault { machine, proof, .. }
-                    if machine == master && proof.contains("the fault did not last"))
-            });
-            assert!(
-                reported,
-                "no event says that the fault of {master} did not last{}",
-                run.details()
-            );
-        }
-    }
-
-    #[test]
-    fn no_member_is_wiped_while_another_one_is_dead() {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(
-            &fixture("wipe-with-a-dead-member.yaml"),
-            &["--provider", "docker"],
-        );
-        run.assert(Verdict::Broken)
-            .assert_reason(&["refusing `wipe`", "not healthy on master3"])
-            .assert_clean(&bench);
+fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {
+    let mut run = bench.start(&fixture("faults-that-do-not-last.yaml"), &[]);
+    run.wait_for_start("hold for");
+    exec(
+        &mut run,
+        "master1",
+        &[
+            "iptables",
+            "--table",
+            "mangle",
+            "--flush",
+            "quorate-partition-in",
+        ],
+    );
+    exec(
+        &mut run,
+        "master2",
+        &["cp", "/bin/false", "/usr/local/sbin/iptables"],
+    );
+    let run = run.finish();
+    run.assert(Verdict::Broken)
+        .assert_reason(&["step 6", "partition master2", "exit status: 1"])
+        .assert_clean(&bench);
+    for master in ["master1", "master3"] {
+        let reported = run.events.iter().any(|event| {
+            matches!(&event.what, EventKind::Fault { machine, proof, .. }
+                if machine == master && proof.contains("the fault did not last"))
+        });
         assert!(
-            !run.events
-                .iter()
-                .any(|event| matches!(event.what, EventKind::Fault { .. })),
-            "{}",
+            reported,
+            "no event says that the fault of {master} did not last{}",
             run.details()
         );
     }
+}
 
-    #[test]
-    fn two_wiped_members_of_five_are_replaced() {
-        let bench = Bench::new(QUORATE);
-        bench
-            .run(
-                &fixture("two-members-wiped.yaml"),
-                &["--provider", "docker"],
-            )
-            .assert(Verdict::Passed)
-            .assert_clean(&bench);
-    }
+fn no_member_is_wiped_while_another_one_is_dead(bench: Bench) {
+    let run = bench.run(&fixture("wipe-with-a-dead-member.yaml"), &[]);
+    run.assert(Verdict::Broken)
+        .assert_reason(&["refusing `wipe`", "not healthy on master3"])
+        .assert_clean(&bench);
+    assert!(
+        !run.events
+            .iter()
+            .any(|event| matches!(event.what, EventKind::Fault { .. })),
+        "{}",
+        run.details()
+    );
+}
 
-    #[test]
-    fn a_stranger_called_etcd_is_not_killed() {
-        let bench = Bench::new(QUORATE);
-        bench
-            .run(
-                &fixture("wrong-etcd-killed.yaml"),
-                &["--provider", "docker"],
-            )
-            .assert(Verdict::Passed)
-            .assert_clean(&bench);
-    }
+fn two_wiped_members_of_five_are_replaced(bench: Bench) {
+    bench
+        .run(&fixture("two-members-wiped.yaml"), &[])
+        .assert(Verdict::Passed)
+        .assert_clean(&bench);
+}
 
-    #[test]
-    fn removing_an_etcd_member_by_hand_fails_the_run() {
-        let bench = Bench::new(QUORATE);
-        let mut run = bench.start(&fixture("etcd-stays-whole.yaml"), &["--provider", "docker"]);
-        run.wait_for_start("hold for");
-        let members_left = exec_script(&mut run, "remove-member.sh", "master3");
-        assert_eq!(members_left.trim(), "2");
-        let run = run.finish();
-        let reason = ["expected etcd healthy with 3 members at all times"];
-        run.assert(Verdict::Failed)
-            .assert_reason(&reason)
-            .assert_clean(&bench);
-    }
+fn a_stranger_called_etcd_is_not_killed(bench: Bench) {
+    bench
+        .run(&fixture("wrong-etcd-killed.yaml"), &[])
+        .assert(Verdict::Passed)
+        .assert_clean(&bench);
+}
+
+fn removing_an_etcd_member_by_hand_fails_the_run(bench: Bench) {
+    let mut run = bench.start(&fixture("etcd-stays-whole.yaml"), &[]);
+    run.wait_for_start("hold for");
+    let members_left = exec_script(&mut run, "remove-member.sh", "master3");
+    assert_eq!(members_left.trim(), "2");
+    let run = run.finish();
+    let reason = ["expected etcd healthy with 3 members at all times"];
+    run.assert(Verdict::Failed)
+        .assert_reason(&reason)
+        .assert_clean(&bench);
 }

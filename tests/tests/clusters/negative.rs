@@ -1,41 +1,72 @@
 //! Runs scenarios that must fail, and checks that the reason names the cause.
 
-use quorate_model::event::Verdict;
-use quorate_scenarios::{Bench, Finished, fixture, host};
+use quorate_model::event::{EventKind, Verdict};
+use quorate_model::history::History;
+use quorate_scenarios::{Bench, Finished, fixture, host, workspace};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
-
-/// Checks work the same with every provider, so containers are enough.
-const DOCKER: [&str; 2] = ["--provider", "docker"];
-
-fn assert_fails(file: &str, reason: &[&str]) -> Finished {
-    assert_fails_on(&Bench::new(QUORATE), file, reason)
+crate::case::cases! {
+    Ci, OneMaster: the_users_own_checks_pass_until_an_open_connection_hangs;
+    Ci, Workers: the_share_of_an_applications_failed_requests_is_explained_by_the_fault;
+    Ci, Separate: an_etcd_machine_that_is_cut_off_gives_stale_reads;
+    Ci, Separate: an_etcd_machine_that_is_killed_is_named;
+    Verdicts, Workers: a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work;
+    Verdicts, OwnSmall: a_pod_whose_token_is_rejected_has_no_api;
+    Verdicts, OneMaster: an_unexpectedly_acknowledged_write_is_named;
+    Verdicts, OneMaster: the_share_of_failed_requests_is_reported;
+    Verdicts, OneMaster: the_last_error_of_a_write_is_reported;
+    Lifecycle, OwnSmall: controllers_must_work_after_the_last_step;
+    Verdicts, OneMaster: a_node_without_dns_is_named;
+    Lifecycle, OwnLarge: a_dead_master_cannot_be_replaced_while_etcd_still_lists_it;
+    Lifecycle, OwnLarge: a_restored_snapshot_must_not_reuse_revisions;
+    Lifecycle, OwnLarge: a_master_that_does_not_come_back_after_a_crash_is_named;
+    Verdicts, ThreeMasters: a_killed_master_is_named_and_its_journal_is_linked;
+    Verdicts, OneMaster: the_last_words_and_the_events_of_pods_that_do_not_run_are_shown;
+    Verdicts, ThreeMasters: a_partitioned_etcd_member_is_named;
+    Verdicts, ThreeMasters: the_api_outage_without_a_quorum_is_reported;
+    Lifecycle, OwnLarge: a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master;
+    Verdicts, Workers: pods_that_stay_on_a_killed_worker_are_named;
+    Verdicts, ThreeMasters: a_pod_on_an_isolated_master_is_named_and_does_not_count;
+    Verdicts, Workers: pods_count_again_when_their_machine_is_back;
+    Verdicts, Workers: a_statefulset_that_does_not_replace_a_pod_is_explained;
+    Verdicts, Separate: two_balancers_with_the_virtual_address_are_named;
+    Verdicts, ThreeMasters: a_tcp_check_sends_requests_to_a_master_without_etcd;
+    Verdicts, ThreeMasters: pods_that_cannot_reach_each_other_are_named;
+    Verdicts, OneMaster: the_latency_of_writes_is_reported;
+    Verdicts, OneMaster: the_api_latency_is_reported;
+    Verdicts, OwnSmall: an_api_server_without_memory_is_named;
+    Verdicts, OneMaster: a_missing_etcd_alarm_is_reported;
+    Lifecycle, OwnLarge: an_api_server_that_was_not_restarted_after_its_certificate_was_renewed_is_named;
+    Lifecycle, OwnLarge: a_master_without_requests_from_the_balancer_is_named;
+    Verdicts, ThreeMasters: the_holder_of_a_lease_that_does_not_move_is_named;
+    Verdicts, OneMaster: the_longest_pause_between_writes_is_reported;
+    Verdicts, OneMaster: an_api_server_without_etcd_is_named;
+    Verdicts, OneMaster: a_dead_node_that_stays_ready_is_named;
+    Verdicts, Workers: pods_on_a_dead_worker_are_named_and_do_not_count;
+    Verdicts, OneMaster: a_controller_manager_that_ignores_new_objects_is_named;
 }
 
-/// Like [`assert_fails`], but keeps the evidence until the bench is dropped.
-fn assert_fails_on(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
-    let run = bench.run(&fixture(file), &DOCKER);
+fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
+    let run = bench.run(&fixture(file), &[]);
     run.assert(Verdict::Failed)
         .assert_reason(reason)
         .assert_clean(bench);
     run
 }
 
-#[test]
-fn the_users_own_checks_pass_until_an_open_connection_hangs() {
+fn the_users_own_checks_pass_until_an_open_connection_hangs(bench: Bench) {
     assert_fails(
+        &bench,
         "own-checks/all.yaml",
         &["step 20", "the open connection hangs"],
     );
 }
 
-#[test]
-fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault() {
+fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault(bench: Bench) {
     let reason = [
         "% of the attempts to use http://master1:30081/ failed (limit 1 %)",
         "during `kill worker1`",
     ];
-    let run = assert_fails("half-of-the-pods.yaml", &reason);
+    let run = assert_fails(&bench, "half-of-the-pods.yaml", &reason);
     run.assert_reason(&["(2 of 4 pods of deployment/web are on worker1)"]);
     // The pods on the other worker keep answering.
     let apps = run.summary().apps;
@@ -43,17 +74,15 @@ fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault() {
     assert!(web.unwrap().requests.longest_outage < 10.0, "{apps:?}");
 }
 
-#[test]
-fn an_etcd_machine_that_is_cut_off_gives_stale_reads_and_a_killed_one_is_named() {
-    let bench = Bench::new(QUORATE);
-    let killed = fixture("etcd-machine-killed.yaml");
-    bench.up(&killed);
+fn an_etcd_machine_that_is_cut_off_gives_stale_reads(bench: Bench) {
     bench
         .run(&fixture("clients/stale.yaml"), &[])
         .assert_known_failure()
         .assert_reason(&["the reader of serializable was", "behind"]);
-    let run = bench.run(&killed, &[]);
-    bench.down();
+}
+
+fn an_etcd_machine_that_is_killed_is_named(bench: Bench) {
+    let run = bench.run(&fixture("etcd-machine-killed.yaml"), &[]);
     run.assert(Verdict::Failed).assert_reason(&[
         "step 3",
         "expect etcd healthy with 3 members",
@@ -66,464 +95,419 @@ fn an_etcd_machine_that_is_cut_off_gives_stale_reads_and_a_killed_one_is_named()
     );
 }
 
-/// Only `--profile full` runs these tests.
-mod full {
-    use quorate_model::event::EventKind;
-    use quorate_model::history::History;
-    use quorate_scenarios::workspace;
+fn a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work(bench: Bench) {
+    assert_fails(
+        &bench,
+        "own-checks/open-connection-hangs.yaml",
+        &["step 5", "the open connection hangs"],
+    );
+}
 
-    use super::{Bench, DOCKER, QUORATE, Verdict, assert_fails, assert_fails_on, fixture, host};
+fn a_pod_whose_token_is_rejected_has_no_api(bench: Bench) {
+    assert_fails(
+        &bench,
+        "own-checks/token-rejected.yaml",
+        &["the API from a pod on master1", "401"],
+    );
+}
 
-    #[test]
-    fn a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work() {
-        assert_fails(
-            "own-checks/open-connection-hangs.yaml",
-            &["step 5", "the open connection hangs"],
-        );
-    }
+fn an_unexpectedly_acknowledged_write_is_named(bench: Bench) {
+    let run = assert_fails(
+        &bench,
+        "writes-not-stopped.yaml",
+        &["step 2", "no write to the API acknowledged", "sent at"],
+    );
+    run.assert_reason(&["write ", " was acknowledged"]);
+}
 
-    #[test]
-    fn a_pod_whose_token_is_rejected_has_no_api() {
-        assert_fails(
-            "own-checks/token-rejected.yaml",
-            &["the API from a pod on master1", "401"],
-        );
-    }
+fn the_share_of_failed_requests_is_reported(bench: Bench) {
+    assert_fails(
+        &bench,
+        "too-many-errors.yaml",
+        &["% of the requests to the API failed (limit 10 %)"],
+    );
+}
 
-    #[test]
-    fn an_unexpectedly_acknowledged_write_is_named() {
-        let run = assert_fails(
-            "writes-not-stopped.yaml",
-            &["step 2", "no write to the API acknowledged", "sent at"],
-        );
-        run.assert_reason(&["write ", " was acknowledged"]);
-    }
+fn the_last_error_of_a_write_is_reported(bench: Bench) {
+    assert_fails(
+        &bench,
+        "writes-without-etcd.yaml",
+        &["step 3", "the last write to the API was not acknowledged: "],
+    );
+}
 
-    #[test]
-    fn the_share_of_failed_requests_is_reported() {
-        assert_fails(
-            "too-many-errors.yaml",
-            &["% of the requests to the API failed (limit 10 %)"],
-        );
-    }
+fn controllers_must_work_after_the_last_step(bench: Bench) {
+    let mut run = bench.start(&fixture("no-write-is-lost.yaml"), &[]);
+    run.wait_for_start("hold for");
+    // Quorate did not stop the controller manager, so no fault is active.
+    let master = format!("{}-master1", run.label());
+    host::output(
+        "docker",
+        &[
+            "exec",
+            &master,
+            "rm",
+            "/etc/kubernetes/manifests/kube-controller-manager.yaml",
+        ],
+    );
+    let run = run.finish();
+    let reason = [
+        "after the last step",
+        "the controller manager on master1 holds the lease, but ignores a new Service",
+    ];
+    run.assert(Verdict::Failed)
+        .assert_reason(&reason)
+        .assert_clean(&bench);
+}
 
-    #[test]
-    fn the_last_error_of_a_write_is_reported() {
-        assert_fails(
-            "writes-without-etcd.yaml",
-            &["step 3", "the last write to the API was not acknowledged: "],
-        );
-    }
+/// Hosts that reach only a Debian mirror have no CoreDNS.
+fn a_node_without_dns_is_named(bench: Bench) {
+    assert_fails(
+        &bench,
+        "dns-stopped.yaml",
+        &[
+            "step 4",
+            "a pod on master1 cannot look up kubernetes.default.svc: ",
+        ],
+    );
+}
 
-    #[test]
-    fn controllers_must_work_after_the_last_step() {
-        let bench = Bench::new(QUORATE);
-        let mut run = bench.start(&fixture("no-write-is-lost.yaml"), &DOCKER);
-        run.wait_for_start("hold for");
-        // Quorate did not stop the controller manager, so no fault is active.
-        let master = format!("{}-master1", run.label());
-        host::output(
-            "docker",
-            &[
-                "exec",
-                &master,
-                "rm",
-                "/etc/kubernetes/manifests/kube-controller-manager.yaml",
-            ],
-        );
-        let run = run.finish();
-        let reason = [
-            "after the last step",
-            "the controller manager on master1 holds the lease, but ignores a new Service",
-        ];
-        run.assert(Verdict::Failed)
-            .assert_reason(&reason)
-            .assert_clean(&bench);
-    }
+/// Runs a changed copy of a scenario that ships with Quorate.
+fn assert_fails_if_changed(
+    bench: &Bench,
+    name: &str,
+    reason: &[&str],
+    change: impl FnOnce(&str) -> String,
+) {
+    let scenario =
+        std::fs::read_to_string(workspace().join(format!("scenarios/{name}.yaml"))).unwrap();
+    let file = bench.folder().join(format!("{name}.yaml"));
+    std::fs::write(&file, change(&scenario)).unwrap();
+    let run = bench.run(&file, &[]);
+    run.assert(Verdict::Failed)
+        .assert_reason(reason)
+        .assert_clean(bench);
+}
 
-    /// Hosts that reach only a Debian mirror have no CoreDNS.
-    #[test]
-    fn a_node_without_dns_is_named() {
-        assert_fails(
-            "dns-stopped.yaml",
-            &[
-                "step 4",
-                "a pod on master1 cannot look up kubernetes.default.svc: ",
-            ],
-        );
-    }
+fn a_dead_master_cannot_be_replaced_while_etcd_still_lists_it(bench: Bench) {
+    assert_fails_if_changed(
+        &bench,
+        "replace-dead-master",
+        &["join the new machine", "check-etcd"],
+        |scenario| {
+            let (before, rest) = scenario
+                .split_once("  - run:\n      on: etcd-leader")
+                .unwrap();
+            let (_, after) = rest.split_once("  # The new machine").unwrap();
+            format!("{before}  # The new machine{after}")
+        },
+    );
+}
 
-    /// Runs a changed copy of a scenario that ships with Quorate.
-    fn assert_fails_if_changed(name: &str, reason: &[&str], change: impl FnOnce(&str) -> String) {
-        let scenario =
-            std::fs::read_to_string(workspace().join(format!("scenarios/{name}.yaml"))).unwrap();
-        let bench = Bench::new(QUORATE);
-        let file = bench.folder().join(format!("{name}.yaml"));
-        std::fs::write(&file, change(&scenario)).unwrap();
-        let run = bench.run(&file, &DOCKER);
-        run.assert(Verdict::Failed)
-            .assert_reason(reason)
-            .assert_clean(&bench);
-    }
-
-    #[test]
-    fn a_dead_master_cannot_be_replaced_while_etcd_still_lists_it() {
-        assert_fails_if_changed(
-            "replace-dead-master",
-            &["join the new machine", "check-etcd"],
-            |scenario| {
-                let (before, rest) = scenario
-                    .split_once("  - run:\n      on: etcd-leader")
-                    .unwrap();
-                let (_, after) = rest.split_once("  # The new machine").unwrap();
-                format!("{before}  # The new machine{after}")
-            },
-        );
-    }
-
-    #[test]
-    fn a_restored_snapshot_must_not_reuse_revisions() {
-        assert_fails_if_changed("restored-snapshot", &[" out of order of "], |scenario| {
+fn a_restored_snapshot_must_not_reuse_revisions(bench: Bench) {
+    assert_fails_if_changed(
+        &bench,
+        "restored-snapshot",
+        &[" out of order of "],
+        |scenario| {
             let (before, after) = scenario
                 .split_once(" --bump-revision 1000000000 --mark-compacted")
                 .unwrap();
             format!("{before}{after}")
-        });
-    }
+        },
+    );
+}
 
-    #[test]
-    fn a_failed_upgrade_cannot_go_on_while_the_image_is_damaged() {
-        let reason = [
-            "step 9",
-            "upgrade Kubernetes on master1",
-            "kubeadm has tried to recover everything",
-        ];
-        assert_fails_if_changed("failed-upgrade", &reason, |scenario| {
-            let (before, after) = scenario
-                .split_once(r#"tag --force "$intact" "${intact%-intact}""#)
-                .unwrap();
-            format!("{before}list{after}")
-        });
-    }
+/// Somebody forgot to enable kubelet.
+fn a_master_that_does_not_come_back_after_a_crash_is_named(bench: Bench) {
+    assert_fails_if_changed(
+        &bench,
+        "crashed-master",
+        &["step 4", "the API server on master"],
+        |scenario| {
+            let (before, after) = scenario.split_once("  - crash: one-master\n").unwrap();
+            let forget = "  - run: { command: systemctl disable kubelet, on: masters, within: 1m }\n  - crash: one-master\n";
+            let after = after.replacen("on: chosen, within: 5m", "on: chosen, within: 1m", 1);
+            format!("{before}{forget}{after}")
+        },
+    );
+}
 
-    /// Somebody forgot to enable kubelet.
-    #[test]
-    fn a_master_that_does_not_come_back_after_a_crash_is_named() {
-        assert_fails_if_changed(
-            "crashed-master",
-            &["step 4", "the API server on master"],
-            |scenario| {
-                let (before, after) = scenario.split_once("  - crash: one-master\n").unwrap();
-                let forget = "  - run: { command: systemctl disable kubelet, on: masters, within: 1m }\n  - crash: one-master\n";
-                let after = after.replacen("on: chosen, within: 5m", "on: chosen, within: 1m", 1);
-                format!("{before}{forget}{after}")
-            },
-        );
-    }
+fn a_killed_master_is_named_and_its_journal_is_linked(bench: Bench) {
+    let reason = ["step 3", "expect all nodes Ready within 25s", "master2"];
+    let run = assert_fails(&bench, "killed-master-still-expected.yaml", &reason);
+    assert!(
+        !run.reason().contains("master1") && !run.reason().contains("master3"),
+        "{}",
+        run.details()
+    );
+    // The journal of the killed machine is part of the evidence, and the report links to it.
+    let journal =
+        std::fs::read_to_string(run.folder().join("machines/master2/journal.txt")).unwrap();
+    assert!(journal.contains("containerd["), "{journal}");
+    let page = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
+    assert!(
+        page.contains("machines&#x2f;master2&#x2f;journal.txt#:~:text="),
+        "{}",
+        run.details()
+    );
+    run.assert_cause("kill master2 (step ");
+}
 
-    #[test]
-    fn a_killed_master_is_named_and_its_journal_is_linked() {
-        let bench = Bench::new(QUORATE);
-        let reason = ["step 3", "expect all nodes Ready within 1m", "master2"];
-        let run = assert_fails_on(&bench, "killed-master-still-expected.yaml", &reason);
-        assert!(
-            !run.reason().contains("master1") && !run.reason().contains("master3"),
-            "{}",
-            run.details()
-        );
-        // The journal of the killed machine is part of the evidence, and the report links to it.
-        let journal =
-            std::fs::read_to_string(run.folder().join("machines/master2/journal.txt")).unwrap();
-        assert!(journal.contains("containerd["), "{journal}");
-        let page = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
-        assert!(
-            page.contains("machines&#x2f;master2&#x2f;journal.txt#:~:text="),
-            "{}",
-            run.details()
-        );
-        run.assert_cause("kill master2 (step ");
+fn the_last_words_and_the_events_of_pods_that_do_not_run_are_shown(bench: Bench) {
+    let run = assert_fails(&bench, "pods-do-not-start.yaml", &["step 3", "shop"]);
+    run.assert_cause("cannot open the database");
+    let warnings = run.summary().failure.unwrap().warnings.join("\n");
+    for expected in ["Pod without-node: FailedScheduling", "Pod without-image: "] {
+        assert!(warnings.contains(expected), "{}", run.details());
     }
+}
 
-    #[test]
-    fn the_last_words_and_the_events_of_pods_that_do_not_run_are_shown() {
-        let run = assert_fails("pods-do-not-start.yaml", &["step 3", "shop"]);
-        run.assert_cause("cannot open the database");
-        let warnings = run.summary().failure.unwrap().warnings.join("\n");
-        for expected in ["Pod without-node: FailedScheduling", "Pod without-image: "] {
-            assert!(warnings.contains(expected), "{}", run.details());
-        }
-    }
+fn a_partitioned_etcd_member_is_named(bench: Bench) {
+    let run = assert_fails(
+        &bench,
+        "partitioned-member-still-expected.yaml",
+        &["step 4", "the etcd member on master3 is unhealthy"],
+    );
+    assert!(
+        !run.reason().contains("member on master1 is unhealthy"),
+        "{}",
+        run.details()
+    );
+}
 
-    #[test]
-    fn a_partitioned_etcd_member_is_named() {
-        let run = assert_fails(
-            "partitioned-member-still-expected.yaml",
-            &["step 4", "the etcd member on master3 is unhealthy"],
-        );
-        assert!(
-            !run.reason().contains("member on master1 is unhealthy"),
-            "{}",
-            run.details()
-        );
-    }
+fn the_api_outage_without_a_quorum_is_reported(bench: Bench) {
+    assert_fails(
+        &bench,
+        "two-masters-killed.yaml",
+        &[
+            "the API did not answer through the balancer for",
+            "(limit 5s)",
+        ],
+    );
+}
 
-    #[test]
-    fn the_api_outage_without_a_quorum_is_reported() {
-        assert_fails(
-            "two-masters-killed.yaml",
-            &[
-                "the API did not answer through the balancer for",
-                "(limit 5s)",
-            ],
-        );
-    }
+fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master(bench: Bench) {
+    let reason = [
+        "the API over a reused connection did not work for",
+        "(limit 20s); last error: no answer within",
+    ];
+    let run = assert_fails(&bench, "reused-connection-hangs.yaml", &reason);
+    let new = run.summary().api.unwrap();
+    assert!(new.longest_outage < 20.0, "{new:?}");
+}
 
-    #[test]
-    fn an_isolated_master_is_named() {
-        let run = assert_fails(
-            "isolated-master-still-expected.yaml",
-            &["step 3", "expect all nodes Ready within 1m", "master2"],
-        );
-        assert!(
-            !run.reason().contains("master1") && !run.reason().contains("master3"),
-            "{}",
-            run.details()
-        );
-    }
+fn pods_that_stay_on_a_killed_worker_are_named(bench: Bench) {
+    let run = assert_fails(
+        &bench,
+        "pods-stay-on-a-lost-worker.yaml",
+        &["step 3", "is on worker1, where it should not be"],
+    );
+    assert!(!run.reason().contains("is on worker2"), "{}", run.details());
+}
 
-    #[test]
-    fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master() {
-        let reason = [
-            "the API over a reused connection did not work for",
-            "(limit 20s); last error: no answer within",
-        ];
-        let run = assert_fails("reused-connection-hangs.yaml", &reason);
-        let new = run.summary().api.unwrap();
-        assert!(new.longest_outage < 20.0, "{new:?}");
-    }
+fn a_pod_on_an_isolated_master_is_named_and_does_not_count(bench: Bench) {
+    let reason = [
+        "step 3",
+        "nobody has heard from sh-cgi-",
+        " on master2 since ",
+    ];
+    assert_fails(&bench, "pod-on-an-isolated-master.yaml", &reason)
+        .assert_cause("isolate master2 (step ");
+}
 
-    #[test]
-    fn pods_that_stay_on_a_killed_worker_are_named() {
-        let run = assert_fails(
-            "pods-stay-on-a-lost-worker.yaml",
-            &["step 3", "is on worker1, where it should not be"],
-        );
-        assert!(!run.reason().contains("is on worker2"), "{}", run.details());
-    }
+fn pods_count_again_when_their_machine_is_back(bench: Bench) {
+    let run = bench.run(&fixture("pods-come-back.yaml"), &[]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
+    let steps = run.summary().steps;
+    // Quorate knows that worker1 is off, although Kubernetes takes 40 s to notice.
+    assert!(steps[2].seconds.unwrap() < 20.0, "{}", run.details());
+    let killed = run
+        .events
+        .iter()
+        .find(|event| matches!(event.what, EventKind::Fault { .. }))
+        .unwrap()
+        .wall;
+    let pods = History::of(&run.events).pods;
+    let on_worker1 = pods
+        .values()
+        .filter(|pod| pod.node.as_deref() == Some("worker1") && !pod.terminating);
+    assert!(
+        on_worker1.clone().all(|pod| pod.started > Some(killed)),
+        "{pods:?}{}",
+        run.details()
+    );
+}
 
-    #[test]
-    fn a_pod_on_an_isolated_master_is_named_and_does_not_count() {
-        let reason = [
+fn a_statefulset_that_does_not_replace_a_pod_is_explained(bench: Bench) {
+    let reason = [
+        "step 4",
+        "Kubernetes replaces pods of a StatefulSet only when their node is back",
+    ];
+    let run = assert_fails(&bench, "database-on-a-dead-worker.yaml", &reason);
+    let log = std::fs::read_to_string(run.folder().join("logs/finally-1.log")).unwrap();
+    assert!(log.contains("cleaned up"), "{log}");
+}
+
+fn two_balancers_with_the_virtual_address_are_named(bench: Bench) {
+    let reason = [
+        "step 4",
+        "balancer1 and balancer2 have the virtual address at the same time",
+    ];
+    assert_fails(&bench, "two-holders.yaml", &reason);
+}
+
+fn a_tcp_check_sends_requests_to_a_master_without_etcd(bench: Bench) {
+    assert_fails(
+        &bench,
+        "tcp-check-without-etcd.yaml",
+        &["step 4", "the API does not answer through the balancer"],
+    );
+}
+
+fn pods_that_cannot_reach_each_other_are_named(bench: Bench) {
+    let run = assert_fails(
+        &bench,
+        "pods-not-connected.yaml",
+        &[
             "step 3",
-            "nobody has heard from sh-cgi-",
-            " on master2 since ",
-        ];
-        assert_fails("pod-on-an-isolated-master.yaml", &reason)
-            .assert_cause("isolate master2 (step ");
+            "the pods of sh-cgi connected",
+            "the pod on master2 does not reach",
+        ],
+    );
+    let reason = run.reason();
+    for pair in [
+        "the pod on master1 does not reach the pod on master3",
+        "the pod on master3 does not reach the pod on master1",
+    ] {
+        assert!(!reason.contains(pair), "{}", run.details());
     }
+}
 
-    #[test]
-    fn pods_count_again_when_their_machine_is_back() {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(&fixture("pods-come-back.yaml"), &DOCKER);
-        run.assert(Verdict::Passed).assert_clean(&bench);
-        let steps = run.summary().steps;
-        // Quorate knows that worker1 is off, although Kubernetes takes 40 s to notice.
-        assert!(steps[2].seconds.unwrap() < 20.0, "{}", run.details());
-        let killed = run
-            .events
-            .iter()
-            .find(|event| matches!(event.what, EventKind::Fault { .. }))
-            .unwrap()
-            .wall;
-        let pods = History::of(&run.events).pods;
-        let on_worker1 = pods
-            .values()
-            .filter(|pod| pod.node.as_deref() == Some("worker1") && !pod.terminating);
-        assert!(
-            on_worker1.clone().all(|pod| pod.started > Some(killed)),
-            "{pods:?}{}",
-            run.details()
-        );
-    }
+fn the_latency_of_writes_is_reported(bench: Bench) {
+    assert_fails(
+        &bench,
+        "writes-too-slow.yaml",
+        &["the p99 latency of writes to the API was", "(limit 100ms)"],
+    );
+}
 
-    #[test]
-    fn a_statefulset_that_does_not_replace_a_pod_is_explained() {
-        let bench = Bench::new(QUORATE);
-        let reason = [
-            "step 4",
-            "Kubernetes replaces pods of a StatefulSet only when their node is back",
-        ];
-        let run = assert_fails_on(&bench, "database-on-a-dead-worker.yaml", &reason);
-        let log = std::fs::read_to_string(run.folder().join("logs/finally-1.log")).unwrap();
-        assert!(log.contains("cleaned up"), "{log}");
-    }
+fn the_api_latency_is_reported(bench: Bench) {
+    assert_fails(
+        &bench,
+        "answers-too-slow.yaml",
+        &["the p99 latency of the API was", "(limit 200ms)"],
+    );
+}
 
-    #[test]
-    fn two_balancers_with_the_virtual_address_are_named() {
-        let reason = [
-            "step 4",
-            "balancer1 and balancer2 have the virtual address at the same time",
-        ];
-        assert_fails("two-holders.yaml", &reason);
-    }
+fn an_api_server_without_memory_is_named(bench: Bench) {
+    let run = assert_fails(
+        &bench,
+        "server-without-memory.yaml",
+        &["step 5", "the API server on master1"],
+    );
+    run.assert_cause("eat-memory master1 leaving 64MiB (step 3");
+}
 
-    #[test]
-    fn a_tcp_check_sends_requests_to_a_master_without_etcd() {
-        assert_fails(
-            "tcp-check-without-etcd.yaml",
-            &["step 4", "the API does not answer through the balancer"],
-        );
-    }
+fn a_missing_etcd_alarm_is_reported(bench: Bench) {
+    assert_fails(
+        &bench,
+        "no-alarm.yaml",
+        &["step 2", "no etcd member has raised an alarm"],
+    );
+}
 
-    #[test]
-    fn pods_that_cannot_reach_each_other_are_named() {
-        let run = assert_fails(
-            "pods-not-connected.yaml",
-            &[
-                "step 3",
-                "the pods of sh-cgi connected",
-                "the pod on master2 does not reach",
-            ],
-        );
-        let reason = run.reason();
-        for pair in [
-            "the pod on master1 does not reach the pod on master3",
-            "the pod on master3 does not reach the pod on master1",
-        ] {
-            assert!(!reason.contains(pair), "{}", run.details());
-        }
-    }
+fn an_api_server_that_was_not_restarted_after_its_certificate_was_renewed_is_named(bench: Bench) {
+    let reason = [
+        "step 5",
+        "the API server on master2 serves a certificate that expired on 2020-01-02",
+    ];
+    let run = assert_fails(&bench, "api-server-not-restarted.yaml", &reason);
+    assert!(
+        !run.reason().contains("master1") && !run.reason().contains("master3"),
+        "{}",
+        run.details()
+    );
+}
 
-    #[test]
-    fn the_latency_of_writes_is_reported() {
-        assert_fails(
-            "writes-too-slow.yaml",
-            &["the p99 latency of writes to the API was", "(limit 100ms)"],
-        );
-    }
+fn a_master_without_requests_from_the_balancer_is_named(bench: Bench) {
+    let run = assert_fails(
+        &bench,
+        "balancer-with-two-masters.yaml",
+        &[
+            "step 2",
+            "master3 has answered no request through the balancer",
+        ],
+    );
+    assert!(
+        !run.reason().contains("master1 has") && !run.reason().contains("master2 has"),
+        "{}",
+        run.details()
+    );
+}
 
-    #[test]
-    fn the_api_latency_is_reported() {
-        assert_fails(
-            "answers-too-slow.yaml",
-            &["the p99 latency of the API was", "(limit 200ms)"],
-        );
-    }
+fn the_holder_of_a_lease_that_does_not_move_is_named(bench: Bench) {
+    let run = assert_fails(
+        &bench,
+        "lease-not-moved.yaml",
+        &["step 8", "the lease of kube-scheduler moved within 25s"],
+    );
+    // Newer schedulers give up their lease when they are stopped.
+    let holders = [
+        "still holds the lease of kube-scheduler, as before `stop-service`",
+        "nobody holds the lease of kube-scheduler",
+    ];
+    assert!(
+        holders.iter().any(|holder| run.reason().contains(holder)),
+        "{}",
+        run.details()
+    );
+    run.assert_reason(&["(since "]);
+}
 
-    #[test]
-    fn an_api_server_without_memory_is_named() {
-        let run = assert_fails(
-            "server-without-memory.yaml",
-            &["step 5", "the API server on master1"],
-        );
-        run.assert_cause("eat-memory master1 leaving 64MiB (step 3");
-    }
+fn the_longest_pause_between_writes_is_reported(bench: Bench) {
+    assert_fails(
+        &bench,
+        "writes-paused.yaml",
+        &[
+            "no write to the API was acknowledged for ",
+            "(limit 5s); last error: ",
+        ],
+    );
+}
 
-    #[test]
-    fn a_missing_etcd_alarm_is_reported() {
-        assert_fails(
-            "no-alarm.yaml",
-            &["step 2", "no etcd member has raised an alarm"],
-        );
-    }
+fn an_api_server_without_etcd_is_named(bench: Bench) {
+    assert_fails(
+        &bench,
+        "server-without-etcd.yaml",
+        &["step 3", "the API server on master1"],
+    );
+}
 
-    #[test]
-    fn an_api_server_that_was_not_restarted_after_its_certificate_was_renewed_is_named() {
-        let reason = [
-            "step 5",
-            "the API server on master2 serves a certificate that expired on 2020-01-02",
-        ];
-        let run = assert_fails("api-server-not-restarted.yaml", &reason);
-        assert!(
-            !run.reason().contains("master1") && !run.reason().contains("master3"),
-            "{}",
-            run.details()
-        );
-    }
+fn a_dead_node_that_stays_ready_is_named(bench: Bench) {
+    let reason = [
+        "step 4",
+        "nobody has heard from master1 since ",
+        "but the API still reports it as Ready",
+    ];
+    assert_fails(&bench, "nobody-notices.yaml", &reason);
+}
 
-    #[test]
-    fn a_master_without_requests_from_the_balancer_is_named() {
-        let run = assert_fails(
-            "balancer-with-two-masters.yaml",
-            &[
-                "step 2",
-                "master3 has answered no request through the balancer",
-            ],
-        );
-        assert!(
-            !run.reason().contains("master1 has") && !run.reason().contains("master2 has"),
-            "{}",
-            run.details()
-        );
-    }
+fn pods_on_a_dead_worker_are_named_and_do_not_count(bench: Bench) {
+    let reason = [
+        "step 3",
+        " on worker1 since ",
+        "the API still reports them as running",
+    ];
+    let run = assert_fails(&bench, "pods-on-a-dead-worker.yaml", &reason);
+    run.assert_cause("kill worker1 (step ");
+    assert_eq!(run.reason().matches("web-").count(), 2, "{}", run.details());
+}
 
-    #[test]
-    fn the_holder_of_a_lease_that_does_not_move_is_named() {
-        let run = assert_fails(
-            "lease-not-moved.yaml",
-            &["step 8", "the lease of kube-scheduler moved within 25s"],
-        );
-        // Newer schedulers give up their lease when they are stopped.
-        let holders = [
-            "still holds the lease of kube-scheduler, as before `stop-service`",
-            "nobody holds the lease of kube-scheduler",
-        ];
-        assert!(
-            holders.iter().any(|holder| run.reason().contains(holder)),
-            "{}",
-            run.details()
-        );
-        run.assert_reason(&["(since "]);
-    }
-
-    #[test]
-    fn the_longest_pause_between_writes_is_reported() {
-        assert_fails(
-            "writes-paused.yaml",
-            &[
-                "no write to the API was acknowledged for ",
-                "(limit 5s); last error: ",
-            ],
-        );
-    }
-
-    #[test]
-    fn an_api_server_without_etcd_is_named() {
-        assert_fails(
-            "server-without-etcd.yaml",
-            &["step 3", "the API server on master1"],
-        );
-    }
-
-    #[test]
-    fn a_dead_node_that_stays_ready_is_named() {
-        let reason = [
-            "step 4",
-            "nobody has heard from master1 since ",
-            "but the API still reports it as Ready",
-        ];
-        assert_fails("nobody-notices.yaml", &reason);
-    }
-
-    #[test]
-    fn pods_on_a_dead_worker_are_named_and_do_not_count() {
-        let reason = [
-            "step 3",
-            " on worker1 since ",
-            "the API still reports them as running",
-        ];
-        let run = assert_fails("pods-on-a-dead-worker.yaml", &reason);
-        run.assert_cause("kill worker1 (step ");
-        assert_eq!(run.reason().matches("web-").count(), 2, "{}", run.details());
-    }
-
-    #[test]
-    fn a_controller_manager_that_ignores_new_objects_is_named() {
-        let reason = [
-            "step 3",
-            "the controller manager on master1 holds the lease, but ignores a new Service",
-        ];
-        assert_fails("controllers-stopped.yaml", &reason);
-    }
+fn a_controller_manager_that_ignores_new_objects_is_named(bench: Bench) {
+    let reason = [
+        "step 3",
+        "the controller manager on master1 holds the lease, but ignores a new Service",
+    ];
+    assert_fails(&bench, "controllers-stopped.yaml", &reason);
 }

@@ -4,13 +4,21 @@
 use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::{Bench, fixture, workspace};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
-const DOCKER: [&str; 2] = ["--provider", "docker"];
+crate::case::cases! {
+    Lifecycle, OwnLarge: a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault;
+    Upgrades, OwnLarge: an_upgrade_reports_what_it_costs_and_loses_no_write;
+    Upgrades, OwnLarge: two_upgrades_at_once_cost_etcd_its_quorum;
+    Upgrades, OwnLarge: kubeadm_refuses_to_upgrade_a_master_before_the_previous_one_is_back;
+    Verdicts, OneMaster: the_old_address_of_a_service_is_forgotten_and_leads_nowhere;
+    Verdicts, OneMaster: services_work_on_hosts_without_br_netfilter;
+    Upgrades, OwnLarge: a_dead_master_prevents_an_upgrade;
+    Lifecycle, OwnLarge: all_servers_use_renewed_certificates_after_a_restart;
+}
 
-#[test]
-fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault() {
-    let bench = Bench::new(QUORATE);
-    let run = bench.run(&fixture("operations.yaml"), &DOCKER);
+fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault(
+    bench: Bench,
+) {
+    let run = bench.run(&fixture("operations.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
     let log = |name: &str| std::fs::read_to_string(run.folder().join("logs").join(name)).unwrap();
     assert!(
@@ -35,126 +43,105 @@ fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_d
     assert!(notices.max() > Some(1000), "{}", run.details());
 }
 
-/// Only `--profile full` runs these tests. Upgrades need two releases of Kubernetes, which a Debian
-/// mirror does not have.
-mod full {
-    use super::*;
-
-    #[test]
-    fn an_upgrade_reports_what_it_costs_and_loses_no_write() {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(&workspace().join("scenarios/upgrade.yaml"), &DOCKER);
-        run.assert(Verdict::Passed).assert_clean(&bench);
-        for (step, master) in [(2, "master1"), (4, "master2"), (6, "master3")] {
-            let log = std::fs::read_to_string(
-                run.folder().join(format!("logs/step-{step}-{master}.log")),
-            )
-            .unwrap();
-            assert!(log.contains(&format!("{master} runs v1.")), "{log}");
-            for service in ["kube-apiserver", "kubelet"] {
-                assert!(
-                    run.restarts(step)
-                        .contains(&format!("{service} on {master}")),
-                    "{}",
-                    run.details()
-                );
-            }
-        }
-        let summary = run.summary();
-        let upgrades: Vec<_> = summary
-            .steps
-            .iter()
-            .filter(|step| step.title.starts_with("upgrade "))
-            .collect();
-        assert!(
-            upgrades.len() == 3
-                && upgrades
-                    .iter()
-                    .all(|step| step.api.as_ref().is_some_and(|api| api.samples > 100))
-        );
-    }
-
-    #[test]
-    fn two_upgrades_at_once_cost_etcd_its_quorum() {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(&fixture("two-upgrades-at-once.yaml"), &DOCKER);
-        run.assert(Verdict::Failed)
-            .assert_reason(&["the API did not answer"])
-            .assert_clean(&bench);
-        for cause in ["etcd on master2", "etcd on master3", "a quorum needs 2"] {
-            run.assert_cause(cause);
+fn an_upgrade_reports_what_it_costs_and_loses_no_write(bench: Bench) {
+    let run = bench.run(&workspace().join("scenarios/upgrade.yaml"), &[]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
+    for (step, master) in [(2, "master1"), (4, "master2"), (6, "master3")] {
+        let log =
+            std::fs::read_to_string(run.folder().join(format!("logs/step-{step}-{master}.log")))
+                .unwrap();
+        assert!(log.contains(&format!("{master} runs v1.")), "{log}");
+        for service in ["kube-apiserver", "kubelet"] {
+            assert!(
+                run.restarts(step)
+                    .contains(&format!("{service} on {master}")),
+                "{}",
+                run.details()
+            );
         }
     }
+    let summary = run.summary();
+    let upgrades: Vec<_> = summary
+        .steps
+        .iter()
+        .filter(|step| step.title.starts_with("upgrade "))
+        .collect();
+    assert!(
+        upgrades.len() == 3
+            && upgrades
+                .iter()
+                .all(|step| step.api.as_ref().is_some_and(|api| api.samples > 100))
+    );
+}
 
-    #[test]
-    fn kubeadm_refuses_to_upgrade_a_master_before_the_previous_one_is_back() {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(&fixture("upgrade-too-early.yaml"), &DOCKER);
-        let reason = [
-            "step 5",
-            "upgrade Kubernetes on master2",
-            "etcd cluster is not healthy",
-        ];
-        run.assert(Verdict::Failed)
-            .assert_reason(&reason)
-            .assert_clean(&bench);
-        run.assert_cause("stop-service etcd on master1");
-        let limits = run.summary().always;
-        assert!(
-            limits.iter().all(|it| it.violation.is_none()),
-            "{limits:#?}"
-        );
+fn two_upgrades_at_once_cost_etcd_its_quorum(bench: Bench) {
+    let run = bench.run(&fixture("two-upgrades-at-once.yaml"), &[]);
+    run.assert(Verdict::Failed)
+        .assert_reason(&["the API did not answer"])
+        .assert_clean(&bench);
+    for cause in ["etcd on master2", "etcd on master3", "a quorum needs 2"] {
+        run.assert_cause(cause);
     }
+}
 
-    #[test]
-    fn the_old_address_of_a_service_is_forgotten_and_leads_nowhere() {
-        let bench = Bench::new(QUORATE);
-        bench
-            .run(&fixture("moved-service.yaml"), &DOCKER)
-            .assert(Verdict::Passed)
-            .assert_clean(&bench);
-    }
+fn kubeadm_refuses_to_upgrade_a_master_before_the_previous_one_is_back(bench: Bench) {
+    let run = bench.run(&fixture("upgrade-too-early.yaml"), &[]);
+    let reason = [
+        "step 5",
+        "upgrade Kubernetes on master2",
+        "etcd cluster is not healthy",
+    ];
+    run.assert(Verdict::Failed)
+        .assert_reason(&reason)
+        .assert_clean(&bench);
+    run.assert_cause("stop-service etcd on master1");
+    let limits = run.summary().always;
+    assert!(
+        limits.iter().all(|it| it.violation.is_none()),
+        "{limits:#?}"
+    );
+}
 
-    #[test]
-    fn services_work_on_hosts_without_br_netfilter() {
-        let bench = Bench::new(QUORATE);
-        bench
-            .run(&fixture("no-br-netfilter.yaml"), &DOCKER)
-            .assert(Verdict::Passed)
-            .assert_clean(&bench);
-    }
+fn the_old_address_of_a_service_is_forgotten_and_leads_nowhere(bench: Bench) {
+    bench
+        .run(&fixture("moved-service.yaml"), &[])
+        .assert(Verdict::Passed)
+        .assert_clean(&bench);
+}
 
-    #[test]
-    fn a_dead_master_prevents_an_upgrade() {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(&fixture("upgrade-without-master3.yaml"), &DOCKER);
-        let reason = ["step 4", "upgrade Kubernetes on master1", "[master3]"];
-        run.assert(Verdict::Failed)
-            .assert_reason(&reason)
-            .assert_clean(&bench);
-    }
+fn services_work_on_hosts_without_br_netfilter(bench: Bench) {
+    bench
+        .run(&fixture("no-br-netfilter.yaml"), &[])
+        .assert(Verdict::Passed)
+        .assert_clean(&bench);
+}
 
-    #[test]
-    fn all_servers_use_renewed_certificates_after_a_restart() {
-        let bench = Bench::new(QUORATE);
-        let run = bench.run(
-            &workspace().join("scenarios/renewed-certificates.yaml"),
-            &DOCKER,
-        );
-        run.assert(Verdict::Passed).assert_clean(&bench);
-        let mut seen = run.events.iter().filter_map(|event| match &event.what {
-            EventKind::Test(test) if test.check.starts_with("all certificates valid") => {
-                test.found.as_object()
-            }
-            _ => None,
-        });
-        let before = seen.clone().next().unwrap();
-        let after = seen.next_back().unwrap();
-        assert_eq!(after.len(), 6, "{after:?}");
-        let mut expiry = before.values().zip(after.values());
-        assert!(
-            expiry.all(|(old, new)| old.as_str() < new.as_str()),
-            "{before:?}\n{after:?}"
-        );
-    }
+fn a_dead_master_prevents_an_upgrade(bench: Bench) {
+    let run = bench.run(&fixture("upgrade-without-master3.yaml"), &[]);
+    let reason = ["step 4", "upgrade Kubernetes on master1", "[master3]"];
+    run.assert(Verdict::Failed)
+        .assert_reason(&reason)
+        .assert_clean(&bench);
+}
+
+fn all_servers_use_renewed_certificates_after_a_restart(bench: Bench) {
+    let run = bench.run(
+        &workspace().join("scenarios/renewed-certificates.yaml"),
+        &[],
+    );
+    run.assert(Verdict::Passed).assert_clean(&bench);
+    let mut seen = run.events.iter().filter_map(|event| match &event.what {
+        EventKind::Test(test) if test.check.starts_with("all certificates valid") => {
+            test.found.as_object()
+        }
+        _ => None,
+    });
+    let before = seen.clone().next().unwrap();
+    let after = seen.next_back().unwrap();
+    assert_eq!(after.len(), 6, "{after:?}");
+    let mut expiry = before.values().zip(after.values());
+    assert!(
+        expiry.all(|(old, new)| old.as_str() < new.as_str()),
+        "{before:?}\n{after:?}"
+    );
 }

@@ -1,30 +1,30 @@
 //! The example in `examples/patroni`: a real database, and clients that count its commits.
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::{Bench, Finished, workspace};
+use quorate_scenarios::{Bench, Finished, fixture, workspace};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
-
-fn run(bench: &Bench, scenario: &str) -> Finished {
-    let folder = workspace().join("examples/patroni");
-    duct::cmd!(folder.join("image.sh")).run().unwrap();
-    bench.run(&folder.join(scenario), &["--provider", "docker"])
+crate::case::cases! {
+    Ci, Workers: asynchronous_replication_loses_commits_as_is_known;
+    Lifecycle, OwnSmall: synchronous_replication_loses_no_commit;
 }
 
-#[test]
-fn asynchronous_replication_loses_commits_as_is_known() {
-    let bench = Bench::new(QUORATE);
-    let run = run(&bench, "asynchronous.yaml");
+fn run(bench: &Bench, scenario: &str, args: &[&str]) -> Finished {
+    let folder = workspace().join("examples/patroni");
+    duct::cmd!(folder.join("image.sh")).run().unwrap();
+    bench.run(&folder.join(scenario), args)
+}
+
+fn asynchronous_replication_loses_commits_as_is_known(bench: Bench) {
+    let topology = fixture("workers-with-patroni.yaml");
+    let run = run(
+        &bench,
+        "asynchronous.yaml",
+        &["--topology", topology.to_str().unwrap()],
+    );
     run.assert_known_failure().assert_clean(&bench);
 }
 
-mod full {
-    use super::*;
-
-    #[test]
-    fn synchronous_replication_loses_no_commit() {
-        let bench = Bench::new(QUORATE);
-        let run = run(&bench, "synchronous.yaml");
-        run.assert(Verdict::Passed).assert_clean(&bench);
-    }
+fn synchronous_replication_loses_no_commit(bench: Bench) {
+    let run = run(&bench, "synchronous.yaml", &[]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
 }

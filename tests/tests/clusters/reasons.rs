@@ -1,75 +1,80 @@
-//! Short scenarios that must not pass, each for its own reason. They share one cluster, which takes longer
-//! to build than any of them takes to run.
+//! Short scenarios that must not pass, each for its own reason.
 
-use quorate_model::event::Verdict::{self, Broken, Failed};
-use quorate_scenarios::{Bench, fixture, host, label};
+use quorate_model::event::Verdict::{Broken, Failed};
+use quorate_scenarios::{Bench, fixture, host};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, OneMaster: a_container_that_crashes_without_a_fault_is_named;
+    Quick, OneMaster: a_leader_is_named_if_none_is_expected;
+    Quick, OneMaster: a_process_that_does_not_exist_cannot_be_killed;
+    Quick, OneMaster: a_command_that_fails_is_quoted;
+    Quick, OneMaster: a_fault_that_ends_too_early_breaks_the_run;
+    Quick, OneMaster: a_stopped_balancer_refuses_requests;
+    Quick, OneMaster: a_watch_that_is_cut_for_too_long_fails_the_run;
+    Quick, OneMaster: a_lost_write_fails_the_run;
+    Quick, OneMaster: commands_report_what_they_restart_and_must_fail_if_they_say_so;
+}
 
-/// Fixtures with their verdicts, and parts of their reasons.
-const CASES: [(&str, Verdict, &[&str]); 7] = [
-    (
-        "leader-in-spite-of-all",
-        Failed,
-        &["step 1", "the etcd member on master1 leads"],
-    ),
-    (
-        "no-such-process",
-        Broken,
-        &["step 1", "no calico-node process is running here"],
-    ),
-    (
-        "procedure-fails",
-        Failed,
-        &["step 5 (line 15, ", "there is no member master9"],
-    ),
-    (
-        "fault-ends-too-early",
-        Broken,
-        &["step 2", "the fault did not last: unit haproxy is active"],
-    ),
-    (
-        "balancer-stopped",
-        Failed,
-        &[
+fn a_container_that_crashes_without_a_fault_is_named(bench: Bench) {
+    bench
+        .run(&fixture("container-crashes.yaml"), &[])
+        .assert(Failed)
+        .assert_reason(&["on master1 exited with 137"]);
+}
+
+fn a_leader_is_named_if_none_is_expected(bench: Bench) {
+    bench
+        .run(&fixture("leader-in-spite-of-all.yaml"), &[])
+        .assert(Failed)
+        .assert_reason(&["step 1", "the etcd member on master1 leads"]);
+}
+
+fn a_process_that_does_not_exist_cannot_be_killed(bench: Bench) {
+    bench
+        .run(&fixture("no-such-process.yaml"), &[])
+        .assert(Broken)
+        .assert_reason(&["step 1", "no calico-node process is running here"]);
+}
+
+fn a_command_that_fails_is_quoted(bench: Bench) {
+    bench
+        .run(&fixture("procedure-fails.yaml"), &[])
+        .assert(Failed)
+        .assert_reason(&["step 5 (line 15, ", "there is no member master9"]);
+}
+
+fn a_fault_that_ends_too_early_breaks_the_run(bench: Bench) {
+    bench
+        .run(&fixture("fault-ends-too-early.yaml"), &[])
+        .assert(Broken)
+        .assert_reason(&["step 2", "the fault did not last: unit haproxy is active"]);
+}
+
+fn a_stopped_balancer_refuses_requests(bench: Bench) {
+    bench
+        .run(&fixture("balancer-stopped.yaml"), &[])
+        .assert(Failed)
+        .assert_reason(&[
             "step 3",
             "the API does not answer through the balancer",
             "efused",
-        ],
-    ),
-    (
-        "watch-cut-for-long",
-        Failed,
-        &[
-            "the watch through the balancer delivered nothing for",
-            "(limit 5s)",
-        ],
-    ),
-    // Last, because it deletes a program.
-    (
-        "evidence/past-the-faults",
-        Broken,
-        &["step 10", "nobody could tell", "nsenter"],
-    ),
-];
-
-#[test]
-fn each_run_that_does_not_pass_names_its_reason() {
-    let bench = Bench::new(QUORATE);
-    bench.up("single".as_ref());
-    a_lost_write_fails_the_run(&bench);
-    commands_report_what_they_restart_and_must_fail_if_they_say_so(&bench);
-    for (name, verdict, reason) in CASES {
-        let run = bench.run(&fixture(&format!("{name}.yaml")), &[]);
-        run.assert(verdict).assert_reason(reason);
-    }
-    bench.down();
+        ]);
 }
 
-fn a_lost_write_fails_the_run(bench: &Bench) {
+fn a_watch_that_is_cut_for_too_long_fails_the_run(bench: Bench) {
+    bench
+        .run(&fixture("watch-cut-for-long.yaml"), &[])
+        .assert(Failed)
+        .assert_reason(&[
+            "the watch through the balancer delivered nothing for",
+            "(limit 5s)",
+        ]);
+}
+
+fn a_lost_write_fails_the_run(bench: Bench) {
     let mut run = bench.start(&fixture("no-write-is-lost.yaml"), &[]);
     run.wait_for_start("hold for");
-    let master = format!("{}-master1", label(&bench.runs()[0]));
+    let master = format!("{}-master1", run.label());
     let script = std::fs::read_to_string(fixture("lose-a-write.sh")).unwrap();
     let key = "/registry/configmaps/quorate-writes/w-1";
     let deleted = host::output(
@@ -82,7 +87,7 @@ fn a_lost_write_fails_the_run(bench: &Bench) {
         .assert_reason(&["1 lost of ", "(write 1)"]);
 }
 
-fn commands_report_what_they_restart_and_must_fail_if_they_say_so(bench: &Bench) {
+fn commands_report_what_they_restart_and_must_fail_if_they_say_so(bench: Bench) {
     let run = bench.run(&fixture("error-expected.yaml"), &[]);
     run.assert(Failed)
         .assert_reason(&["step 3", "exit 0 succeeded, but it must fail"]);

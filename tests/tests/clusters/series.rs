@@ -2,11 +2,15 @@
 
 use quorate_model::event::EventKind;
 use quorate_model::history::log::read as read_log;
-use quorate_scenarios::{Bench, fixture};
+use quorate_scenarios::{Bench, fixture, workspace};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, OwnSmall: a_series_goes_on_after_it_was_killed;
+    Lifecycle, OwnLarge: variants_get_their_own_settings;
+    Lifecycle, OwnLarge: an_exploration_writes_a_scenario_that_fails_again;
+}
 
 /// The page of the newest series.
 fn page(bench: &Bench) -> Value {
@@ -25,12 +29,10 @@ fn results(page: &Value) -> Value {
         .collect()
 }
 
-#[test]
-fn a_series_goes_on_after_it_was_killed() {
-    let bench = Bench::new(QUORATE);
-    let first = fixture("container-crashes.yaml");
+fn a_series_goes_on_after_it_was_killed(bench: Bench) {
+    let first = fixture("leader-in-spite-of-all.yaml");
     let second = fixture("container-killed.yaml");
-    let args = [second.to_str().unwrap(), "--provider", "docker"];
+    let args = [second.to_str().unwrap()];
     let mut killed = bench.start(&first, &args);
     killed.wait_for("the second run had begun its steps", || {
         let log = read_log(&bench.runs().get(1)?.join("events.jsonl")).ok()?;
@@ -48,49 +50,39 @@ fn a_series_goes_on_after_it_was_killed() {
     assert_eq!(bench.runs().len(), 3, "the first run was repeated");
     let page = page(&bench);
     let expected = json!([
-        ["container-crashes", "failed"],
+        ["leader-in-spite-of-all", "failed"],
         ["container-killed", "passed"]
     ]);
     assert_eq!(results(&page), expected, "{}", resumed.details());
     let why = page["rows"][0]["why"].as_str().unwrap();
-    assert!(why.contains("on master1 exited with 137"), "{why}");
+    assert!(why.contains("on master1 leads"), "{why}");
 }
 
-mod full {
-    use quorate_scenarios::workspace;
+fn variants_get_their_own_settings(bench: Bench) {
+    let scenario = workspace().join("examples/settings/master-loses-etcd.yaml");
+    let args = ["--vary", "load-balancer.check=tcp,readyz", "-n", "1"];
+    bench.run(&scenario, &args).assert_clean(&bench);
+    let page = page(&bench);
+    let figures = page["answer"]["figures"].as_array().unwrap();
+    let failed = figures
+        .iter()
+        .find(|it| it["name"] == "api.failed-requests");
+    let change = &failed.unwrap()["samples"][1]["change"];
+    assert!(change["by"].as_f64().unwrap() < -10.0, "{change}");
+    assert_eq!(change["shown"], "unclear", "one run proves nothing");
+}
 
-    use super::*;
-
-    #[test]
-    fn variants_get_their_own_settings() {
-        let bench = Bench::new(QUORATE);
-        let scenario = workspace().join("examples/settings/master-loses-etcd.yaml");
-        let args = ["--vary", "load-balancer.check=tcp,readyz", "-n", "1"];
-        bench.run(&scenario, &args).assert_clean(&bench);
-        let page = page(&bench);
-        let figures = page["answer"]["figures"].as_array().unwrap();
-        let failed = figures
-            .iter()
-            .find(|it| it["name"] == "api.failed-requests");
-        let change = &failed.unwrap()["samples"][1]["change"];
-        assert!(change["by"].as_f64().unwrap() < -10.0, "{change}");
-        assert_eq!(change["shown"], "unclear", "one run proves nothing");
-    }
-
-    #[test]
-    fn an_exploration_writes_a_scenario_that_fails_again() {
-        let bench = Bench::new(QUORATE);
-        let strict = bench.folder().join("strict.yaml");
-        let text = "name: strict\ntopology: stacked-3\nalways: [{ api: { error-share-below: 1% } }]\nsteps: [{ hold: 1s }]";
-        std::fs::write(&strict, text).unwrap();
-        let explored = bench.quorate(&["explore", strict.to_str().unwrap(), "--for", "1s"]);
-        assert_eq!(explored.status.code(), Some(1), "{explored:?}");
-        let page = page(&bench);
-        let found = page["coverage"]["findings"][0]["scenario"].as_str();
-        std::fs::write(&strict, found.unwrap()).unwrap();
-        let again = bench.run(&strict, &[]);
-        again
-            .assert(quorate_model::event::Verdict::Failed)
-            .assert_clean(&bench);
-    }
+fn an_exploration_writes_a_scenario_that_fails_again(bench: Bench) {
+    let strict = bench.folder().join("strict.yaml");
+    let text = "name: strict\ntopology: stacked-3\nalways: [{ api: { error-share-below: 1% } }]\nsteps: [{ hold: 1s }]";
+    std::fs::write(&strict, text).unwrap();
+    let explored = bench.quorate(&["explore", strict.to_str().unwrap(), "--for", "1s"]);
+    assert_eq!(explored.status.code(), Some(1), "{explored:?}");
+    let page = page(&bench);
+    let found = page["coverage"]["findings"][0]["scenario"].as_str();
+    std::fs::write(&strict, found.unwrap()).unwrap();
+    let again = bench.run(&strict, &[]);
+    again
+        .assert(quorate_model::event::Verdict::Failed)
+        .assert_clean(&bench);
 }

@@ -1,28 +1,28 @@
 //! Installs a chart, a Kustomize folder and a network plugin, and reuses the cluster with them.
 
-use quorate_machines::process::is_on_path;
 use quorate_model::event::{EventKind, Verdict};
-use quorate_scenarios::registry::{MIRROR, Registry};
+use quorate_scenarios::registry::{MIRROR, Registry, busybox};
 use quorate_scenarios::{Bench, Finished, fixture};
 
-const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+crate::case::cases! {
+    Ci, OwnSmall, Images, Helm: a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry;
+    Ci, OwnSmall: a_missing_image_is_found_before_a_machine_starts;
+    Lifecycle, OwnSmall, Images, Helm: a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words;
+    Lifecycle, OwnSmall, Images, Helm: a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object;
+}
 
 /// A bench whose registry has the image of the chart.
-fn bench() -> (Bench, Registry) {
-    assert!(is_on_path("helm"), "this test needs `helm` on the PATH");
+fn with_registry(bench: Bench) -> (Bench, Registry) {
     let registry = Registry::start();
     registry.push_busybox("shop/store:1");
-    (Bench::new(QUORATE).env(MIRROR, registry.url()), registry)
+    (bench.env(MIRROR, registry.url()), registry)
 }
 
 /// Runs scenarios with one command. `meanwhile` acts when the first one has got its images.
 fn run<const N: usize>(bench: &Bench, names: [&str; N], meanwhile: impl FnOnce()) -> [Finished; N] {
     let files = names.map(|name| fixture(&format!("yours/{name}.yaml")));
     let others = files[1..].iter().map(|it| it.to_str().unwrap());
-    let mut running = bench.start(
-        &files[0],
-        &Vec::from_iter(others.chain(["--provider", "docker"])),
-    );
+    let mut running = bench.start(&files[0], &Vec::from_iter(others));
     running.wait_for_start("start the machines");
     meanwhile();
     let first = running.finish();
@@ -37,9 +37,10 @@ fn assert_reused(run: &Finished, expected: bool) {
     assert_eq!(!builds, expected, "{}", run.details());
 }
 
-#[test]
-fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry() {
-    let (bench, registry) = bench();
+fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_registry(
+    bench: Bench,
+) {
+    let (bench, registry) = with_registry(bench);
     let [first, second, third] = run(&bench, ["fails", "works", "bypassed"], || drop(registry));
     first
         .assert_verdict(Verdict::Failed)
@@ -58,51 +59,40 @@ fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_r
     }
 }
 
-#[test]
-fn a_missing_image_is_found_before_a_machine_starts() {
-    let bench = Bench::new(QUORATE);
+fn a_missing_image_is_found_before_a_machine_starts(bench: Bench) {
     let folder = tempfile::tempdir().unwrap();
     let scenario = folder.path().join("scenario.yaml");
     let pod = "{ apiVersion: v1, kind: Pod, metadata: { name: a }, spec: { containers: [{ name: a, image: no/such:1 }] } }";
     std::fs::write(folder.path().join("pod.yaml"), pod).unwrap();
     let text = "name: a\ntopology: single\nworkload: pod.yaml\nsteps: [{ hold: 1s }]\n";
     std::fs::write(&scenario, text).unwrap();
-    let run = bench.run(&scenario, &["--provider", "docker"]);
+    let run = bench.run(&scenario, &[]);
     run.assert(Verdict::Broken)
         .assert_reason(&["no/such:1"])
         .assert_clean(&bench);
     assert!(!run.output.contains("start the machines"), "{}", run.output);
 }
 
-/// Only `--profile full` runs these tests.
-mod full {
-    use quorate_scenarios::registry::busybox;
+fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words(bench: Bench) {
+    let (bench, registry) = with_registry(bench);
+    let name = "shop/store:1";
+    let push = || _ = registry.push(&busybox(bench.folder(), name, "newer"), name);
+    let [first, second] = run(&bench, ["works", "crashes"], push);
+    first.assert_verdict(Verdict::Passed);
+    second
+        .assert(Verdict::Broken)
+        .assert_reason(&["last words of crashing-0", "the disk is on fire"])
+        .assert_clean(&bench);
+    assert_reused(&second, false);
+}
 
-    use super::*;
-
-    #[test]
-    fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words() {
-        let (bench, registry) = bench();
-        let name = "shop/store:1";
-        let push = || _ = registry.push(&busybox(bench.folder(), name, "newer"), name);
-        let [first, second] = run(&bench, ["works", "crashes"], push);
-        first.assert_verdict(Verdict::Passed);
-        second
-            .assert(Verdict::Broken)
-            .assert_reason(&["last words of crashing-0", "the disk is on fire"])
-            .assert_clean(&bench);
-        assert_reused(&second, false);
-    }
-
-    #[test]
-    fn a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object() {
-        let (bench, _registry) = bench();
-        let [first, second] = run(&bench, ["scales", "takes-over"], || ());
-        first.assert_verdict(Verdict::Passed);
-        assert_reused(&second, false);
-        second
-            .assert(Verdict::Broken)
-            .assert_reason(&["would take over the Deployment `staging/shop`"])
-            .assert_clean(&bench);
-    }
+fn a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object(bench: Bench) {
+    let (bench, _registry) = with_registry(bench);
+    let [first, second] = run(&bench, ["scales", "takes-over"], || ());
+    first.assert_verdict(Verdict::Passed);
+    assert_reused(&second, false);
+    second
+        .assert(Verdict::Broken)
+        .assert_reason(&["would take over the Deployment `staging/shop`"])
+        .assert_clean(&bench);
 }

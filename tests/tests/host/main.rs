@@ -2,6 +2,35 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod command;
+mod images;
 mod page;
 mod root;
 mod vagrant;
+
+/// Lists the tests of a module, each as `FUNCTION;` or `FUNCTION, needs NEED;`. The compiler reports a
+/// test that is not listed as dead code.
+macro_rules! tests {
+    ($($test:ident $(, needs $need:ident)?;)+) => {
+        pub(crate) fn tests() -> Vec<libtest_mimic::Trial> {
+            vec![$(quorate_scenarios::trials::needing(
+                &[$(quorate_scenarios::needs::Need::$need)?],
+                concat!(module_path!(), "::", stringify!($test)).trim_start_matches("host::"),
+                $test,
+            )),+]
+        }
+    };
+}
+use tests;
+
+fn main() {
+    let modules = [
+        command::tests(),
+        images::tests(),
+        page::tests(),
+        root::tests(),
+        vagrant::tests(),
+    ];
+    let trials = modules.into_iter().flatten().collect();
+    libtest_mimic::run(&libtest_mimic::Arguments::from_args(), trials).exit();
+}

@@ -5,11 +5,29 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen};
+use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen, readable_folder};
 use quorate_scenarios::fake_run;
 use quorate_scenarios::fake_run::{jsonl, short};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+crate::tests! {
+    bars_are_where_the_events_say, needs Browser;
+    the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row, needs Browser;
+    mouse_touch_and_keyboard_show_details, needs Browser;
+    the_verdict_fits_on_every_screen, needs Browser;
+    a_click_on_a_time_shows_it_on_the_timeline, needs Browser;
+    labels_are_never_cut, needs Browser;
+    a_rotated_phone_shows_the_same_seconds, needs Browser;
+    the_panel_never_covers_the_focused_bar, needs Browser;
+    times_on_the_axis_do_not_overlap, needs Browser;
+    a_screen_reader_gets_names_and_roles, needs Browser;
+    the_page_works_on_paper_and_without_its_script, needs Browser;
+    a_hundred_thousand_events_fit_on_a_page, needs Browser;
+    a_link_opens_a_log_at_the_right_time, needs Browser;
+    the_page_of_a_suite_begins_with_what_to_fix, needs Browser;
+    the_page_of_variants_has_a_dot_for_each_run, needs Browser;
+}
 
 fn quorate() -> OsString {
     let quorate = std::env::var_os("NEXTEST_BIN_EXE_quorate-under-test");
@@ -18,7 +36,7 @@ fn quorate() -> OsString {
 
 /// Writes the report of an event log into an empty run folder.
 fn write_report(log: &[u8]) -> (TempDir, PathBuf) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = readable_folder();
     let events = folder.path().join("events.jsonl");
     std::fs::write(&events, log).unwrap();
     let page = folder.path().join("report.html");
@@ -64,7 +82,6 @@ fn assert_positions(browser: &mut Browser, selector: &str, expected: &[(f64, f64
     assert!(all, "{selector} is at {actual:?}, not at {expected:?}");
 }
 
-#[test]
 fn bars_are_where_the_events_say() {
     let (_folder, mut browser) = open_report();
     let lane = |row: &str| format!(".lane[data-machine=master2] .row.{row} .bar");
@@ -94,7 +111,6 @@ fn bars_are_where_the_events_say() {
     assert_eq!(browser.console(), Vec::<String>::new());
 }
 
-#[test]
 fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
     let (_folder, mut browser) = open_report();
     assert_eq!(
@@ -116,7 +132,6 @@ fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
     );
 }
 
-#[test]
 fn mouse_touch_and_keyboard_show_details() {
     let (folder, mut browser) = open_report();
     const PANEL: &str = "document.querySelector('.panel').textContent";
@@ -207,7 +222,6 @@ fn mouse_touch_and_keyboard_show_details() {
     assert_eq!(browser.console(), Vec::<String>::new());
 }
 
-#[test]
 fn the_verdict_fits_on_every_screen() {
     let mut browser = Browser::start();
     let log = jsonl(&short(Verdict::Failed).events());
@@ -259,7 +273,6 @@ fn wait_for_frame(browser: &mut Browser) {
     browser.eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
 }
 
-#[test]
 fn a_click_on_a_time_shows_it_on_the_timeline() {
     let (folder, mut browser) = open_report();
     for screen in [DESKTOP, PHONE] {
@@ -295,7 +308,6 @@ fn a_click_on_a_time_shows_it_on_the_timeline() {
     }
 }
 
-#[test]
 fn labels_are_never_cut() {
     let (folder, mut browser) = open_report();
     const LABELS: &str = "[...document.querySelectorAll('.bar > span')].map((it) =>
@@ -313,7 +325,6 @@ fn labels_are_never_cut() {
     }
 }
 
-#[test]
 fn a_rotated_phone_shows_the_same_seconds() {
     let (folder, mut browser) = open_report();
     browser.open(&folder.path().join("report.html"), PHONE);
@@ -352,7 +363,6 @@ fn a_rotated_phone_shows_the_same_seconds() {
     }
 }
 
-#[test]
 fn the_panel_never_covers_the_focused_bar() {
     let (_folder, mut browser) = open_report();
     browser.press("Tab");
@@ -375,7 +385,6 @@ fn the_panel_never_covers_the_focused_bar() {
     }
 }
 
-#[test]
 fn times_on_the_axis_do_not_overlap() {
     let (folder, mut browser) = open_report();
     for (screen, last) in [(DESKTOP, "80"), (PHONE, "60")] {
@@ -396,7 +405,6 @@ fn times_on_the_axis_do_not_overlap() {
     }
 }
 
-#[test]
 fn a_screen_reader_gets_names_and_roles() {
     let (_folder, mut browser) = open_report();
     let elements = browser.accessible_elements();
@@ -435,7 +443,6 @@ fn a_screen_reader_gets_names_and_roles() {
     assert!(named("list").any(|name| name == "master2, node"));
 }
 
-#[test]
 fn the_page_works_on_paper_and_without_its_script() {
     let (_folder, mut browser) = open_report();
     assert!(browser.print() > 10_000);
@@ -448,7 +455,7 @@ fn the_page_works_on_paper_and_without_its_script() {
     );
     let hidden = "getComputedStyle(document.querySelector('nav')).display";
     assert_eq!(browser.eval(hidden), Value::from("none"));
-    let folder = tempfile::tempdir().unwrap();
+    let folder = readable_folder();
     let without_script = folder.path().join("without-script.html");
     let (_folder, page) = write_report(&jsonl(&short(Verdict::Failed).events()));
     let text = std::fs::read_to_string(page).unwrap();
@@ -466,7 +473,6 @@ fn the_page_works_on_paper_and_without_its_script() {
     );
 }
 
-#[test]
 fn a_hundred_thousand_events_fit_on_a_page() {
     let events = fake_run::hour();
     assert_eq!(events.len(), 100_000);
@@ -483,7 +489,6 @@ fn a_hundred_thousand_events_fit_on_a_page() {
     }
 }
 
-#[test]
 fn a_link_opens_a_log_at_the_right_time() {
     let mut run = short(Verdict::Failed);
     run.add(
@@ -517,7 +522,7 @@ fn a_link_opens_a_log_at_the_right_time() {
 
 /// Opens the page of a series of real runs, each with its task. `goal` is that of its plan.
 fn open_series(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
-    let state = tempfile::tempdir().unwrap();
+    let state = readable_folder();
     let recorded = quorate_scenarios::workspace().join("harness/reports/src/report/recorded");
     for (name, _) in runs {
         let run = state.path().join("runs").join(name);
@@ -544,7 +549,6 @@ fn open_series(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     (state, browser)
 }
 
-#[test]
 fn the_page_of_a_suite_begins_with_what_to_fix() {
     let names = ["balancer-lost", "frozen-tcp"];
     let runs = [0, 1].map(|index| (names[index], json!({ "listed": index })));
@@ -561,7 +565,6 @@ fn the_page_of_a_suite_begins_with_what_to_fix() {
     assert_eq!(browser.eval(&format!("new Set({widths}).size")), 1);
 }
 
-#[test]
 fn the_page_of_variants_has_a_dot_for_each_run() {
     let variants = json!({ "variants": { "scenario": "<b>", "names": ["tcp", "readyz"] } });
     let runs = [

@@ -5,6 +5,13 @@ use std::time::Duration;
 
 use duct::{Expression, cmd};
 
+crate::tests! {
+    the_program_can_mount_and_its_status_comes_back, needs Docker;
+    a_program_may_end_at_once, needs Docker;
+    the_program_ends_when_quorate_is_killed, needs Docker;
+    the_program_gets_the_proxy_and_no_other_variable, needs Docker;
+}
+
 const SCRIPT: &str = concat!(
     include_str!("../../../harness/machines/src/process/root-image.sh"),
     include_str!("../../../harness/machines/src/process/as-root.sh")
@@ -35,7 +42,6 @@ fn through_docker(command: &[&str]) -> Expression {
         .env("HOME", "/nonexistent")
 }
 
-#[test]
 fn the_program_can_mount_and_its_status_comes_back() {
     let commands = "id --user; unshare --mount true && exit 3";
     let output = as_root(commands)
@@ -47,14 +53,12 @@ fn the_program_can_mount_and_its_status_comes_back() {
     assert_eq!(output.stdout, b"0\n");
 }
 
-#[test]
 fn a_program_may_end_at_once() {
     for _ in 0..3 {
         through_docker(&["true"]).run().unwrap();
     }
 }
 
-#[test]
 fn the_program_ends_when_quorate_is_killed() {
     let folder = tempfile::tempdir().unwrap();
     let file = std::fs::File::create(folder.path().join("lock")).unwrap();
@@ -75,7 +79,6 @@ fn the_program_ends_when_quorate_is_killed() {
     assert!(has_ended);
 }
 
-#[test]
 fn the_program_gets_the_proxy_and_no_other_variable() {
     let echo = as_root("echo $https_proxy $OTHER")
         .env("https_proxy", "http://127.0.0.1:1")

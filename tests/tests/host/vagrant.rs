@@ -1,5 +1,4 @@
-//! Checks the Vagrantfile of every shipped topology and provider with the real Vagrant. No machine
-//! starts.
+//! Checks the Vagrantfiles of the shipped topologies on every provider. No machine starts.
 
 use std::path::{Path, PathBuf};
 
@@ -10,9 +9,14 @@ use quorate_machines::machine::providers;
 use quorate_machines::machine::site::{Site, VmBox};
 use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
 use quorate_model::Topology;
-use quorate_scenarios::{host, workspace};
+use quorate_scenarios::workspace;
 use quorate_syntax::Rendering;
 use tokio_util::sync::CancellationToken;
+
+crate::tests! {
+    vagrant_accepts_the_file_of_every_provider, needs Vagrant;
+    vagrantfiles_match_their_snapshots;
+}
 
 /// All pairs of a topology and a provider.
 fn combinations() -> Vec<(Topology, Box<dyn Provider>)> {
@@ -82,15 +86,15 @@ async fn assert_valid(topology: &Topology, provider: &dyn Provider) {
     }
 }
 
-#[tokio::test]
-async fn every_vagrantfile_is_valid() {
-    host::which("vagrant");
-    for (topology, provider) in combinations() {
+/// One topology is enough: the template treats all machines the same, whatever their roles.
+#[tokio::main]
+async fn vagrant_accepts_the_file_of_every_provider() {
+    let topology = load_topology(None, &LoadOptions::default()).unwrap();
+    for provider in providers::all() {
         assert_valid(&topology, provider.as_ref()).await;
     }
 }
 
-#[test]
 fn vagrantfiles_match_their_snapshots() {
     for (topology, provider) in combinations() {
         let name = format!("{}-{}", topology.name, provider.name());

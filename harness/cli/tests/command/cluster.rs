@@ -13,11 +13,11 @@ fn plan(distribution: &str, topology: &str, step: &str) -> (Option<i32>, String)
         (3, ""),
     ]
     .map(|(n, power)| {
-        format!("  m{n}: {{ role: master, ip: 10.0.0.{n}, {power}ssh: root@10.0.0.{n} }}\n")
+        format!("  m{n}: {{ role: master, ip: 198.51.100.{n}, {power}ssh: root@198.51.100.{n} }}\n")
     })
     .concat();
     let cluster = format!(
-        "name: theirs\nmay-be-broken: false\ndistribution: {distribution}\napi: https://10.0.0.9:6443\nnetwork: 10.0.0.0/24\n\
+        "name: theirs\nmay-be-broken: false\ndistribution: {distribution}\napi: https://198.51.100.9:6443\nnetwork: 198.51.100.0/24\n\
          machines:\n{machines}"
     );
     let scenario = format!("name: planned\ntopology: {topology}\nsteps:\n  - {step}\n");

@@ -197,8 +197,7 @@ fn a_scenario_with_a_baseline_runs_often_enough_to_detect_a_regression() {
         let state = State::new();
         state.baseline(&state.runs("01", "kill-one-master", &BEFORE[..earlier]));
         let run = "run kill-one-master --provider docker --baseline b.yaml".split(' ');
-        let command = common::command(run.chain(options.iter().copied()))
-            .env("PATH", "/nowhere")
+        let command = common::command_with_path("/nowhere", run.chain(options.iter().copied()))
             .env("QUORATE_STATE", state.0.path())
             .dir(state.0.path());
         let printed = String::from_utf8(command.run().unwrap().stderr).unwrap();

@@ -558,8 +558,7 @@ fn quorate(fake: &Fake, args: &[&str]) -> Output {
         .unwrap();
     std::fs::remove_file(fake.path().join("setpriv")).ok();
     std::fs::copy(setpriv, fake.path().join("setpriv")).unwrap();
-    common::command(args)
-        .env("PATH", fake.path())
+    common::command_with_path(fake.path(), args)
         .env("QUORATE_STATE", fake.0.path().join("state"))
         .env_remove("QUORATE_PROVIDER")
         .env_remove("QUORATE_NETWORK")

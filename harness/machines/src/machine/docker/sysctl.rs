@@ -44,7 +44,7 @@ const IGNORED: &[&str] = &[
 
 type Settings = BTreeMap<String, String>;
 
-/// The file with the host's original settings. It is outside of the state folder if possible.
+/// The file with the host's original settings. It is outside of the state folder.
 /// Otherwise, a run with another state folder would mistake the values that kubelet has set for the
 /// original ones.
 fn path() -> PathBuf {
@@ -52,7 +52,7 @@ fn path() -> PathBuf {
         std::env::var_os("XDG_RUNTIME_DIR")
             // After `su`, it is still that of the other user.
             .filter(|path| rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok())
-            .map_or_else(paths::state, PathBuf::from)
+            .map_or_else(paths::cache, PathBuf::from)
     };
     let folder = if rustix::process::geteuid().is_root() {
         PathBuf::from("/run")

@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# Removes a shared cluster, unless another test borrows it soon after this one: remove-when-idle.sh QUORATE FOLDER LOCK BORROWER
+set -euo pipefail
+quorate=$1 folder=$2 lock=$3 borrower=$4
+
+# The test holds the lock until it ends, however it ends.
+flock "$lock" true
+sleep 5
+exec 9< "$lock"
+flock 9
+[[ -d $folder && $(< "$folder/borrower") == "$borrower" ]] || exit 0
+
+export QUORATE_STATE=$folder/state
+if ! left=$("$quorate" down 2>&1 9<&- && "$quorate" runs --machines 2>&1 9<&-) || ! grep --quiet ^nothing <<< "$left"; then
+  printf 'the shared cluster in %s was not removed:\n%s\n' "$folder" "$left" >&2
+  exec "$quorate" clean --kept 9<&-
+fi
+# Keep the evidence of failed tests.
+[[ -e $folder/unfinished || -e $folder/failed ]] || rm -rf "$folder"

@@ -1,0 +1,133 @@
+//! Clusters that tests share, although nextest gives each test its own process.
+//!
+//! The first test that borrows a cluster builds it with `quorate up`. No test knows whether it is the
+//! last, so each one starts `remove-when-idle.sh`. After a failed test, the next one gets a new cluster.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use quorate_model::event::{EventKind, Phase, Verdict};
+use quorate_model::history::log::read as read_log;
+
+use crate::{Bench, benches, fixture, timing};
+
+/// A cluster that several tests use, one at a time.
+#[derive(Debug)]
+pub struct SharedCluster {
+    /// The name of its topology in `tests/fixtures/shared`.
+    pub name: &'static str,
+    /// Environment variables for all commands, including `quorate up`.
+    pub env: &'static [(&'static str, &'static str)],
+}
+
+impl SharedCluster {
+    /// Runs a test on the cluster, and builds that first if necessary.
+    pub fn lend(&self, bench: Bench, test: impl FnOnce(Bench)) {
+        let lock = File::create(self.lock_file()).unwrap();
+        lock.lock().unwrap();
+        let folder = self.folder();
+        std::fs::create_dir_all(&folder).unwrap();
+        let mut bench = bench.state_in(folder.join("state"));
+        self.remove_when_idle(&bench);
+
+        // This file stays if the test fails or is killed.
+        let unfinished = folder.join("unfinished");
+        if unfinished.exists() {
+            std::fs::rename(&unfinished, folder.join("failed")).unwrap();
+            bench.succeed(&["down"]);
+            bench.succeed(&["clean", "--kept"]);
+        }
+        File::create(&unfinished).unwrap();
+
+        let needs_build = bench.standing().is_none();
+        let topology = fixture(&format!("shared/{}.yaml", self.name));
+        if needs_build {
+            // First, because `env` may name a proxy that does not answer.
+            bench.succeed(&["setup", "fetch", "--provider", "docker"]);
+        }
+        for (name, value) in self.env {
+            bench = bench.env(name, value);
+        }
+        if needs_build {
+            bench.up(&topology);
+        }
+
+        let state = bench.state.clone();
+        let before = crate::runs(&state);
+        test(bench);
+        for run in crate::runs(&state).difference(&before) {
+            assert_used_and_cleaned_up(run);
+        }
+        std::fs::remove_file(unfinished).unwrap();
+    }
+
+    /// It is outside of the cluster's folder, which is deleted while the lock is held.
+    fn lock_file(&self) -> PathBuf {
+        benches().join(format!("{}.lock", self.name))
+    }
+
+    /// Each `cargo nextest run` or `cargo test` has its own.
+    fn folder(&self) -> PathBuf {
+        let id = std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string());
+        benches().join(format!("{}-{id:.8}", self.name))
+    }
+
+    fn remove_when_idle(&self, bench: &Bench) {
+        let borrower = bench.folder().to_str().unwrap();
+        std::fs::write(self.folder().join("borrower"), borrower).unwrap();
+        // `tests/run` waits for the lock, and fails if there are errors.
+        let errors = File::options()
+            .create(true)
+            .append(true)
+            .open(benches().join("removals.errors"))
+            .unwrap();
+        duct::cmd!(
+            "setsid",
+            "--fork",
+            "flock",
+            "--shared",
+            benches().join("removals.lock"),
+            crate::workspace().join("tests/src/remove-when-idle.sh"),
+            &bench.binary,
+            self.folder(),
+            self.lock_file(),
+            borrower
+        )
+        .stdin_null()
+        .stdout_null()
+        .stderr_file(errors)
+        .run()
+        .unwrap();
+    }
+}
+
+/// Asserts that a run has used the shared cluster, and has left it fit for the next test. The verdict
+/// does not show that: it only has the first thing that went wrong.
+fn assert_used_and_cleaned_up(run: &Path) {
+    let events = read_log(&run.join("events.jsonl")).unwrap().events;
+    let run = run.display();
+    assert!(
+        !timing::has_built_cluster(&events),
+        "{run} has built its own cluster, because its topology differs from the shared one"
+    );
+    let mut cleanups = Vec::new();
+    for event in &events {
+        match &event.what {
+            EventKind::SpanStarted {
+                span,
+                phase: Phase::CleanUp,
+                ..
+            } => cleanups.push(span),
+            EventKind::SpanEnded {
+                span,
+                verdict,
+                message,
+                ..
+            } if cleanups.contains(&span) => assert!(
+                *verdict == Verdict::Passed && message.is_none(),
+                "{run} has not cleaned up: {message:?}"
+            ),
+            _ => {}
+        }
+    }
+}
