@@ -15,6 +15,13 @@ use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::{known_failure, pressure, versions};
 
+fn is_sample(event: &Event) -> bool {
+    matches!(
+        event.what,
+        EventKind::ApiSample { .. } | EventKind::AppSample { .. }
+    )
+}
+
 impl Summary {
     /// Summarizes the events of a run, which may be incomplete.
     pub fn of(events: &[Event]) -> Self {
@@ -26,7 +33,14 @@ impl Summary {
         summary.close_unfinished();
         summary.add_results(events);
         summary.measure_steps(events, &history);
-        let (from, to) = summary.measured_time();
+        let (from, mut to) = summary.measured_time();
+        if summary.verdict == Verdict::Interrupted {
+            // Nobody has waited for the requests that were hanging, so they ended a moment later.
+            to = events
+                .iter()
+                .rfind(|it| is_sample(it))
+                .map_or(to, |last| to.max(last.at));
+        }
         summary.api = Requests::among(&history.requests, from, to);
         summary.apps = apps(&history, from, to);
         summary.applications = applications(&history, from, to, summary.steps_ended());
