@@ -55,6 +55,11 @@ fn id(arguments: &[&str]) -> Option<Vec<String>> {
 /// nobody has to log in again after `quorate setup`. Returns if that is not needed, or fails.
 pub fn enter_new_groups() {
     let Some(group) = new_group() else { return };
+    // Try it first, because there is no way back from `exec`. It fails in a sandbox, for example.
+    let trial = Command::new("sg").args([group, "-c", "true"]).output();
+    if !trial.is_ok_and(|it| it.status.success()) {
+        return;
+    }
     let words = std::env::args_os().skip(1);
     let program = std::env::current_exe().unwrap_or_default().into_os_string();
     let words = [program].into_iter().chain(words);
