@@ -81,6 +81,7 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: db }
+      terminationGracePeriodSeconds: 5
       containers:
         - name: patroni
           image: patroni:debian

@@ -11,18 +11,66 @@ use quorate_model::history::log::read as read_log;
 
 use crate::{Bench, benches, fixture, timing};
 
-/// A cluster that several tests use, one at a time.
-#[derive(Debug)]
-pub struct SharedCluster {
-    /// The name of its topology in `tests/fixtures/shared`.
-    pub name: &'static str,
-    /// Environment variables for all commands, including `quorate up`.
-    pub env: &'static [(&'static str, &'static str)],
+/// Where a test runs. The topologies of the shared clusters are in `tests/fixtures/shared`.
+#[derive(Debug, Clone, Copy)]
+pub enum Cluster {
+    /// The shared cluster with one master.
+    OneMaster,
+    /// The shared cluster with one master and two workers.
+    Workers,
+    /// The shared cluster with three masters.
+    ThreeMasters,
+    /// The shared cluster with two balancers, and with etcd on its own machines.
+    Separate,
+    /// The shared cluster that is built from a company's files.
+    Company,
+    /// The test starts its own machines, with one master at most.
+    OwnSmall,
+    /// The test starts its own machines, with several masters or members of etcd.
+    OwnLarge,
 }
 
-impl SharedCluster {
-    /// Runs a test on the cluster, and builds that first if necessary.
-    pub fn lend(&self, bench: Bench, test: impl FnOnce(Bench)) {
+impl Cluster {
+    /// The name of its topology, and the beginning of the names of its tests.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::OneMaster => "one-master",
+            Self::Workers => "workers",
+            Self::ThreeMasters => "three-masters",
+            Self::Separate => "separate",
+            Self::Company => "company",
+            Self::OwnSmall => "own-small",
+            Self::OwnLarge => "own-large",
+        }
+    }
+
+    /// Environment variables for all commands, including `quorate up`.
+    fn env(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            // Settings for the user's own Vagrantfiles must not reach those of a run.
+            Self::ThreeMasters => &[
+                ("VAGRANT_DOTFILE_PATH", ".theirs"),
+                ("VAGRANT_VAGRANTFILE", "Theirs"),
+            ],
+            Self::Company => &[
+                ("DEPLOY_TOKEN", "Planted-variable"),
+                ("HTTPS_PROXY", "http://ada:Planted-proxy@127.0.0.1:1"),
+                ("QUORATE_LOG", "quorate_machines=debug"),
+            ],
+            _ => &[],
+        }
+    }
+
+    /// Runs a test there.
+    pub fn run(self, bench: Bench, test: impl FnOnce(Bench)) {
+        match self {
+            Self::OwnSmall | Self::OwnLarge => test(bench),
+            _ => self.lend(bench, test),
+        }
+    }
+
+    /// Runs a test on the shared cluster, and builds that first if necessary.
+    fn lend(self, bench: Bench, test: impl FnOnce(Bench)) {
         let lock = File::create(self.lock_file()).unwrap();
         lock.lock().unwrap();
         let folder = self.folder();
@@ -40,12 +88,12 @@ impl SharedCluster {
         File::create(&unfinished).unwrap();
 
         let needs_build = bench.standing().is_none();
-        let topology = fixture(&format!("shared/{}.yaml", self.name));
+        let topology = fixture(&format!("shared/{}.yaml", self.name()));
         if needs_build {
             // First, because `env` may name a proxy that does not answer.
             bench.succeed(&["setup", "fetch", "--provider", "docker"]);
         }
-        for (name, value) in self.env {
+        for (name, value) in self.env() {
             bench = bench.env(name, value);
         }
         if needs_build {
@@ -62,17 +110,17 @@ impl SharedCluster {
     }
 
     /// It is outside of the cluster's folder, which is deleted while the lock is held.
-    fn lock_file(&self) -> PathBuf {
-        benches().join(format!("{}.lock", self.name))
+    fn lock_file(self) -> PathBuf {
+        benches().join(format!("{}.lock", self.name()))
     }
 
     /// Each `cargo nextest run` or `cargo test` has its own.
-    fn folder(&self) -> PathBuf {
+    fn folder(self) -> PathBuf {
         let id = std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string());
-        benches().join(format!("{}-{id:.8}", self.name))
+        benches().join(format!("{}-{id:.8}", self.name()))
     }
 
-    fn remove_when_idle(&self, bench: &Bench) {
+    fn remove_when_idle(self, bench: &Bench) {
         let borrower = bench.folder().to_str().unwrap();
         std::fs::write(self.folder().join("borrower"), borrower).unwrap();
         // `tests/run` waits for the lock, and fails if there are errors.

@@ -14,11 +14,14 @@ use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::providers;
 use quorate_model::event::Verdict;
 use quorate_runner::support::unsupported as unsupported_steps;
+use quorate_scenarios::shared::Cluster;
 use quorate_scenarios::trials::ProviderTests;
 use quorate_scenarios::{Bench, trials, workspace};
 use tokio_util::sync::CancellationToken;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
+/// The scenarios that CI runs. On containers, they share the cluster of its other tests.
+const SHARING: [&str; 2] = ["kill-master2", "quorum-lost"];
 
 #[tokio::main]
 async fn main() {
@@ -65,16 +68,19 @@ async fn unsupported(provider: &dyn Provider, file: &Path) -> Option<String> {
 }
 
 fn assert_passes(file: &Path, provider: &str) {
-    let mut bench = Bench::new(QUORATE);
+    let test = |bench: Bench| {
+        let run = bench.run(file, &["--provider", provider]);
+        run.assert(Verdict::Passed).assert_clean(&bench);
+    };
+    let bench = Bench::new(QUORATE);
+    let name = file.file_stem().unwrap().to_str().unwrap();
     // ci/nightly keeps the runs. Each scenario needs its own state folder, because scenarios run in
     // parallel.
     if let Some(state) = std::env::var_os("QUORATE_TEST_STATE").filter(|state| !state.is_empty()) {
-        bench = bench.state_in(
-            Path::new(&state)
-                .join(provider)
-                .join(file.file_stem().unwrap()),
-        );
+        test(bench.state_in(Path::new(&state).join(provider).join(name)));
+    } else if provider == "docker" && SHARING.contains(&name) {
+        Cluster::ThreeMasters.run(bench, test);
+    } else {
+        test(bench);
     }
-    let run = bench.run(file, &["--provider", provider]);
-    run.assert(Verdict::Passed).assert_clean(&bench);
 }

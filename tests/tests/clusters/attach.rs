@@ -25,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
     Ci, OwnLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
+    Attached, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
     Attached, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
     Attached, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
     Attached, OwnLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
@@ -327,7 +328,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     killed.finish();
     let listed = bench.ls();
     for fault in [
-        "active fault: stop-service etcd on master2",
+        "active fault: stop-service kube-scheduler on master2",
         "active fault: kill master3",
     ] {
         assert!(listed.contains(fault), "{listed}");
@@ -362,6 +363,12 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
         traces.contains("kube-system") && !traces.contains("quorate"),
         "{traces}"
     );
+}
+
+fn a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed(bench: Bench) {
+    let tutorial = Tutorial::up();
+    let bench = tutorial.configure(bench);
+    let file = attach(&tutorial, &bench);
 
     // A balancer that knows only two of three masters is noticed.
     tutorial.on(

@@ -35,14 +35,12 @@ fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
 }
 
 fn a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green(bench: Bench) {
-    bench.up(&workspace().join("bugs/topologies/one-node.yaml"));
     assert_row(
         &bench,
         crate::QUORATE.as_ref(),
         0,
         "| 7.2.4 | 7.2.5 | 1 of 1 | 1 of 1 |",
     );
-    bench.down();
 
     // The same series again, with another reason.
     let replay = bench.folder().join("replay");

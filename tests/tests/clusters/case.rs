@@ -5,7 +5,7 @@
 
 use libtest_mimic::Trial;
 use quorate_scenarios::needs::Need;
-use quorate_scenarios::shared::SharedCluster;
+use quorate_scenarios::shared::Cluster;
 use quorate_scenarios::{Bench, trials};
 
 /// Lists the tests of a module, each as `GROUP, CLUSTER, NEED...: FUNCTION;`. The compiler reports a
@@ -15,7 +15,7 @@ macro_rules! cases {
         pub(crate) fn cases() -> Vec<libtest_mimic::Trial> {
             vec![$(crate::case::trial(
                 crate::case::Group::$group,
-                crate::case::Cluster::$cluster,
+                quorate_scenarios::shared::Cluster::$cluster,
                 &[$(quorate_scenarios::needs::Need::$need),*],
                 concat!(module_path!(), "::", stringify!($test)),
                 $test,
@@ -44,58 +44,6 @@ pub(crate) enum Group {
     Calico,
 }
 
-/// Where a test runs. The topologies of the shared clusters are in `tests/fixtures/shared`.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Cluster {
-    /// The shared cluster with one master.
-    OneMaster,
-    /// The shared cluster with one master and two workers.
-    Workers,
-    /// The shared cluster with three masters.
-    ThreeMasters,
-    /// The shared cluster with two balancers, and with etcd on its own machines.
-    Separate,
-    /// The shared cluster that is built from a company's files.
-    Company,
-    /// The test starts its own machines, with one master at most.
-    OwnSmall,
-    /// The test starts its own machines, with several masters or members of etcd.
-    OwnLarge,
-}
-
-impl Cluster {
-    fn name(self) -> &'static str {
-        match self {
-            Self::OneMaster => "one-master",
-            Self::Workers => "workers",
-            Self::ThreeMasters => "three-masters",
-            Self::Separate => "separate",
-            Self::Company => "company",
-            Self::OwnSmall => "own-small",
-            Self::OwnLarge => "own-large",
-        }
-    }
-
-    fn shared(self) -> Option<SharedCluster> {
-        let env: &[_] = match self {
-            Self::OwnSmall | Self::OwnLarge => return None,
-            Self::OneMaster | Self::Workers | Self::Separate => &[],
-            // Settings for the user's own Vagrantfiles must not reach those of a run.
-            Self::ThreeMasters => &[
-                ("VAGRANT_DOTFILE_PATH", ".theirs"),
-                ("VAGRANT_VAGRANTFILE", "Theirs"),
-            ],
-            Self::Company => &[
-                ("DEPLOY_TOKEN", "Planted-variable"),
-                ("HTTPS_PROXY", "http://ada:Planted-proxy@127.0.0.1:1"),
-                ("QUORATE_LOG", "quorate_machines=debug"),
-            ],
-        };
-        let name = self.name();
-        Some(SharedCluster { name, env })
-    }
-}
-
 /// The test for one line of [`cases`]. `path` is the full path of its function.
 pub(crate) fn trial(
     group: Group,
@@ -108,9 +56,6 @@ pub(crate) fn trial(
     let name = format!("{}::{group:?}::{function}", cluster.name()).to_lowercase();
     trials::needing(&[&[Need::Docker], needs].concat(), &name, move || {
         let bench = Bench::new(crate::QUORATE).env("QUORATE_PROVIDER", "docker");
-        match cluster.shared() {
-            Some(shared) => shared.lend(bench, test),
-            None => test(bench),
-        }
+        cluster.run(bench, test);
     })
 }

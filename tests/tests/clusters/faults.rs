@@ -4,9 +4,10 @@ use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, Finished, fixture};
 
 crate::case::cases! {
+    Ci, Separate: a_wiped_member_is_replaced;
     Ci, ThreeMasters: another_master_replaces_each_part_of_the_control_plane;
     Ci, OwnLarge: etcd_recovers_from_a_full_database_and_a_full_disk;
-    Ci, ThreeMasters: the_remaining_faults_begin_and_end_and_a_master_without_a_pod_is_named;
+    Ci, ThreeMasters: the_remaining_faults_begin_and_end;
     Ci, Workers: pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it;
     Lifecycle, OwnLarge: the_panic_of_a_member_that_was_rolled_back_is_shown;
     Verdicts, ThreeMasters: a_master_that_gets_no_large_packets_fails_its_clients;
@@ -21,7 +22,12 @@ fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
 }
 
 fn another_master_replaces_each_part_of_the_control_plane(bench: Bench) {
-    let run = bench.run(&fixture("faults/control-plane.yaml"), &[]);
+    let reason = ["step 7", "has answered no request through the balancer"];
+    assert_fails(&bench, "faults/control-plane.yaml", &reason);
+}
+
+fn a_wiped_member_is_replaced(bench: Bench) {
+    let run = bench.run(&fixture("faults/wiped.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
@@ -30,12 +36,9 @@ fn etcd_recovers_from_a_full_database_and_a_full_disk(bench: Bench) {
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
-fn the_remaining_faults_begin_and_end_and_a_master_without_a_pod_is_named(bench: Bench) {
-    assert_fails(
-        &bench,
-        "faults/remaining.yaml",
-        &["step 24", "master3 has no such pod"],
-    );
+fn the_remaining_faults_begin_and_end(bench: Bench) {
+    let run = bench.run(&fixture("faults/remaining.yaml"), &[]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
 fn pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it(bench: Bench) {

@@ -9,7 +9,7 @@ use quorate_scenarios::{Bench, fixture};
 use serde_json::json;
 
 crate::case::cases! {
-    Ci, OneMaster, Images: pods_get_images_from_a_private_registry_from_docker_and_from_an_archive;
+    Ci, Workers, Images: pods_get_images_from_a_private_registry_from_docker_and_from_an_archive;
     Verdicts, OneMaster, Images: a_mistyped_image_breaks_the_run_and_its_pod_says_why;
 }
 
@@ -35,6 +35,7 @@ impl AnyImage {
             let text = std::fs::read_to_string(fixture("images").join(name)).unwrap();
             std::fs::write(folder.join(name), text.replace("DIGEST", &digest)).unwrap();
         }
+        std::fs::copy(fixture("shared/workers.yaml"), folder.join("workers.yaml")).unwrap();
         // What `docker login` writes for `ada:secret`.
         let url = registry.url();
         let login = json!({ "auths": { url.as_str(): { "auth": "YWRhOnNlY3JldA==" } } });

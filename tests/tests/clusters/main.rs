@@ -27,7 +27,6 @@ mod patroni;
 mod reasons;
 mod secrets;
 mod series;
-mod shipped;
 mod workload;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -57,7 +56,6 @@ fn main() {
         reasons::cases(),
         secrets::cases(),
         series::cases(),
-        shipped::cases(),
         workload::cases(),
     ];
     let mut trials = Vec::from_iter(modules.into_iter().flatten());

@@ -5,6 +5,7 @@ use quorate_model::history::History;
 use quorate_scenarios::{Bench, Finished, fixture, host, workspace};
 
 crate::case::cases! {
+    Ci, Workers: a_master_without_a_pod_of_the_daemonset_is_named;
     Ci, OneMaster: the_users_own_checks_pass_until_an_open_connection_hangs;
     Ci, Workers: the_share_of_an_applications_failed_requests_is_explained_by_the_fault;
     Ci, Separate: an_etcd_machine_that_is_cut_off_gives_stale_reads;
@@ -51,6 +52,14 @@ fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
         .assert_reason(reason)
         .assert_clean(bench);
     run
+}
+
+fn a_master_without_a_pod_of_the_daemonset_is_named(bench: Bench) {
+    assert_fails(
+        &bench,
+        "master-without-a-pod.yaml",
+        &["step 1", "master1 has no such pod"],
+    );
 }
 
 fn the_users_own_checks_pass_until_an_open_connection_hangs(bench: Bench) {
