@@ -22,6 +22,7 @@ jobs:
           persist-credentials: false
       # ci/offline needs a user namespace.
       - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
       - uses: actions/upload-artifact@v7
         if: always()

@@ -25,7 +25,7 @@ macro_rules! cases {
 }
 pub(crate) use cases;
 
-/// The profile of nextest that runs a test.
+/// When a test runs. Each group except `Quick` has a nextest profile of the same name.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Group {
     /// `./quickstart test`, and CI too.

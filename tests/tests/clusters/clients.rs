@@ -117,7 +117,7 @@ fn at_most_counts_a_dead_pod_as_stuck_but_not_as_running(bench: Bench) {
     bench
         .run(&fixture("clients/stuck-pod.yaml"), &[])
         .assert(Verdict::Failed)
-        .assert_reason(&["step 7", "there are 1: pods/pinging-"])
+        .assert_reason(&["step 8", "there are 1: pods/pinging-"])
         .assert_clean(&bench);
 }
 
