@@ -9,7 +9,7 @@
 
 use std::error::Error;
 use std::fmt::Display;
-use std::io::{ErrorKind, Write};
+use std::io::{ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -112,6 +112,16 @@ fn time(text: &str) -> Result<Duration, &'static str> {
 
 /// Runs the command with the arguments of the process.
 pub fn main() -> ExitCode {
+    let code = run_command();
+    // `eval "$(quorate up)"` has the exit code of the last line that it reads.
+    let is_up = std::env::args_os().nth(1).is_some_and(|it| it == "up");
+    if is_up && code != ExitCode::SUCCESS && !std::io::stdout().is_terminal() {
+        let _ = print_text("false\n");
+    }
+    code
+}
+
+fn run_command() -> ExitCode {
     if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
         tracing_subscriber::fmt()
             .with_env_filter(filter)
@@ -120,7 +130,14 @@ pub fn main() -> ExitCode {
     }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => return renamed::explain(&error).map_or_else(|| error.exit(), fail),
+        Err(error) if !error.use_stderr() => error.exit(),
+        Err(error) => {
+            if let Some(problem) = renamed::explain(&error) {
+                return fail(problem);
+            }
+            let _ = error.print();
+            return ExitCode::from(Verdict::Broken.exit_code());
+        }
     };
     if let Err(problem) = quorate_model::slowness::check() {
         return fail(problem);

@@ -30,6 +30,10 @@ pub(crate) struct Args {
     run: run::Args,
 }
 
+/// What remains open where the host has no fence of its own.
+const FENCE_OF_VMS: &str = ". Virtual machines have this fence only inside: it is missing during their first boot, \
+                            `nft flush ruleset` removes it, and network plugins that use eBPF can bypass it";
+
 const JSON: &str = "Print one JSON document for each scenario or variant, which `quorate setup schema plan` describes";
 
 pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
@@ -125,6 +129,13 @@ async fn outline(
     // Show the addresses that a run would use now.
     drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.topology).await);
     let mut outline = Outline::of(&scenario);
+    if let Some(recipe) = outline
+        .recipe
+        .as_mut()
+        .filter(|_| provider != Some("docker"))
+    {
+        recipe.fence.push_str(FENCE_OF_VMS);
+    }
     if scenario.topology.attachment().is_some() {
         outline.creates = quorate_runner::run::changes(&scenario)
             .await

@@ -3,7 +3,9 @@
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
+use quorate_model::fence::Destination;
 use quorate_model::source::Place;
+use quorate_syntax::table::list;
 use quorate_syntax::{Node, Problems};
 use serde_json::{Value as Json, json};
 
@@ -40,6 +42,24 @@ pub(super) fn decode_address(node: &Node, problems: &mut Problems) -> Option<Ipv
         problems,
         |text| text.parse().ok(),
     )
+}
+
+/// Reads `allow-egress`.
+pub(super) fn decode_destinations(
+    node: &Node,
+    problems: &mut Problems,
+) -> Option<Vec<Destination>> {
+    let fix = "write it as `192.0.2.7`, `192.0.2.7:5432` or `192.0.2.0/24`. The cluster cannot look up outside names";
+    let items = list(node, problems)?.iter();
+    let decode = |item: &Node| {
+        item.parse(
+            "an IPv4 address or network",
+            fix,
+            problems,
+            Destination::parse,
+        )
+    };
+    Some(items.filter_map(decode).collect())
 }
 
 /// Reports an address that a machine on the network cannot have. `with_host`: this host is on the

@@ -1,17 +1,18 @@
 //! Access to a cluster: its credentials, and clients that use them.
 
-use std::fs::File;
+use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use kube::client::ConfigExt;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use quorate_connector::Connector;
 use quorate_model::problem::Problem;
 use serde_json::{Value, json};
+use tempfile::NamedTempFile;
 
 /// The time limit to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -120,6 +121,27 @@ fn is_server(url: &str) -> bool {
             .all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c))
 }
 
+/// Who gets a copy of the administrator's kubeconfig.
+#[derive(Debug, Clone, Copy)]
+pub enum Recipient {
+    /// Somebody with a shell.
+    Person,
+    /// A command of a scenario.
+    Command,
+    /// The code of a Rust test.
+    Test,
+}
+
+impl Recipient {
+    fn file(self) -> &'static str {
+        match self {
+            Self::Person => "kubeconfig",
+            Self::Command => "kubeconfig-of-commands",
+            Self::Test => "kubeconfig-of-test",
+        }
+    }
+}
+
 /// The credentials of a cluster, in a folder.
 #[derive(Debug, Clone)]
 pub struct Access {
@@ -135,9 +157,24 @@ impl Access {
         Self { folder, api_port }
     }
 
-    /// The administrator's kubeconfig. Its server is the balancer.
-    pub fn kubeconfig(&self) -> PathBuf {
-        self.folder.join("kubeconfig")
+    /// The address and the certificates of the cluster. No other program gets this file: a login to
+    /// another cluster would overwrite it, and Quorate would follow.
+    pub fn identity(&self) -> PathBuf {
+        self.folder.join("identity")
+    }
+
+    /// Writes a new kubeconfig for others, and returns its path. Quorate never connects with it.
+    pub fn hand_out(&self, to: Recipient) -> Result<PathBuf, AccessError> {
+        self.write(to.file(), &std::fs::read_to_string(self.identity())?)
+    }
+
+    /// Replaces a file at once, because a command may be reading it. Only its owner can read it.
+    fn write(&self, name: &str, text: &str) -> Result<PathBuf, AccessError> {
+        let path = self.folder.join(name);
+        let mut file = NamedTempFile::new_in(&self.folder)?;
+        file.write_all(text.as_bytes())?;
+        file.persist(&path).map_err(|it| it.error)?;
+        Ok(path)
     }
 
     /// The address of the API in a kubeconfig.
@@ -172,27 +209,28 @@ impl Access {
         }
         set_server(&mut kubeconfig, server);
         let text = serde_json::to_string(&kubeconfig).map_err(std::io::Error::from)?;
-        Ok(std::fs::write(self.kubeconfig(), text)?)
+        Ok(std::fs::write(self.identity(), text)?)
     }
 
     /// Whether another kubeconfig is for the same cluster, judging by its certificate authority.
     pub fn has_same_authority(&self, other: &Path) -> bool {
-        let [ours, theirs] = [&self.kubeconfig(), other].map(|path| {
+        let [ours, theirs] = [&self.identity(), other].map(|path| {
             let cluster = current_context(path).ok()?.clusters.pop()?.cluster?;
-            cluster
-                .certificate_authority_data
-                .or(cluster.certificate_authority)
+            cluster.certificate_authority_data
         });
         ours.is_some() && ours == theirs
     }
 
     /// Gives the kubeconfig of a cluster that Quorate built another address of the API.
     pub fn use_server(&self, address: SocketAddr) -> Result<(), AccessError> {
-        let path = self.kubeconfig();
+        let path = self.identity();
         let old = format!("server: {}\n", Self::server(&path)?);
         let new = format!("server: https://{address}\n");
-        let text = std::fs::read_to_string(&path)?.replace(&old, &new);
-        Ok(std::fs::write(path, text)?)
+        let copy = self.folder.join(Recipient::Person.file());
+        for path in [path, copy].iter().filter(|it| it.exists()) {
+            std::fs::write(path, std::fs::read_to_string(path)?.replace(&old, &new))?;
+        }
+        Ok(())
     }
 
     /// A file of etcd's client credentials: `ca.crt`, `client.crt` or `client.key`.
@@ -202,7 +240,7 @@ impl Access {
 
     /// A client that goes through the balancer, like any client of the cluster. It never retries.
     pub async fn through_balancer(&self) -> Result<Client, AccessError> {
-        client(Kubeconfig::read_from(self.kubeconfig())?).await
+        client(Kubeconfig::read_from(self.identity())?).await
     }
 
     /// A client for one API server, without the balancer.
@@ -220,20 +258,13 @@ impl Access {
         {
             context.namespace = None;
         }
-        let path = self.folder.join("kubeconfig-direct");
-        let mut file = File::options()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&path)?;
-        serde_json::to_writer(&mut file, &kubeconfig).map_err(std::io::Error::from)?;
-        Ok(path)
+        let text = serde_json::to_string(&kubeconfig).map_err(std::io::Error::from)?;
+        self.write("kubeconfig-direct", &text)
     }
 
     /// Connects to the balancer without the `kube` client.
     pub async fn balancer_connector(&self) -> Result<Connector, AccessError> {
-        connector(Kubeconfig::read_from(self.kubeconfig())?).await
+        connector(Kubeconfig::read_from(self.identity())?).await
     }
 
     /// Connects to the API server at an address without the `kube` client.
@@ -242,7 +273,7 @@ impl Access {
     }
 
     fn kubeconfig_of(&self, address: Ipv4Addr) -> Result<Kubeconfig, AccessError> {
-        let mut kubeconfig = Kubeconfig::read_from(self.kubeconfig())?;
+        let mut kubeconfig = Kubeconfig::read_from(self.identity())?;
         set_server(
             &mut kubeconfig,
             &format!("https://{address}:{}", self.api_port),
@@ -280,6 +311,18 @@ fn current_context(path: &Path) -> Result<Kubeconfig, AccessError> {
     all.clusters.retain(|it| it.name == context.cluster);
     all.auth_infos
         .retain(|it| Some(&it.name) == context.user.as_ref());
+    // The file may be that of another cluster tomorrow.
+    for cluster in all.clusters.iter_mut().filter_map(|it| it.cluster.as_mut()) {
+        if let Some(file) = cluster.certificate_authority.take() {
+            let authority = std::fs::read(&file).map_err(|error| {
+                Problem::new(
+                    format!("cannot read {file}: {error}"),
+                    "correct `certificate-authority` in the kubeconfig",
+                )
+            })?;
+            cluster.certificate_authority_data = Some(BASE64_STANDARD.encode(authority));
+        }
+    }
     Ok(all)
 }
 
@@ -430,7 +473,7 @@ users:
         assert_eq!(Access::server(&staging).unwrap(), "staging");
         let access = Access::new(folder.path().to_owned(), 6443);
         access.use_kubeconfig(&staging, "https://a").unwrap();
-        let copy = std::fs::read_to_string(access.kubeconfig()).unwrap();
+        let copy = std::fs::read_to_string(access.identity()).unwrap();
         assert!(!copy.contains("production"), "{copy}");
         assert!(access.has_same_authority(&staging) && !access.has_same_authority(&production));
     }

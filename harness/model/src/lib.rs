@@ -12,6 +12,7 @@
 
 pub mod comparison;
 pub mod event;
+pub mod fence;
 pub mod history;
 pub mod output;
 pub mod paths;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 
+use crate::fence::Destination;
 use crate::named::named;
 use crate::source::{Placed, Source};
 use crate::{
@@ -66,6 +67,8 @@ pub struct Recipe {
     pub virtual_address: Option<Ipv4Addr>,
     /// The images that no registry has.
     pub images: Vec<Placed<LocalImage>>,
+    /// What machines and pods may reach outside of the cluster.
+    pub allowed_egress: Vec<Destination>,
     /// What runs on the cluster.
     pub workload: Workload,
 }
@@ -164,6 +167,16 @@ impl Topology {
     /// The user's settings for kubeadm, if Quorate builds the cluster.
     pub fn kubeadm(&self) -> Option<&Kubeadm> {
         Some(&self.recipe()?.kubernetes.kubeadm)
+    }
+
+    /// What machines and pods may reach outside of a cluster that Quorate builds.
+    pub fn allowed_egress(&self) -> &[Destination] {
+        self.recipe().map_or(&[], |recipe| &recipe.allowed_egress)
+    }
+
+    /// The address of this host on the private network. With every provider, it is the first one.
+    pub fn host_address(&self) -> Ipv4Addr {
+        self.network.hosts().next().unwrap_or(self.network.addr())
     }
 
     /// The port of the API servers.

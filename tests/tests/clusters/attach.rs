@@ -187,7 +187,8 @@ impl Cleanup {
             fixture("remove-tutorial.sh"),
             folder,
             network,
-            site.prefix()
+            format!("{}-login", site.prefix()),
+            format!("{}-private", site.prefix())
         )
         .stdin_file(input)
         .stdout_null()

@@ -25,6 +25,7 @@ mod negative;
 mod operations;
 mod patroni;
 mod reasons;
+mod sandbox;
 mod secrets;
 mod series;
 mod workload;
@@ -54,6 +55,7 @@ fn main() {
         operations::cases(),
         patroni::cases(),
         reasons::cases(),
+        sandbox::cases(),
         secrets::cases(),
         series::cases(),
         workload::cases(),

@@ -41,6 +41,7 @@ impl Fake {
             "skopeo",
             "mke2fs",
             "mmdebstrap",
+            "nft",
             "qemu-img",
             "tar",
         ] {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_machines::access::Recipient;
 use quorate_machines::access::only_certificates;
 use quorate_model::Machine;
 use quorate_model::event::EventKind;
@@ -33,7 +34,7 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
             .read(machine, "/etc/kubernetes/quorate.conf")
             .await?;
         save(
-            &provisioner.access.kubeconfig(),
+            &provisioner.access.identity(),
             &only_certificates(&kubeconfig)?,
         )?;
         if provisioner.topology.has_local_balancers() {
@@ -51,7 +52,11 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
     let ca_hash = provisioner
         .step("initialize the cluster", Some(machine), DEADLINE, work)
         .await?;
-    let path = provisioner.access.kubeconfig().display().to_string();
+    let path = provisioner
+        .access
+        .hand_out(Recipient::Person)?
+        .display()
+        .to_string();
     provisioner.recorder.record(EventKind::Kubeconfig { path });
     Ok(ca_hash)
 }

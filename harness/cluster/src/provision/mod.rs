@@ -6,6 +6,7 @@ mod calico;
 use crate::kubeadm::{dns, etcd};
 mod etcd_disk;
 use crate::kubeadm::{init, join};
+mod fence;
 mod labels;
 mod network;
 mod node;
@@ -20,6 +21,7 @@ impl Provisioner {
     /// Forms the cluster.
     pub async fn run(&self) -> Result {
         software::install(self).await?;
+        fence::raise(self).await?;
         let (driver, ..) = try_join3(
             node::prepare(self),
             balancer::start(self),

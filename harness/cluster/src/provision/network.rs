@@ -48,19 +48,8 @@ pub(super) async fn connect(provisioner: &Provisioner) -> Result {
 
 /// Makes a node use the private network for everything, now and after each boot.
 async fn prepare_for_plugin(provisioner: &Provisioner, node: &Machine) -> Result {
-    // With every provider, the host has the first address.
-    let gateway = provisioner
-        .topology
-        .network
-        .hosts()
-        .next()
-        .map(|it| it.to_string());
-    let values = context! { address => node.ip.to_string(), gateway };
+    let values = context! { gateway => provisioner.topology.host_address().to_string() };
     let unit = render(include_str!("one-network.service"), values)?;
-    let script = include_str!("one-network.sh");
-    provisioner
-        .upload(node, "/usr/local/sbin/quorate-one-network", "755", script)
-        .await?;
     provisioner
         .upload(
             node,

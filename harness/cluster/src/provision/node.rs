@@ -1,5 +1,5 @@
 //! Prepares every machine with a kubelet for kubeadm: iptables, no swap, a container
-//! runtime, the right node address, and no way out of the cluster for packets to pods and Services.
+//! runtime, and the right node address.
 
 use std::time::Duration;
 
@@ -10,7 +10,6 @@ use quorate_model::slowness::slowness;
 use quorate_model::{Machine, Role};
 
 use crate::kubeadm::config::PATCHES;
-use crate::network::overlap;
 use crate::provisioner::{Provisioner, Result};
 use crate::registry;
 
@@ -31,15 +30,6 @@ pub(super) async fn prepare(provisioner: &Provisioner) -> Result<String> {
 
 async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
     let work = |_| async {
-        let unit = traffic_unit(provisioner)?;
-        provisioner
-            .upload(
-                machine,
-                "/etc/systemd/system/pod-traffic.service",
-                "644",
-                &unit,
-            )
-            .await?;
         let hosts = render(
             include_str!("hosts.toml"),
             context! { port => registry::PORT },
@@ -61,19 +51,6 @@ async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<Str
     provisioner
         .step("prepare the machine", Some(machine), DEADLINE, work)
         .await
-}
-
-/// The unit that keeps packets to pods and Services within the cluster.
-fn traffic_unit(provisioner: &Provisioner) -> Result<String> {
-    let kubernetes = &provisioner.recipe.kubernetes;
-    let services = kubernetes.kubeadm.service_subnet();
-    let values = context! {
-        pod_subnet => kubernetes.pod_subnet.to_string(),
-        service_subnet => services.to_string(),
-        is_shared => overlap(services, provisioner.topology.network) || overlap(services, kubernetes.pod_subnet),
-        has_kube_proxy => kubernetes.kube_proxy(),
-    };
-    Ok(render(include_str!("pod-traffic.service"), values)?)
 }
 
 /// Gives a machine what the user's settings for kubeadm need. Files may contain keys, so they do

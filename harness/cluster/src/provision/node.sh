@@ -56,8 +56,8 @@ if [ "$slowness" -gt 1 ]; then
 fi
 
 # A reload takes long, and systemd finds new units without one.
-systemctl enable --quiet --no-reload pod-traffic kubelet containerd
-systemctl restart pod-traffic containerd
+systemctl enable --quiet --no-reload kubelet containerd
+systemctl restart containerd
 ctr version >/dev/null
 
 # No registry has these images, so kubelet must not delete them when the disk is full. In a container, it deletes none.

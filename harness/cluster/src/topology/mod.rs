@@ -51,6 +51,11 @@ static TOPOLOGY: Table = Table {
             "Private network of the machines, /8 to /29. Default: 172.27.11.0/24, or another one if that is in use",
             network::schema,
         ),
+        Field::optional(
+            "allow-egress: [192.0.2.7:5432, 198.51.100.0/24]",
+            "Addresses and networks outside of the cluster that machines and pods may connect to, each with or without a port. Default: none",
+            || json!({ "type": "array", "items": text_schema() }),
+        ),
         Field::required(
             "machines: { master1: { role: master } }",
             "Machines by name: masters, balancers, workers and etcd machines",
@@ -150,6 +155,7 @@ pub fn decode(
         scope,
         problems,
     );
+    let allowed_egress = fields.read("allow-egress", problems, network::decode_destinations);
     let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
     let workload = match fields.get("workload") {
         Some(node) => workload::decode(node, scope, problems),
@@ -165,6 +171,7 @@ pub fn decode(
         load_balancer: load_balancer?,
         virtual_address: virtual_address.map(|(address, _)| address),
         images: images.unwrap_or_default(),
+        allowed_egress: allowed_egress.unwrap_or_default(),
         workload: workload?,
     };
     let file = || {

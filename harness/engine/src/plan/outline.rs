@@ -63,6 +63,8 @@ pub struct RecipeOutline {
     pub load_balancer: String,
     /// What runs on the cluster.
     pub workload: String,
+    /// What machines and pods can reach outside of the cluster.
+    pub fence: String,
     /// What Quorate takes, replaces and leaves out of the user's own files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub adaptations: Vec<Adaptation>,
@@ -170,6 +172,7 @@ impl Outline {
                 own if own.parts.is_empty() => recipe.workload.to_string(),
                 own => format!("{}, and for this scenario {own}", recipe.workload),
             },
+            fence: fence(topology),
             adaptations: recipe.adaptations.clone(),
         });
         Self {
@@ -184,6 +187,18 @@ impl Outline {
             steps: steps.collect(),
             finally: scenario.finally.iter().map(line).collect(),
         }
+    }
+}
+
+fn fence(topology: &Topology) -> String {
+    let allowed = Vec::from_iter(topology.allowed_egress().iter().map(ToString::to_string));
+    if allowed.is_empty() {
+        "machines and pods reach nothing outside of the cluster".to_owned()
+    } else {
+        format!(
+            "outside of the cluster, machines and pods reach only {}",
+            allowed.join(", ")
+        )
     }
 }
 
@@ -251,10 +266,14 @@ impl fmt::Display for Outline {
         if let Some(RecipeOutline {
             load_balancer,
             workload,
+            fence,
             ..
         }) = &self.recipe
         {
-            writeln!(f, "load balancer: {load_balancer}\nworkload: {workload}")?;
+            writeln!(
+                f,
+                "load balancer: {load_balancer}\nworkload: {workload}\nfence: {fence}"
+            )?;
         }
         if !self.load.is_empty() {
             writeln!(f, "load: {}", self.load)?;

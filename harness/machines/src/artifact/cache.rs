@@ -4,8 +4,8 @@
 //! `kubernetes/mirror-1f0c9a3e-v1.36.2`. The name of an incomplete folder ends with `.part` or
 //! `.work`. The file `origin` inside records where the release came from.
 
-use std::fs::{DirBuilder, File, TryLockError};
-use std::os::unix::fs::DirBuilderExt;
+use std::fs::{DirBuilder, File, Permissions, TryLockError};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ use super::error::{ArtifactError, Result};
 use super::parse_version;
 
 const LOCK_RETRY: Duration = Duration::from_millis(200);
+/// The cache has the key of the boxes, a setuid `sudo`, the logins of mirrors, and private images.
+const PRIVATE: u32 = 0o700;
 const ORIGIN: &str = "origin";
 /// A log that is larger than this is deleted before its next use.
 const LOG_SIZE: u64 = 4 << 20;
@@ -59,17 +61,18 @@ impl Cache {
 
     /// Creates the folders that are missing.
     pub(crate) fn create(self) -> Result<Self> {
-        RELEASES
-            .iter()
-            .chain(&[NODE, USED, "log"])
-            .try_for_each(|name| create_folder(&self.folder(name)))?;
-        // Images may be private.
-        let images = self.folder(IMAGES);
         let created = DirBuilder::new()
             .recursive(true)
-            .mode(0o700)
-            .create(&images);
-        created.map_err(ArtifactError::file("create", &images))?;
+            .mode(PRIVATE)
+            .create(&self.root);
+        created.map_err(ArtifactError::file("create", &self.root))?;
+        // The root may have existed, with other files of the user.
+        for name in RELEASES.iter().chain(&[NODE, IMAGES, USED, "apt", "log"]) {
+            let folder = self.folder(name);
+            create_folder(&folder)?;
+            std::fs::set_permissions(&folder, Permissions::from_mode(PRIVATE))
+                .map_err(ArtifactError::file("protect", &folder))?;
+        }
         Ok(self)
     }
 
@@ -218,6 +221,17 @@ pub(crate) async fn lock(path: &Path, cancel: &CancellationToken, wait: impl Fn(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_users_cannot_look_into_an_old_cache() {
+        let root = tempfile::tempdir().unwrap();
+        DirBuilder::new()
+            .mode(0o755)
+            .create(root.path().join(NODE))
+            .unwrap();
+        let node = Cache::at(root.path()).folder(NODE);
+        assert_eq!(node.metadata().unwrap().permissions().mode() & 0o777, 0o700);
+    }
 
     #[test]
     fn only_complete_releases_are_found() {

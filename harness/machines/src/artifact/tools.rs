@@ -80,6 +80,7 @@ pub(crate) const DEBIAN: &[Tool] = &[
 pub(crate) const DOCKER: Tool = tool("docker", "docker.io", CONTAINERS);
 /// Only needed if no daemon answers.
 pub(crate) const DOCKER_DAEMON: Tool = tool("dockerd", "docker.io", CONTAINERS);
+pub(crate) const NFT: Tool = tool("nft", "nftables", "fence the machines in");
 /// For the kernel settings that containers change.
 pub(crate) const SYSCTL: Tool = tool(
     "sysctl",

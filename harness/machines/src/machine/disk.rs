@@ -52,3 +52,8 @@ impl Disk {
 pub fn flush(machine: &Ssh) -> Command {
     machine.script(include_str!("flush.sh"), &[])
 }
+
+/// Gives the space of deleted files back to the host. Otherwise, the disks of a machine only grow.
+pub fn trim(machine: &Ssh) -> Command {
+    machine.script(include_str!("trim.sh"), &[])
+}

@@ -1,8 +1,10 @@
 //! The provider `docker`: containers that behave like machines, with systemd and sshd.
 
 mod cable;
+pub(super) mod fence;
 pub(super) mod findings;
 mod kernel;
+mod network;
 mod power_cut;
 mod sysctl;
 
@@ -13,6 +15,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cable::Interface;
 use ipnet::Ipv4Net;
+use network::Network;
 use quorate_model::problem::Problem;
 use quorate_model::{Machine, State, Topology};
 use tokio_util::sync::CancellationToken;
@@ -24,7 +27,7 @@ use super::power::{Link, MachineState, Power, Switch, Together};
 use super::provider::{Objects, Provider};
 use super::site::Site;
 use super::vagrant::Vagrant;
-use super::{MachineError, cannot, network};
+use super::{MachineError, cannot};
 use crate::artifact::Form;
 use crate::process::Command;
 
@@ -99,41 +102,24 @@ impl Provider for Docker {
         site: &Site,
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError> {
-        network::check(site.network).await?;
+        super::network::check(site.network).await?;
         let warning = kernel::load_bridge_filter().await;
         let _lock = sysctl::lock(cancel)
             .await
             .map_err(cannot("lock the kernel settings of this host"))?;
-        let label = format!("{LABEL}={}", site.prefix());
-        let subnet = site.network.to_string();
-        let create = docker([
-            "network",
-            "create",
-            "--driver",
-            "bridge",
-            "--label",
-            &label,
-            "--subnet",
-            &subnet,
-            &site.prefix(),
-        ]);
-        match create.run_async(cancel).await {
-            Ok(_) => {
-                sysctl::save()?;
-                Ok(sysctl::raise_inotify().await.or(warning))
-            }
-            Err(error) if error.mentions("overlaps") => {
-                let fix = "remove it (`docker network ls` lists all networks), or choose another one with `--network`";
-                Err(MachineError::new(
-                    format!("{subnet} is in use by another Docker network"),
-                    fix,
-                ))
-            }
-            Err(error) => Err(error.into()),
-        }
+        Network::Private.create(site, site.network).await?;
+        let (subnet, _reservation) = super::network::reserve_for_logins().await?;
+        Network::Login.create(site, subnet).await?;
+        sysctl::save()?;
+        Ok(sysctl::raise_inotify().await.or(warning))
     }
 
-    async fn prepare_again(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
+    async fn prepare_again(
+        &self,
+        site: &Site,
+        cancel: &CancellationToken,
+    ) -> Result<(), MachineError> {
+        fence::load(site).await?;
         // The user has seen their warnings the first time.
         kernel::load_bridge_filter().await;
         let _lock = sysctl::lock(cancel)
@@ -144,7 +130,6 @@ impl Provider for Docker {
         Ok(())
     }
 
-    /// The address is on Docker's own bridge, which no scenario touches.
     async fn ssh_config(
         &self,
         _vagrant: &Vagrant,
@@ -161,9 +146,10 @@ impl Provider for Docker {
             format,
             &site.name(name),
         ]);
-        let Some(address) = address(&inspect.output().await?.stdout) else {
+        let network = Network::Login.name(site);
+        let Some(address) = address(&inspect.output().await?.stdout, &network) else {
             let problem =
-                format!("the container of {name} has no address on Docker's default bridge");
+                format!("the container of {name} has no address on the network {network}");
             return Err(MachineError::new(
                 problem,
                 "see logs/vagrant.log of the run",
@@ -229,11 +215,10 @@ impl Provider for Docker {
     }
 }
 
-/// The address of a container on Docker's default bridge, from its network settings. Until version
-/// 28, Docker also reported it as `IPAddress`.
-fn address(settings: &str) -> Option<Ipv4Addr> {
+/// The address of a container on a network, from its network settings.
+fn address(settings: &str, network: &str) -> Option<Ipv4Addr> {
     let settings: serde_json::Value = serde_json::from_str(settings).ok()?;
-    settings["Networks"]["bridge"]["IPAddress"]
+    settings["Networks"][network]["IPAddress"]
         .as_str()?
         .parse()
         .ok()
@@ -299,10 +284,13 @@ mod tests {
             (include_str!("docker/inspected/28.5.json"), "172.17.0.3"),
             (include_str!("docker/inspected/29.7.json"), "172.17.0.5"),
         ] {
-            assert_eq!(address(settings).unwrap().to_string(), expected);
+            assert_eq!(address(settings, "bridge").unwrap().to_string(), expected);
         }
         // A stopped container has an empty address.
-        assert_eq!(address(r#"{"Networks":{"bridge":{"IPAddress":""}}}"#), None);
+        assert_eq!(
+            address(r#"{"Networks":{"bridge":{"IPAddress":""}}}"#, "bridge"),
+            None
+        );
     }
 
     #[test]

@@ -297,6 +297,9 @@ impl Fleet {
         create_key(site, cancel)
             .await
             .map_err(cannot("create an ssh key"))?;
+        if self.in_containers() {
+            docker::fence::raise(site, self.topology.allowed_egress()).await?;
+        }
         let warning = provider
             .prepare(site, cancel)
             .await
@@ -727,5 +730,6 @@ pub async fn remove(
     }
     // If Vagrant was interrupted while it created a machine, that machine can appear after the
     // first removal.
-    provider.remove(&prefix).await
+    provider.remove(&prefix).await?;
+    docker::fence::remove(folder, &prefix).await
 }

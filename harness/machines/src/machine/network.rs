@@ -9,10 +9,10 @@ use quorate_model::problem::Error;
 use quorate_model::{DEFAULT_NETWORK, Topology};
 use serde::Deserialize;
 
-use super::MachineError;
 use super::finding::{Finding, Status};
 use super::host::Host;
 use super::provider::Provider;
+use super::{MachineError, cannot};
 
 #[derive(Debug, Deserialize)]
 struct HostRoute {
@@ -64,17 +64,35 @@ pub async fn reserve(
             && !overlap(*network, pods)
             && provider.allows(host, *network)
     };
-    let ranges = RANGES
-        .iter()
-        .filter_map(|range| range.parse::<Ipv4Net>().ok()?.subnets(24).ok())
-        .flatten();
-    let mut usable = ranges
+    let mut usable = candidates()
         .skip_while(|network| *network != DEFAULT_NETWORK)
         .filter(is_usable);
     let (network, reservation) =
         usable.find_map(|network| Some((network, Reservation::of(network)?)))?;
     topology.move_to(network);
     Some(reservation)
+}
+
+/// Reserves a network through which Quorate logs in to containers. It is as far as possible from
+/// those that clusters use.
+pub(super) async fn reserve_for_logins() -> Result<(Ipv4Net, Reservation), MachineError> {
+    let routes = routes(&Host::here())
+        .await
+        .map_err(cannot("read the routes of this host"))?;
+    let mut free = Vec::from_iter(candidates())
+        .into_iter()
+        .rev()
+        .filter(|it| !is_free(&routes, *it).blocks());
+    free.find_map(|network| Some((network, Reservation::of(network)?)))
+        .ok_or_else(|| {
+            let problem = format!("this host has routes to all of {}", RANGES.join(", "));
+            MachineError::new(problem, "disconnect the VPN that uses them")
+        })
+}
+
+fn candidates() -> impl Iterator<Item = Ipv4Net> {
+    let subnets = |range: &&str| range.parse::<Ipv4Net>().ok()?.subnets(24).ok();
+    RANGES.iter().filter_map(subnets).flatten()
 }
 
 /// Fails if machines cannot use the network.

@@ -54,7 +54,11 @@ pub trait Provider: Power {
     ) -> Result<Option<String>, MachineError>;
 
     /// Repeats the part of [`Provider::prepare`] that a reboot of the host undoes.
-    async fn prepare_again(&self, _cancel: &CancellationToken) -> Result<(), MachineError> {
+    async fn prepare_again(
+        &self,
+        _site: &Site,
+        _cancel: &CancellationToken,
+    ) -> Result<(), MachineError> {
         Ok(())
     }
 

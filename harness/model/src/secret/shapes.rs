@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use regex::bytes::{Regex, RegexBuilder};
 
 /// How the name of a secret ends.
-const NAME: &str = r"(?:(?i:passw(?:or)?d|pass_?phrase|[_.-](?:pass|pwd?)|token|secret|credentials?|(?:api|access|secret|private|certificate|encryption|license)[_-]?key|key-data|key_base|;pwd)|(?:PASSWORD|SECRET_KEY|TOKEN)_[A-Z_]+|(?:\b|DB)PASS|CLI_AUTH)";
+const NAME: &str = r"(?:(?i:passw(?:or)?d|pass_?phrase|[_.-](?:pass|pwd?)|token|secret|credentials?|(?:api|access|secret|private|certificate|encryption|license|signing|account|master|hmac|session)[_-]?key|key-data|key_base|;pwd)|(?:PASSWORD|SECRET_KEY|TOKEN)_[A-Z_]+|(?:\b|DB)PASS|CLI_AUTH|[A-Z]_KEY)";
 /// A value in quotes, or else a word.
 const VALUE: &str = r#"(?:\\"([^"\n]+?)\\"|"((?:[^"\\\n]|\\.)+)"|'([^'\n]+)'|([^\s"'`\\{\[|<>=&](?:(?:[^\s"'`<]|<\w)*[^\s"'`<,;}\]\\])?))"#;
 /// The other arguments of a command, which may go on in the next line.

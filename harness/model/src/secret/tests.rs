@@ -8,6 +8,8 @@ use crate::event::Verdict;
 fn a_secret_is_found_by_the_words_around_it() {
     for text in [
         "password: §",
+        "STRIPE_KEY=§ JWT_SIGNING_KEY: §",
+        "AccountName=shop;AccountKey=§",
         "<td>token=§</td>",
         "{ adminPassword: §, replicas: 3 }",
         "DB_PASS='§' ./load",

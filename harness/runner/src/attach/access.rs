@@ -46,10 +46,10 @@ pub(super) async fn kubeconfig(
     layout: &Layout,
 ) -> Result<PathBuf, Error> {
     std::fs::write(
-        access.kubeconfig(),
+        access.identity(),
         only_certificates(&read(fleet, master, layout.kubeconfig).await?)?,
     )?;
-    Ok(access.kubeconfig())
+    Ok(access.identity())
 }
 
 /// Reads a small file. The limit is for one that never ends.

@@ -41,7 +41,7 @@ pub(super) async fn use_all_masters(testbed: &Testbed) -> Result<()> {
 
 /// Gives the kubeconfig an address that still works after this process has ended.
 pub(super) fn use_first_master(testbed: &Testbed) -> Result<()> {
-    match servers(testbed).filter(|_| testbed.access.kubeconfig().exists()) {
+    match servers(testbed).filter(|_| testbed.access.identity().exists()) {
         Some(servers) => testbed.access.use_server(servers[0]).map_err(broken),
         None => Ok(()),
     }

@@ -10,6 +10,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
 use quorate_engine::scenario::StepSource;
 use quorate_engine::{Engine, Server, TestRequest};
+use quorate_machines::access::Recipient;
 use quorate_model::Topology;
 use quorate_model::event::Phase;
 use tokio::sync::{mpsc, oneshot};
@@ -68,10 +69,11 @@ pub(super) async fn run(
     };
     let limit = testbed.fleet.timeout(LIMIT);
     end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
+    let kubeconfig = testbed.access.hand_out(Recipient::Test).map_err(broken)?;
     let server = Server::new(engine);
     let ended = engine.run(async {
         let _ = ready.send(Ready {
-            kubeconfig: testbed.access.kubeconfig(),
+            kubeconfig,
             namespace,
             topology: testbed.scenario.topology.clone(),
         });

@@ -18,6 +18,7 @@ use quorate_model::{MachineName, State, secret};
 use tempfile::NamedTempFile;
 use tokio_util::sync::CancellationToken;
 
+use super::secrets;
 use super::testbed::Testbed;
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -43,6 +44,9 @@ type MaskedCopy = fn(&File, &Path) -> io::Result<()>;
 /// reported, but do not fail the run.
 pub(super) async fn collect(testbed: &Testbed) {
     let span = testbed.recorder.span(Phase::CleanUp, "collect logs");
+    if testbed.fleet.is_built() && !secrets::learn(testbed).await && testbed.proven.get() {
+        testbed.recorder.notice("no API server answers, so Secrets that were created during the steps are not masked in the logs");
+    }
     let each = testbed
         .scenario
         .topology

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use futures::future::join_all;
 use quorate_engine::failure::{Failure, Result, broken};
+use quorate_machines::access::Recipient;
 use quorate_machines::process::{Command, ProcessError};
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::{Error, Problem};
@@ -210,11 +211,12 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
         format!("Include \"{}/*.conf\"\n", logins.display()),
     )
     .map_err(broken)?;
+    let kubeconfig = testbed
+        .access
+        .hand_out(Recipient::Command)
+        .map_err(broken)?;
     let mut variables = vec![
-        (
-            "KUBECONFIG".to_owned(),
-            testbed.access.kubeconfig().display().to_string(),
-        ),
+        ("KUBECONFIG".to_owned(), kubeconfig.display().to_string()),
         ("SSH_CONFIG".to_owned(), config.display().to_string()),
     ];
     variables.extend(testbed.variables());

@@ -29,7 +29,7 @@ use super::attach::{LIMIT, active};
 use super::lock::Lock;
 use super::reuse;
 use super::reuse::Clear;
-use super::store::{Entry, Folder, active_faults, owned_objects, undeleted_writes};
+use super::store::{Entry, Folder, Owned, active_faults, undeleted_writes};
 use super::workload::{foreign, owned};
 use crate::attach::api;
 
@@ -206,9 +206,9 @@ impl<'a> Restoration<'a> {
         let client = self.client().await?;
         let ended = self.end_of_run()?;
         let ended = foreign::cluster_time(&client, ended).await.unwrap_or(ended);
-        let objects = owned_objects(&self.ledger);
+        let owned = Owned::in_ledger(&self.ledger);
         let obstacle = RefCell::new(String::new());
-        let removed = owned::remove(&client, &objects, Some(ended), |it| {
+        let removed = owned::remove(&client, &owned, Some(ended), |it| {
             _ = obstacle.replace(it);
         });
         Ok(timeout(owned::LIMIT, removed)
@@ -229,7 +229,7 @@ impl<'a> Restoration<'a> {
         // The user's kubeconfig may have a newer certificate by now, or be that of another cluster.
         let users = self.attachment.kubeconfig.clone();
         let users = users.filter(|it| self.access.has_same_authority(it));
-        let kubeconfig = users.unwrap_or_else(|| self.access.kubeconfig());
+        let kubeconfig = users.unwrap_or_else(|| self.access.identity());
         let server = api(&self.topology, &self.attachment).await?;
         self.access.use_kubeconfig(&kubeconfig, &server)?;
         Ok(self.access.through_balancer().await?)

@@ -54,6 +54,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         kubernetes,
         load_balancer,
         images: _,
+        allowed_egress,
         // It is known once it has been rendered.
         workload: _,
     } = recipe;
@@ -87,6 +88,10 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     }
     for (name, value) in of_kubeadm(kubeadm) {
         set(&name, value);
+    }
+    if !allowed_egress.is_empty() {
+        let each = allowed_egress.iter().map(ToString::to_string);
+        set("allow-egress", Vec::from_iter(each).join(", "));
     }
     set("kubernetes.network-plugin", network_plugin.to_string());
     if let Some(program) = &load_balancer.kube_vip {

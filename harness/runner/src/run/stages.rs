@@ -34,8 +34,8 @@ use super::volumes::Volumes;
 use super::workload::{Inventory, names, observer_pods, versions};
 use super::world::{RealWorld, wind_down};
 use super::{
-    Ending, admission, attach, balancer, build, clients, code, evidence, finally, images, reuse,
-    settings, standing, watchdog, workload,
+    Ending, admission, attach, balancer, build, clients, code, evidence, finally, images, refused,
+    reuse, secrets, settings, standing, watchdog, workload,
 };
 use crate::support::unsupported;
 
@@ -458,7 +458,10 @@ impl Session {
         settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
         recorder.record(EventKind::Settings { settings });
         let topology = &scenario.topology;
-        let objects = self.standing.as_ref().map(|it| it.record.objects.clone());
+        let objects = self
+            .standing
+            .as_ref()
+            .map(|it| it.record.owned.objects.clone());
         let is_standing = objects.is_some() || self.options.ending == Ending::Stand;
         let testbed = Testbed {
             standing: is_standing.then(|| StandingCluster {
@@ -508,6 +511,7 @@ impl Session {
         if scenario.steps_from != StepSource::Nowhere || ended.is_err() {
             evidence::collect(&testbed).await;
         }
+        refused::report(&testbed).await;
         clients::clean_up(&testbed, applications).await;
         let finished = finally::run(&testbed).await;
         let finished = finished.and(code::clean_up(&testbed).await);
@@ -546,7 +550,9 @@ async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
         .has_dns
         .set(!admission::lacks_dns(testbed, api).await);
     testbed.proven.set(true);
-    workload::complete(testbed, api).await
+    let inventory = workload::complete(testbed, api).await;
+    secrets::learn(testbed).await;
+    inventory
 }
 
 /// Gets the cluster, and runs the scenario on it under observation.
@@ -556,7 +562,9 @@ async fn on_cluster(
     applications: &Applications,
     get: impl AsyncFnOnce(&Testbed) -> Result<()>,
 ) -> Result<()> {
-    get(testbed).await?;
+    let got = get(testbed).await;
+    secrets::learn(testbed).await;
+    got?;
     balancer::revive(testbed).await?;
     balancer::use_all_masters(testbed).await?;
     testbed.fill_database().await?;

@@ -57,6 +57,8 @@ pub enum Entry {
     Faults { active: Vec<(MachineName, Verb)> },
     /// Objects that the workload of the scenario creates there.
     Objects { objects: Vec<Object> },
+    /// The UIDs that they have got.
+    Created { uids: BTreeMap<String, String> },
     /// Clients write to an application there. The advice says how to delete their data.
     Writes { application: String, advice: String },
     /// They have deleted it.
@@ -510,17 +512,38 @@ pub(super) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
     latest.unwrap_or_default()
 }
 
-/// The objects that the workload of the scenario has created in such a cluster.
-pub(super) fn owned_objects(ledger: &[Entry]) -> Vec<Object> {
-    let since_clean = ledger
-        .rsplit(|it| *it == Entry::Up)
-        .next()
-        .unwrap_or_default();
-    let each = since_clean.iter().filter_map(|entry| match entry {
-        Entry::Objects { objects } => Some(objects),
-        _ => None,
-    });
-    each.flatten().cloned().collect()
+/// Objects that Quorate has created, or is about to create.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Owned {
+    /// In the order of their creation.
+    pub(super) objects: Vec<Object>,
+    /// The UIDs of those that are known to exist, by their descriptions.
+    pub(super) uids: BTreeMap<String, String>,
+}
+
+impl Owned {
+    /// The objects that runs have created since the cluster was last clean.
+    pub(super) fn in_ledger(ledger: &[Entry]) -> Self {
+        let mut owned = Self::default();
+        for entry in ledger {
+            match entry {
+                Entry::Up => owned = Self::default(),
+                Entry::Objects { objects } => owned.objects.extend(objects.clone()),
+                Entry::Created { uids } => owned.uids.extend(uids.clone()),
+                _ => {}
+            }
+        }
+        owned
+    }
+
+    /// Whether an object is one of these, and not a later one with the same name.
+    pub(super) fn contains(&self, object: &Object, uid: Option<&String>) -> bool {
+        self.objects.contains(object)
+            && self
+                .uids
+                .get(&object.to_string())
+                .is_none_or(|it| Some(it) == uid)
+    }
 }
 
 /// Advice for each application that still has the data of its clients.

@@ -1,8 +1,12 @@
 //! The real cluster of a run, and what happens to it before and after the steps.
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::future::select_ok;
+use kube::api::{Api, ListParams, Resource};
 use quorate_engine::Monitor;
 use quorate_engine::failure::{Failure, Result, end, stopped};
 use quorate_engine::scenario::{Scenario, Step};
@@ -15,10 +19,16 @@ use quorate_steps::fault;
 use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::Active;
 use quorate_syntax::command::{quote, variable};
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::render::Workloads;
 use super::store::Folder;
+use super::store::Owned;
+
+/// How long [`Testbed::list`] waits for an answer.
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The shared state of a run that has a cluster.
 pub(super) struct Testbed {
@@ -38,7 +48,7 @@ pub(super) struct Testbed {
     /// The steps that have arrived during the run.
     pub(super) late_steps: RefCell<Vec<Step>>,
     /// The objects that the workload of the scenario has created, or is about to create.
-    pub(super) owned: RefCell<Vec<Object>>,
+    pub(super) owned: RefCell<Owned>,
     /// Whether the cluster has a DNS.
     pub(super) has_dns: Cell<bool>,
     /// Whether the cluster has passed the gate before the first step.
@@ -66,6 +76,28 @@ impl Testbed {
             Some(standing) => Some(&standing.folder),
             None => (!self.fleet.is_built()).then_some(&self.folder),
         }
+    }
+
+    /// All objects of a kind, even if the balancer is down or etcd has no quorum. In that case they
+    /// come from the cache of an API server, and may be out of date.
+    pub(super) async fn list<K>(&self) -> Option<Vec<K>>
+    where
+        K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
+    {
+        for parameters in [ListParams::default(), ListParams::default().match_any()] {
+            let each = self.scenario.topology.masters().map(|master| {
+                Box::pin(async {
+                    let client = self.access.directly(master.ip).await.map_err(drop)?;
+                    Api::<K>::all(client).list(&parameters).await.map_err(drop)
+                })
+            });
+            if let Ok(Ok((list, _))) =
+                timeout(self.fleet.timeout(LIST_TIMEOUT), select_ok(each)).await
+            {
+                return Some(list.items);
+            }
+        }
+        None
     }
 
     /// Gives etcd a database of the size that the scenario wants.

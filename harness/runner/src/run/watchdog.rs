@@ -74,7 +74,8 @@ async fn full_host(testbed: &Testbed) -> String {
     std::future::pending().await
 }
 
-fn lack_of_space(folder: &Path, reserve: u64) -> Option<Problem> {
+/// Says so if the disk of a folder has fewer than `reserve` bytes left.
+pub(super) fn lack_of_space(folder: &Path, reserve: u64) -> Option<Problem> {
     let disk = rustix::fs::statvfs(folder).ok()?;
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     (free < reserve).then(|| {

@@ -147,6 +147,13 @@ impl Images {
         is_used.then(|| name.reference.clone())
     }
 
+    /// Deletes an image from the cache, unless a name still stands for it.
+    pub fn discard(&self, digest: &str) {
+        if let Ok(cache) = Cache::in_folder(&self.cache) {
+            Store::new(&cache).discard(digest);
+        }
+    }
+
     /// The file of a manifest or a layer, if the cache has it.
     pub fn file(&self, digest: &str) -> Option<PathBuf> {
         Store::new(&Cache::in_folder(&self.cache).ok()?).file(digest)

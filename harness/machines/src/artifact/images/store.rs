@@ -49,6 +49,19 @@ impl Store {
             .find(|file| file.is_file())
     }
 
+    /// Deletes an image, unless a name stands for it.
+    pub(super) fn discard(&self, digest: &str) {
+        let folder = self.cache.folder(IMAGES);
+        let mut entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
+        let is_named =
+            entries.any(|it| std::fs::read_to_string(it.path()).is_ok_and(|it| it == digest));
+        if let Some(digits) = digits_of(digest).filter(|_| !is_named)
+            && let Err(error) = std::fs::remove_dir_all(folder.join(format!("sha256-{digits}")))
+        {
+            tracing::debug!(%error, "an old image stays in the cache");
+        }
+    }
+
     /// Waits until no other task or process works on a name.
     pub(super) async fn lock(&self, name: &str, cancel: &CancellationToken) -> Result<Entry> {
         let file = format!("name-{:.32x}", Sha256::digest(name));

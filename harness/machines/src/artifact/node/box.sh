@@ -21,7 +21,7 @@ copy_tree() {
 
 kernel() {
   # The sources of the tree, with package lists of its own.
-  local options=(-o "Dir::Etc::SourceList=$root/etc/apt/sources.list" -o "Dir::Etc::SourceParts=$root/etc/apt/sources.list.d"
+  local options=(-o "Dir::Etc::SourceList=$tree/etc/apt/sources.list" -o "Dir::Etc::SourceParts=$tree/etc/apt/sources.list.d"
     -o "Dir::Etc::TrustedParts=$root/etc/apt/trusted.gpg.d" -o "Dir::State::Lists=$work/lists"
     -o "Dir::State::status=$root/var/lib/dpkg/status" -o "Dir::Cache::archives=$root/debs")
   say 'downloading the kernel'

@@ -95,6 +95,14 @@ share_layers() {
   umount --recursive "$tree/$state" "$tree/run" "$tree/tmp" "$tree/dev" "$tree/proc"
 }
 
+# The address of a mirror may have a login, and images are passed on.
+hide_logins() {
+  local file
+  (cd "$tree" && find etc/apt -type f -path '*/sources.list*') | while read -r file; do
+    sed -E 's#://[^/[:space:]]*@#://#g' "$tree/$file" | install -D -m 644 /dev/stdin "$extra/$file"
+  done
+}
+
 import() {
   say "importing the image into docker"
   mkdir "$work/merged"
@@ -110,5 +118,6 @@ bash "$tools/programs.sh" "$extra" "$kubernetes" "$containerd" "$etcd" "$crictl"
 bash "$tools/images.sh" "$tree" "$kubernetes" "$etcd" "$coredns" "$tools" "$work/archives" "$@"
 preload
 share_layers
+hide_logins
 if [ "$provider" = docker ]; then import; else bash "$tools/box.sh" "$work" "$tree" "$extra" "$tools" "$provider" "$out"; fi
 rm -rf "$work"

@@ -47,7 +47,7 @@ images() {
 
 if [ "$what" = balancer ]; then
   # The second line is for the check scripts of keepalived.
-  packages haproxy keepalived nginx libnginx-mod-stream \
+  packages haproxy keepalived nginx libnginx-mod-stream nftables \
     curl net-tools netcat-openbsd procps psmisc
   systemctl disable --quiet --now haproxy keepalived nginx
   exit

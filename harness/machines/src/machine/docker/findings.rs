@@ -5,7 +5,7 @@ use quorate_model::Topology;
 use semver::Version;
 
 use super::kernel;
-use crate::artifact::tools::DOCKER;
+use crate::artifact::tools::{DOCKER, NFT};
 use crate::machine::capability::Capability;
 use crate::machine::finding::{Finding, Status};
 use crate::machine::host::{Host, parse_version};
@@ -67,6 +67,15 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
     }
     let (unsuitable, daemon) = tokio::join!(unsuitable(host), daemon(host));
     let mut findings = vec![unsuitable.unwrap_or(daemon)];
+    if !host.has_tool(&NFT) {
+        let found = format!("nft is not installed; Quorate needs it to {}", NFT.purpose);
+        findings.push(Finding::new(
+            NFT.name,
+            Status::Missing,
+            found,
+            tools::install(&NFT),
+        ));
+    }
     if !kernel::has_bridge_filter(host) {
         findings.push(Finding::new(
             "br_netfilter",

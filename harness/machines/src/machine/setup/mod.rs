@@ -139,7 +139,7 @@ impl Plan {
     }
 
     async fn need_docker(&mut self, host: &Host, user: Option<&User>) -> Result<(), Problem> {
-        self.need(host, &[tools::DOCKER, tools::SYSCTL]);
+        self.need(host, &[tools::DOCKER, tools::NFT, tools::SYSCTL]);
         match Daemon::ask(host).await {
             // Root can use it in any case, but the user who has called sudo may not.
             Daemon::Answers(_) if user.is_some_and(|it| !it.uses_sudo) => self.joins = None,

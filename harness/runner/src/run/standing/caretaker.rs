@@ -66,6 +66,7 @@ impl Standing {
             &Record::access(folder),
             topology.masters().map(|it| it.ip).collect(),
         );
+        let fleet = record.fleet(folder)?;
         let unchanged = async {
             while self.ledger_size() == before && Record::exists(folder) {
                 sleep(INTERVAL).await;
@@ -73,6 +74,7 @@ impl Standing {
         };
         tokio::select! {
             () = unchanged => {}
+            never = Box::pin(super::space::guard(&fleet, folder)) => match never {},
             never = Box::pin(volumes.provide()) => match never {},
         }
         registry.stop().await;

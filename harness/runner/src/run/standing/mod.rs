@@ -9,6 +9,7 @@
 mod caretaker;
 mod record;
 mod repair;
+mod space;
 mod update;
 
 use std::time::Duration;

@@ -2,25 +2,25 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use ipnet::Ipv4Net;
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::{Scenario, load_topology};
 use quorate_machines::access::Access;
 use quorate_machines::artifact::NodeImage;
+use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::{Fleet, providers};
 use quorate_machines::proxy;
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
-use quorate_model::{
-    API_PORT, DEFAULT_NETWORK, Machine, MachineName, Object, Role, Topology, relocate,
-};
+use quorate_model::{API_PORT, DEFAULT_NETWORK, Machine, MachineName, Role, Topology, relocate};
 use quorate_syntax::command::quote;
 use serde::{Deserialize, Serialize};
 
 use crate::run::render::{Rendered, Workloads};
-use crate::run::store::{Folder, StoreError};
+use crate::run::store::{Folder, Owned, StoreError};
 use crate::run::testbed::Testbed;
 use crate::run::workload::owned;
 use crate::run::{Options, balancer, settings};
@@ -35,7 +35,7 @@ pub struct Record {
     pub(in crate::run) provider: String,
     pub(in crate::run) network: Ipv4Net,
     /// The objects of its workload, and those that earlier workloads have left.
-    pub(in crate::run) objects: Vec<Object>,
+    pub(in crate::run) owned: Owned,
     /// The parts of its workload that are known to be installed: their names by their digests.
     pub(super) parts: BTreeMap<String, String>,
     /// The address in its kubeconfig, if a run changes that.
@@ -56,10 +56,10 @@ impl Record {
         let topology = &testbed.scenario.topology;
         Self {
             command: options.as_written.clone(),
-            exports: exports(testbed),
+            exports: Vec::new(),
             provider: provider.to_owned(),
             network: topology.network,
-            objects: Vec::new(),
+            owned: Owned::default(),
             parts: BTreeMap::new(),
             server: balancer::servers(testbed).map(|it| it[0]),
             machines: topology
@@ -110,6 +110,25 @@ impl Record {
 
     pub(super) fn access(folder: &Folder) -> Access {
         Access::new(folder.credentials(), API_PORT)
+    }
+
+    /// Its machines.
+    pub(super) fn fleet(&self, folder: &Folder) -> Result<Fleet, Error> {
+        let site = Site {
+            run: folder.run().to_owned(),
+            folder: folder.path().to_owned(),
+            log: folder.path().join("logs/repair.log"),
+            network: self.network,
+            vm_box: VmBox::default(),
+        };
+        let provider = providers::by_name(&self.provider)?;
+        Ok(Fleet::built(
+            provider,
+            site,
+            &self.topology()?,
+            folder.sockets(),
+            Recorder::unwritten(),
+        ))
     }
 
     /// A topology with its machines. That is enough to start them and to revert faults, whatever has
@@ -170,7 +189,7 @@ impl Record {
         let clashing = workloads.own.iter().filter(|it| {
             owned::created_by(&it.part, &it.manifest)
                 .iter()
-                .any(|it| self.objects.contains(it))
+                .any(|it| self.owned.objects.contains(it))
         });
         let missing = workloads
             .shared
@@ -273,8 +292,8 @@ fn difference(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) 
         .cloned()
 }
 
-fn exports(testbed: &Testbed) -> Vec<String> {
-    let kubeconfig = testbed.access.kubeconfig();
+/// Lines for a shell that point it at a kubeconfig of the cluster.
+pub(super) fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
     let mut lines = vec![format!(
         "export KUBECONFIG={}",
         quote(&kubeconfig.display().to_string())

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use quorate_machines::machine::site::{Site, VmBox};
-use quorate_machines::machine::{Fleet, providers};
+use quorate_machines::machine::Fleet;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
 use quorate_model::{Layout, MachineName, State};
@@ -16,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::Record;
 use crate::run::attach;
 use crate::run::reuse::{Clear, clear_until_done};
-use crate::run::store::{Folder, active_faults, owned_objects};
+use crate::run::store::{Folder, Owned, active_faults};
 use crate::run::workload::owned;
 
 /// How long a run tries to delete its writes. Otherwise, the next one does that.
@@ -24,21 +23,7 @@ const CLEAR_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Starts all machines, reverts the faults in the ledger, and removes its objects. Returns what was done.
 pub(super) async fn run(folder: &Folder, record: &Record) -> Result<Vec<String>, Error> {
-    let site = Site {
-        run: folder.run().to_owned(),
-        folder: folder.path().to_owned(),
-        log: folder.path().join("logs/repair.log"),
-        network: record.network,
-        vm_box: VmBox::default(),
-    };
-    let provider = providers::by_name(&record.provider)?;
-    let fleet = Fleet::built(
-        provider,
-        site,
-        &record.topology()?,
-        folder.sockets(),
-        Recorder::unwritten(),
-    );
+    let fleet = record.fleet(folder)?;
     if let Some(server) = record.server {
         Record::access(folder).use_server(server)?;
     }
@@ -79,17 +64,18 @@ async fn repair(fleet: &Fleet, folder: &Folder) -> Result<Vec<String>, Error> {
         notes.extend(ended.reverted.iter().map(|it| format!("reverted {it}")));
     }
 
-    let objects = owned_objects(&ledger);
-    if !objects.is_empty() {
+    let owned = Owned::in_ledger(&ledger);
+    if !owned.objects.is_empty() {
         let client = access.through_balancer().await?;
         let removed = timeout(
             fleet.timeout(owned::LIMIT),
-            owned::remove(&client, &objects, None, drop),
+            owned::remove(&client, &owned, None, drop),
         );
-        removed
+        let kept = removed
             .await
             .map_err(|_| "the workload of an earlier run cannot be removed")?;
         notes.push("removed the workload of an earlier run".to_owned());
+        notes.extend(kept);
     }
     Ok(notes)
 }
@@ -103,9 +89,15 @@ async fn switch_on(
     match fleet.state(machine, cancel).await?.state {
         State::Running => return Ok(None),
         State::Absent => return Err(format!("{machine} no longer exists").into()),
-        State::Paused => fleet.resume(machine, cancel).await?,
+        State::Paused => {
+            fleet.resume(machine, cancel).await?;
+            return Ok(Some(format!(
+                "resumed {machine}, which was paused by a run or because the disk of this host was nearly full"
+            )));
+        }
         State::Stopped => {
-            fleet.as_built()?.provider.prepare_again(cancel).await?;
+            let built = fleet.as_built()?;
+            built.provider.prepare_again(&built.site, cancel).await?;
             fleet.start(machine, cancel).await?;
         }
     }

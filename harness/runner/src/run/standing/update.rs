@@ -5,13 +5,14 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
+use quorate_machines::access::Recipient;
 use quorate_machines::artifact::images::Images;
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
 use quorate_model::{ImageName, Object, Recipe};
 
 use super::Record;
-use crate::run::store::Folder;
+use crate::run::store::{Folder, Owned};
 use crate::run::testbed::Testbed;
 use crate::run::workload::{owned, versions};
 use crate::run::{images, workload};
@@ -39,10 +40,12 @@ pub(in crate::run) async fn apply(
             .iter()
             .flat_map(|it| owned::created_by(&it.part, &it.manifest)),
     );
-    let mut obsolete = record.objects;
+    let kubeconfig = testbed.access.hand_out(Recipient::Person).map_err(broken)?;
+    record.exports = super::record::exports(testbed, &kubeconfig);
+    let mut obsolete = record.owned.objects;
     obsolete.retain(|old| !objects.iter().any(|new| is_same(old, new)));
     // If this fails halfway, the record must not claim more than the cluster has.
-    record.objects = [obsolete.as_slice(), &objects].concat();
+    record.owned.objects = [obsolete.as_slice(), &objects].concat();
     record
         .parts
         .retain(|digest, _| parts.iter().any(|it| it.digest() == *digest));
@@ -56,7 +59,13 @@ pub(in crate::run) async fn apply(
             "the workload no longer has {object}, so it is removed"
         ));
         let removal = async {
-            owned::remove(&client, std::slice::from_ref(&object), None, drop).await;
+            let one = Owned {
+                objects: vec![object.clone()],
+                uids: record.owned.uids.clone(),
+            };
+            for kept in owned::remove(&client, &one, None, drop).await {
+                testbed.recorder.notice(kept);
+            }
             Ok(())
         };
         change(testbed, &format!("remove {object}"), removal).await?;
@@ -68,7 +77,11 @@ pub(in crate::run) async fn apply(
     )
     .await?;
 
-    record.objects = [obsolete, objects].concat();
+    record.owned = Owned {
+        objects: [obsolete, objects].concat(),
+        ..Owned::default()
+    };
+    owned::identify(&client, &mut record.owned).await;
     record.parts = parts
         .iter()
         .map(|it| (it.digest(), it.part.name.clone()))
@@ -97,7 +110,7 @@ pub(in crate::run) async fn renew_images(
     let used = images::used(folder).map_err(broken)?;
     let mut changed = images.digests();
     changed.retain(|name, digest| used.get(name).is_some_and(|it| it != digest));
-    images.adopt(used);
+    images.adopt(used.clone());
     for name in changed.keys() {
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         versions::expect_changes(testbed, &client).await?;
@@ -107,17 +120,17 @@ pub(in crate::run) async fn renew_images(
             renew(testbed, &client, name),
         )
         .await?;
+        images.discard(&used[name]);
     }
     images::save(images, folder).map_err(broken)
 }
 
 async fn renew(testbed: &Testbed, client: &Client, image: &str) -> Result<(), Error> {
     for node in testbed.scenario.topology.nodes() {
-        let forget = ["ctr", "--namespace=k8s.io", "images", "remove", image];
         testbed
             .fleet
             .ssh(&node.name)?
-            .command(forget)
+            .script(include_str!("forget-image.sh"), &[image])
             .output()
             .await?;
     }

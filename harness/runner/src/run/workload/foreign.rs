@@ -1,5 +1,5 @@
-//! Deleting a namespace or a CustomResourceDefinition deletes all that it holds. On somebody's own
-//! cluster, that may include the work of a colleague.
+//! Deleting a namespace or a CustomResourceDefinition deletes all that it holds. That may
+//! include the work of the user or of a colleague.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use quorate_model::{DEFAULT_NAMESPACE, Object};
 use tokio::time::{Instant, sleep};
 
 use super::PAUSE;
+use crate::run::store::Owned;
 
 /// How long a part of the API may fail, for example because a master has just started.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -32,7 +33,7 @@ const TOOLS: [&str; 7] = [
 /// Tells what stems from a run.
 pub(super) struct Footprint<'a> {
     /// The objects in its ledger.
-    pub(super) objects: &'a [Object],
+    pub(super) owned: &'a Owned,
     /// When it ended, by the clock of the cluster.
     pub(super) ended: Timestamp,
 }
@@ -77,21 +78,24 @@ impl Footprint<'_> {
     }
 
     /// Whether the run has created an object, or its pods may have.
-    fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
+    pub(super) fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         let is_from_then = metadata
             .creation_timestamp
             .iter()
             .any(|it| it.0 <= self.ended);
         let fields = metadata.managed_fields.iter().flatten();
         let mut managers = fields.filter_map(|it| Some(it.manager.as_ref()?.to_lowercase()));
-        let is_by_hand = if object.kind == "PersistentVolumeClaim" {
+        let is_by_hand = if metadata.managed_fields.is_none() {
+            // An object without content does not say who has created it.
+            true
+        } else if object.kind == "PersistentVolumeClaim" {
             // It holds data, so it stays unless Kubernetes itself has created it.
             managers.any(|it| !it.starts_with("kube-") && it != "kubelet")
         } else {
             managers.any(|it| TOOLS.iter().any(|tool| it.starts_with(tool)))
         };
         metadata.deletion_timestamp.is_some()
-            || is_from_then && (self.objects.contains(object) || !is_by_hand)
+            || is_from_then && (self.owned.contains(object, metadata.uid.as_ref()) || !is_by_hand)
     }
 }
 
@@ -103,7 +107,7 @@ pub(in crate::run) async fn occupied(client: &Client, name: &str) -> kube::Resul
     }
     // Any run may have left it, also one on another host.
     let footprint = Footprint {
-        objects: &[],
+        owned: &Owned::default(),
         ended: Timestamp::MAX,
     };
     let namespace = Object::core("Namespace", DEFAULT_NAMESPACE, name);
@@ -186,7 +190,10 @@ mod tests {
     fn only_what_the_run_or_a_pod_created_in_its_time_stems_from_it() {
         let claim = |name| Object::core("PersistentVolumeClaim", "shop", name);
         let footprint = Footprint {
-            objects: &[claim("ours")],
+            owned: &Owned {
+                objects: vec![claim("ours")],
+                ..Owned::default()
+            },
             ended: "2026-01-01T12:00:00Z".parse().unwrap(),
         };
         for (name, time, manager, expected) in [

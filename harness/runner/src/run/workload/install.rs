@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::ready::Pods;
 use super::{CHANGE_TIMEOUT, PAUSE, ready};
 use crate::run::render::{Rendered, chart_arguments, explain};
+use crate::run::secrets;
 use crate::run::testbed::Testbed;
 use crate::run::{procedure, render};
 
@@ -103,7 +104,13 @@ impl<'a> Installer<'a> {
             self.await_ready(rendered, &span).await
         };
         let mut installed = within(fleet.timeout(part.within), &span, cancel, work).await;
+        // A command may have logged in to another cluster. The next part must not follow it.
+        self.testbed
+            .access
+            .write_direct(self.master.ip)
+            .map_err(broken)?;
         if let Err(Failure::Broken(reason)) = &mut installed {
+            secrets::learn(self.testbed).await;
             let pods = Pods::of(self.testbed, rendered);
             let details = timeout(
                 DIAGNOSIS_TIMEOUT,

@@ -95,6 +95,7 @@ async fn install_own(testbed: &Testbed) -> Result<()> {
         let installed = installer.install(&name, rendered).await;
         let claimed = owned::claim_release(&installer, &rendered.part).await;
         installed.and(claimed)?;
+        owned::record_uids(&installer).await?;
     }
     Ok(())
 }
@@ -102,8 +103,8 @@ async fn install_own(testbed: &Testbed) -> Result<()> {
 /// Removes the workload of the scenario from a cluster that the next run will use. Returns whether
 /// it is gone. From a cluster that somebody else built, it is removed with the rest of the ledger.
 pub(super) async fn remove_own(testbed: &Testbed) -> bool {
-    let objects = testbed.owned.take();
-    if objects.is_empty() {
+    let owned = testbed.owned.take();
+    if owned.objects.is_empty() {
         return true;
     }
     let span = testbed
@@ -111,8 +112,14 @@ pub(super) async fn remove_own(testbed: &Testbed) -> bool {
         .span(Phase::CleanUp, "remove the workload of the scenario");
     let work = async {
         let client = testbed.access.through_balancer().await.map_err(broken)?;
-        owned::remove(&client, &objects, None, |message| span.progress(message)).await;
-        Ok(())
+        let kept = owned::remove(&client, &owned, None, |message| span.progress(message)).await;
+        if kept.is_empty() || testbed.standing.is_some() {
+            kept.iter().for_each(|it| testbed.recorder.notice(it));
+            return Ok(());
+        }
+        Err(broken(
+            "its steps have added to it, so the next run gets a new cluster",
+        ))
     };
     let limit = testbed.fleet.timeout(owned::LIMIT);
     let failure = within(limit, &span, &testbed.cancel, work).await.err();

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt, stream};
 use jiff::Timestamp;
-use kube::api::DeleteParams;
+use kube::api::{DeleteParams, Preconditions};
 use kube::{Client, ResourceExt};
 use quorate_cluster::topology::manifest;
 use quorate_engine::failure::{Result, broken};
@@ -16,13 +16,16 @@ use super::foreign::{Footprint, stays};
 use super::install::{Installer, missing_namespaces};
 use super::{PAUSE, objects};
 use crate::run::render::Rendered;
-use crate::run::store::Entry;
+use crate::run::store::{Entry, Owned};
 use crate::run::testbed::Testbed;
 
 /// The time limit for removing the workload. Databases take their time to shut down.
 pub(in crate::run) const LIMIT: Duration = Duration::from_secs(360);
 /// How long after the last event of a run a request of it may still have created an object.
 const IN_FLIGHT: Duration = Duration::from_secs(30);
+
+/// How many objects are read at a time.
+const AT_ONCE: usize = 16;
 
 /// What a part creates, in words.
 pub(in crate::run) fn describe(rendered: &Rendered) -> Vec<String> {
@@ -125,7 +128,7 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
     let installed = manifest::rendered(&text, part.namespace.as_deref()).map_err(broken)?;
     let mut new = Vec::new();
     for object in installed.objects {
-        if installer.testbed.owned.borrow().contains(&object) {
+        if installer.testbed.owned.borrow().objects.contains(&object) {
             continue;
         }
         // Helm adopts what an earlier release of the same name has left.
@@ -140,6 +143,32 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
     record(installer.testbed, new)
 }
 
+/// Learns the UIDs of those objects that exist by now.
+pub(in crate::run) async fn identify(client: &Client, owned: &mut Owned) {
+    let unknown = owned
+        .objects
+        .iter()
+        .filter(|it| !owned.uids.contains_key(&it.to_string()));
+    let each = unknown
+        .map(async |it| Some((it.to_string(), objects::get(client, it).await.ok()??.uid()?)));
+    let found: Vec<_> = stream::iter(each).buffered(AT_ONCE).collect().await;
+    owned.uids.extend(found.into_iter().flatten());
+}
+
+/// Records the UIDs of the objects that the run has created.
+pub(super) async fn record_uids(installer: &Installer<'_>) -> Result<()> {
+    let testbed = installer.testbed;
+    let mut owned = testbed.owned.borrow().clone();
+    identify(&installer.client, &mut owned).boxed_local().await;
+    let entry = Entry::Created {
+        uids: owned.uids.clone(),
+    };
+    testbed.owned.replace(owned);
+    testbed
+        .ledger()
+        .map_or(Ok(()), |it| it.enter(&entry).map_err(broken))
+}
+
 /// The Secret in which Helm keeps a new release.
 fn release_secret(part: &WorkloadPart) -> Option<Object> {
     let WorkloadSource::Chart(chart) = &part.source else {
@@ -151,7 +180,11 @@ fn release_secret(part: &WorkloadPart) -> Option<Object> {
 
 fn record(testbed: &Testbed, mut objects: Vec<Object>) -> Result<()> {
     objects.sort_by_key(rank);
-    testbed.owned.borrow_mut().extend(objects.iter().cloned());
+    testbed
+        .owned
+        .borrow_mut()
+        .objects
+        .extend(objects.iter().cloned());
     let Some(ledger) = testbed.ledger() else {
         return Ok(());
     };
@@ -172,21 +205,22 @@ fn rank(object: &Object) -> u8 {
 
 /// Deletes objects, last first, and waits until they are gone. The caller must limit the time.
 ///
-/// With the time when the run `ended`, this spares the work of others, and says what it has kept.
+/// This spares the work of others, and says what it has kept. If the run has `ended`, all that is
+/// newer counts as theirs.
 pub(in crate::run) async fn remove(
     client: &Client,
-    objects: &[Object],
+    owned: &Owned,
     ended: Option<Timestamp>,
     report: impl Fn(String),
 ) -> Vec<String> {
-    let footprint = ended.map(|ended| Footprint { objects, ended });
+    let footprint = Footprint {
+        owned,
+        ended: ended.unwrap_or(Timestamp::MAX),
+    };
     let mut kept = Vec::new();
-    for object in objects.iter().rev() {
+    for object in owned.objects.iter().rev() {
         loop {
-            match delete(client, object, footprint.as_ref())
-                .boxed_local()
-                .await
-            {
+            match delete(client, object, &footprint).boxed_local().await {
                 Ok(Deletion::Done) => break,
                 Ok(Deletion::Refused(why)) => {
                     kept.push(stays(object, &why));
@@ -212,7 +246,7 @@ enum Deletion {
 async fn delete(
     client: &Client,
     object: &Object,
-    footprint: Option<&Footprint<'_>>,
+    footprint: &Footprint<'_>,
 ) -> kube::Result<Deletion> {
     let Some(api) = objects::api(client, object).await? else {
         return Ok(Deletion::Done);
@@ -223,16 +257,24 @@ async fn delete(
     if found.metadata.deletion_timestamp.is_some() {
         return Ok(Deletion::Begun);
     }
-    if let Some(footprint) = footprint {
-        if found
-            .creation_timestamp()
-            .is_some_and(|it| it.0 > footprint.ended + IN_FLIGHT)
-        {
-            return Ok(Deletion::Refused("it was created after the run".to_owned()));
-        }
-        if let Some(reason) = footprint.objection(client, object).await {
-            return Ok(Deletion::Refused(reason));
-        }
+    let latest = footprint
+        .ended
+        .checked_add(IN_FLIGHT)
+        .unwrap_or(Timestamp::MAX);
+    if found.creation_timestamp().is_some_and(|it| it.0 > latest) {
+        return Ok(Deletion::Refused("it was created after the run".to_owned()));
+    }
+    if !footprint
+        .owned
+        .contains(object, found.metadata.uid.as_ref())
+        && !footprint.includes(object, &found.metadata)
+    {
+        return Ok(Deletion::Refused(
+            "somebody has replaced the one that Quorate created".to_owned(),
+        ));
+    }
+    if let Some(reason) = footprint.objection(client, object).await {
+        return Ok(Deletion::Refused(reason));
     }
     // In the foreground, an object stays until its pods have ended.
     let parameters = if object.has_pods() || object.is_custom() {
@@ -240,7 +282,12 @@ async fn delete(
     } else {
         DeleteParams::background()
     };
-    api.delete(&object.name, &parameters).await?;
+    let only_this = Preconditions {
+        uid: found.uid(),
+        resource_version: None,
+    };
+    api.delete(&object.name, &parameters.preconditions(only_this))
+        .await?;
     let left = api.get_opt(&object.name).await?;
     Ok(left.map_or(Deletion::Done, |_| Deletion::Begun))
 }

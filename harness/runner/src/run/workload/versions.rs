@@ -141,7 +141,7 @@ fn file_before(testbed: &Testbed) -> PathBuf {
 
 /// It is next to the credentials, which belong to the cluster and not to one run.
 fn file(testbed: &Testbed) -> PathBuf {
-    testbed.access.kubeconfig().with_file_name("workload.json")
+    testbed.access.identity().with_file_name("workload.json")
 }
 
 /// Digests of what a run must leave as it is, by description. Several pods can have the same one.

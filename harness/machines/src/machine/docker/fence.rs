@@ -1,0 +1,69 @@
+//! The fence around containers: a table in the packet filter of the host, where the machines cannot
+//! change it. See docs/decisions/0050.
+//!
+//! Its rules are saved in the run's folder before they are loaded, and deleted after the table is gone.
+
+use std::path::{Path, PathBuf};
+
+use minijinja::context;
+use minijinja::value::Serde;
+use quorate_model::fence::Destination;
+
+use super::network::Network;
+use crate::machine::site::Site;
+use crate::machine::{MachineError, cannot};
+use crate::process::Command;
+use crate::template::render;
+
+/// Saves and loads the rules. The networks need not exist yet.
+pub(in crate::machine) async fn raise(
+    site: &Site,
+    allowed: &[Destination],
+) -> Result<(), MachineError> {
+    let values = context! {
+        table => site.prefix(),
+        login => Network::Login.bridge(site),
+        private => Network::Private.bridge(site),
+        allowed => Serde(allowed),
+    };
+    let rules = render(include_str!("fence.nft"), values).map_err(cannot("render the fence"))?;
+    std::fs::write(file(&site.folder), rules).map_err(cannot("save the fence"))?;
+    load(site).await
+}
+
+/// Loads the saved rules, for example after a reboot of the host.
+pub(super) async fn load(site: &Site) -> Result<(), MachineError> {
+    let rules = std::fs::read_to_string(file(&site.folder)).map_err(cannot("read the fence"))?;
+    let loaded = Command::as_root("nft")
+        .arg(rules)
+        .label("nft")
+        .output()
+        .await;
+    loaded.map(drop).map_err(|error| {
+        MachineError::new(
+            format!("cannot fence the machines in: {error}"),
+            "run `quorate setup`. If the kernel was upgraded, reboot this host",
+        )
+    })
+}
+
+/// Removes the fence of the run in `folder`, if it has one. Its machines must be gone.
+pub(in crate::machine) async fn remove(folder: &Path, table: &str) -> Result<(), MachineError> {
+    if !file(folder).exists() {
+        return Ok(());
+    }
+    match Command::as_root("nft")
+        .args(["delete", "table", "inet", table])
+        .output()
+        .await
+    {
+        Err(error) if !error.mentions("No such file") && !error.mentions("not supported") => {
+            Err(cannot("remove the fence")(error))
+        }
+        _ => std::fs::remove_file(file(folder)).map_err(cannot("delete the rules of the fence")),
+    }
+}
+
+fn file(folder: &Path) -> PathBuf {
+    folder.join("fence.nft")
+}

@@ -1,0 +1,123 @@
+//! A cluster that Quorate builds touches nothing else. The outside is this host and a container on it.
+
+use std::net::{Ipv4Addr, TcpListener};
+
+use quorate_model::event::Verdict;
+use quorate_scenarios::terminal::eventually;
+use quorate_scenarios::{Bench, fixture, host, label};
+
+crate::case::cases! {
+    Ci, Company: only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_machine;
+    Ci, Company: a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user;
+}
+
+const KUBECTL: &str = "sudo kubectl --kubeconfig /etc/kubernetes/admin.conf";
+
+/// A container that has nothing to do with the cluster. It listens on port 80.
+struct Stranger(String);
+
+impl Stranger {
+    fn start(image: &str) -> Self {
+        let run = [
+            "run", "--detach", "--rm", image, "timeout", "300", "nc", "-lk", "80",
+        ];
+        Self(host::output("docker", &run).trim().to_owned())
+    }
+
+    fn reaches(&self, address: &str, port: &str) -> bool {
+        duct::cmd!("docker", "exec", &self.0, "nc", "-zw1", address, port)
+            .stderr_null()
+            .run()
+            .is_ok()
+    }
+}
+
+impl Drop for Stranger {
+    fn drop(&mut self) {
+        host::output("docker", &["rm", "--force", &self.0]);
+    }
+}
+
+fn inspect(container: &str, format: &str) -> String {
+    host::output("docker", &["inspect", "--format", format, container])
+        .trim()
+        .to_owned()
+}
+
+fn addresses(container: &str) -> String {
+    inspect(
+        container,
+        "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}",
+    )
+}
+
+fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_machine(bench: Bench) {
+    let host = bench.network().hosts().next().unwrap();
+    let _servers = [18070, 18071].map(|port| TcpListener::bind((host, port)).unwrap());
+    let master = format!("{}-master1", label(&bench.standing().unwrap()));
+    let stranger = Stranger::start(&inspect(&master, "{{.Image}}"));
+    let outside = addresses(&stranger.0);
+    eventually(|| {
+        stranger
+            .reaches(&outside, "80")
+            .then_some(())
+            .ok_or("it does not listen".to_owned())
+    });
+    let on_master = |command: &str| bench.succeed(&["ssh", "master1", command]);
+
+    let assert_fenced = || {
+        for (address, port, is_refused) in [
+            (host.to_string(), 18070, false),
+            (host.to_string(), 18071, true),
+            (outside.clone(), 80, true),
+        ] {
+            let said = on_master(&format!(
+                "{KUBECTL} exec daemonset/sh-cgi -- sh -c 'wget -T 1 -O - {address}:{port}' 2>&1 || true"
+            ));
+            assert_eq!(
+                said.contains("refused"),
+                is_refused,
+                "{address}:{port}: {said}"
+            );
+        }
+        on_master(&format!("nc -zw2 {host} 18070"));
+        for address in addresses(&master).split(' ') {
+            assert!(!stranger.reaches(address, "22"), "{address}");
+        }
+    };
+    let notes = || {
+        let run = bench.run(&fixture("sandbox/waits.yaml"), &[]);
+        run.assert(Verdict::Passed).summary().caveats.join("\n")
+    };
+
+    assert_fenced();
+    let listed = notes();
+    for expected in [
+        "from the pod default/sh-cgi-",
+        &format!("{outside}:80 (tcp)"),
+    ] {
+        assert!(listed.contains(expected), "{listed}");
+    }
+
+    on_master("sudo nft delete table inet quorate-fence");
+    assert_fenced();
+    assert!(notes().contains("removed the fence inside master1"));
+}
+
+fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(bench: Bench) {
+    let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 18071)).unwrap();
+    other.set_nonblocking(true).unwrap();
+
+    let run = bench.run(&fixture("sandbox/meddles.yaml"), &[]);
+    run.assert(Verdict::Passed);
+    assert!(other.accept().is_err(), "the other cluster got a request");
+    for note in [
+        "`shop/mine` is not part of the workload",
+        "somebody has replaced",
+    ] {
+        assert!(run.output.contains(note), "{}", run.output);
+    }
+    let kubectl = |command| bench.succeed(&["ssh", "master1", KUBECTL, command]);
+    assert!(!kubectl("get configmaps").contains("untouched"));
+    kubectl("delete configmap/replaced namespace/shop --wait=false");
+}
