@@ -19,5 +19,6 @@ steps:
   - kill: vip-holder
   - expect: { virtual-address: held, within: 25s }
   - expect: { writes: acknowledged, within: 30s }
+  - expect: { cluster: working, within: 3m }
   - start: chosen
   - expect: { nodes: ready, within: 5m }

@@ -13,12 +13,14 @@ always:
 steps:
   - expect: { nodes: ready, within: 5m }
   - stop-service: { service: kube-controller-manager, on: controller-manager-leader }
-  - expect: { controllers: working, within: 1m }
+  - expect: { cluster: working, within: 1m }
   - restore: chosen
   - stop-service: { service: kube-scheduler, on: scheduler-leader }
   - expect: { lease: kube-scheduler, is: moved, within: 1m }
+  - expect: { cluster: working, within: 1m }
   - restore: chosen
   - stop-service: { service: kube-apiserver, on: one-master }
   - hold: { etcd: healthy, for: 20s }
+  - expect: { cluster: working, within: 2m }
   - restore: chosen
   - expect: { nodes: ready, within: 2m }

@@ -14,6 +14,7 @@ steps:
   - kill: dns-master
   - expect: { node: chosen, is: not-ready, within: 90s }
   - expect: { dns: resolves, within: 30s }
+  - expect: { cluster: working, within: 90s }
   - start: chosen
   - expect: { nodes: ready, within: 3m }
   - expect: { dns: resolves, within: 2m }

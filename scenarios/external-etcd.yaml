@@ -16,12 +16,13 @@ steps:
   - expect: { etcd: healthy, within: 1m }
   - kill: etcd-leader
   - hold: 20s
-  - expect: { nodes: ready, within: 1m }
+  - expect: { cluster: working, within: 2m }
   - start: chosen
   - expect: { etcd: healthy, within: 1m }
   - kill-service: { service: etcd, on: not-etcd-leader }
   - expect: { etcd: healthy, within: 1m }
   - kill: one-master
   - expect: { node: chosen, is: not-ready, within: 90s }
+  - expect: { cluster: working, within: 90s }
   - start: chosen
   - expect: { nodes: ready, within: 3m }

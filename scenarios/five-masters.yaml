@@ -13,7 +13,7 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - kill: minority
   - expect: { node: chosen, is: not-ready, within: 90s }
-  - hold: 20s
+  - expect: { cluster: working, within: 90s }
   - start: chosen
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, within: 1m }

@@ -15,7 +15,7 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - pause: etcd-leader
   - expect: { node: chosen, is: not-ready, within: 2m }
-  - hold: 30s
+  - expect: { cluster: working, within: 90s }
   - restore: chosen
   - expect: { nodes: ready, within: 2m }
   - expect: { etcd: healthy, within: 1m }

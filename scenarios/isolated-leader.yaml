@@ -18,7 +18,7 @@ steps:
   - expect: { not: { etcd: healthy }, within: 30s }
   - expect: { node: chosen, is: not-ready, within: 90s }
   - expect: { api: reachable, within: 10s }
-  - hold: 20s
+  - expect: { cluster: working, within: 90s }
   - restore: chosen
   # By now, kubelet may be restarting the API server of this master: see finding 7.
   - expect: { nodes: ready, within: 4m }

@@ -15,6 +15,7 @@ steps:
   - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }
   - kill: master2
   - expect: { node: master2, is: not-ready, within: 90s }
+  - expect: { cluster: working, within: 90s }
   - start: master2
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, members: 3, within: 1m }

@@ -14,7 +14,7 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - kill: one-master                # cut the power
   - expect: { node: chosen, is: not-ready, within: 90s }
-  - hold: 30s
+  - expect: { cluster: working, within: 90s }
   - start: chosen
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, within: 1m }

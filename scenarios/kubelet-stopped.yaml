@@ -15,6 +15,7 @@ steps:
   - stop-service: { service: kubelet, on: one-master }
   - expect: { node: chosen, is: not-ready, within: 90s }
   - hold: { etcd: healthy, for: 10s }
+  - expect: { cluster: working, within: 1m }
   - restore: chosen
   - expect: { nodes: ready, within: 1m }
   - stop-service: { service: containerd, on: one-master }

@@ -12,7 +12,7 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - kill: master1
   - expect: { node: master1, is: not-ready, within: 90s }
-  - expect: { node: [master2, master3, worker1, worker2], is: ready, within: 1m }
+  - expect: { cluster: working, within: 90s }
   - start: master1
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, within: 1m }

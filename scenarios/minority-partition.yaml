@@ -17,7 +17,7 @@ steps:
   - partition: { on: minority, from: others }
   - expect: { node: chosen, is: not-ready, within: 90s }
   - expect: { api: reachable, within: 10s }
-  - hold: 20s
+  - expect: { cluster: working, within: 90s }
   - restore: chosen
   # By now, kubelet may be restarting the API server of this master: see finding 7.
   - expect: { nodes: ready, within: 4m }

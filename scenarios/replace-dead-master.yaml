@@ -13,6 +13,7 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - kill: one-master as dead
   - expect: { node: dead, is: not-ready, within: 90s }
+  - expect: { cluster: working, within: 90s }
   - run:
       on: etcd-leader
       within: 1m

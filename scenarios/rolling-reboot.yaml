@@ -11,14 +11,9 @@ always:
   - api: { outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
+repeat: per-master
 steps:
   - expect: { nodes: ready, within: 5m }
-  - reboot: next-master
-  - expect: { nodes: ready, within: 3m }
-  - expect: { etcd: healthy, within: 1m }
-  - reboot: next-master
-  - expect: { nodes: ready, within: 3m }
-  - expect: { etcd: healthy, within: 1m }
   - reboot: next-master
   - expect: { nodes: ready, within: 3m }
   - expect: { etcd: healthy, within: 1m }

@@ -14,6 +14,7 @@ steps:
   - expect: { etcd: healthy, within: 1m }
   - slow-disk: { on: not-etcd-leader, rate: 256KiB }
   - hold: { api: reachable, for: 20s }
+  - expect: { cluster: working, within: 90s }
   - restore: chosen
   - slow: { on: not-etcd-leader, rate: 1mbit }
   - hold: { api: reachable, for: 20s }

@@ -13,6 +13,7 @@ steps:
   - partition: { on: balancer1, from: balancer2 }
   - expect: { not: { virtual-address: held }, within: 15s }
   - hold: { not: { virtual-address: held }, for: 15s }
+  - expect: { cluster: working, within: 90s }
   - restore: balancer1
   - expect: { virtual-address: held, within: 10s }
   - hold: 15s

@@ -18,8 +18,7 @@ steps:
   - expect: { etcd: healthy, within: 1m }
   - stop-service: { service: etcd, on: not-etcd-leader }
   - hold: 30s
-  # From Kubernetes 1.33 on, a master without etcd is NotReady.
-  - expect: { node: masters except chosen, is: ready, within: 1m }
+  - expect: { cluster: working, within: 2m }
   - restore: chosen
   - expect: { etcd: healthy, within: 2m }
   - expect: { nodes: ready, within: 2m }

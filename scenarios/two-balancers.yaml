@@ -12,6 +12,7 @@ steps:
   - expect: { virtual-address: held, within: 10s }
   - expect: { api: reachable, within: 10s }
   - hold: { api: reachable, for: 10s }
+  - expect: { cluster: working, within: 90s }
   - start: dead
   - hold: 20s                       # it may take the address back
   - stop-service: { service: haproxy, on: vip-holder }

@@ -9,7 +9,7 @@ description: |
 topology: stacked-3-workers
 workload: web
 always:
-  - http: { url: "http://master1:30081/", outage-below: 10s }
+  - http: { url: "http://web.default.svc/", from: masters, outage-below: 10s }
   - api: { outage-below: 5s }
   - writes: { none-lost: true }
 steps:
@@ -17,6 +17,7 @@ steps:
   - kill: worker-of web
   - expect: { node: chosen, is: not-ready, within: 90s }
   - expect: { deployment: web, pods: 4, on: workers except chosen, within: 90s }
+  - expect: { cluster: working, within: 1m }
   - start: chosen
   - expect: { nodes: ready, within: 2m }
   - expect: { deployment: web, pods: 4, within: 1m }

@@ -15,8 +15,20 @@ struct Installer {
     fix: &'static str,
 }
 
+const KIND: &str = "apiVersion: kind.x-k8s.io";
+
 #[rustfmt::skip]
-const INSTALLERS: [Installer; 3] = [
+const INSTALLERS: [Installer; 6] = [
+    Installer {
+        name: "Vagrant",
+        signs: &["Vagrant.configure"],
+        fix: "start its machines with `vagrant up`, and run `quorate attach` in that folder",
+    },
+    Installer {
+        name: "kind",
+        signs: &[KIND],
+        fix: "let Quorate build such a cluster: `topology: stacked-3` has three masters, and `stacked-3-workers` adds two workers",
+    },
     Installer {
         name: "kubespray",
         signs: &[
@@ -25,6 +37,11 @@ const INSTALLERS: [Installer; 3] = [
         ],
         fix: "copy `/etc/kubernetes/kubeadm-config.yaml` from your first master, and name it in \
               `kubernetes: { kubeadm: FILE }`. Or test the cluster itself with `quorate attach`",
+    },
+    Installer {
+        name: "Ansible",
+        signs: &["[master", "[control", "[worker", "[server", "all: hosts:", "all: children:"],
+        fix: "build the cluster with your playbook, and run `quorate attach --ssh` with its machines",
     },
     Installer {
         name: "RKE2 or k3s",
@@ -69,13 +86,16 @@ pub fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
 
 /// Reports a file of another installer.
 pub(super) fn refuse(source: &Arc<Source>, problems: &mut Problems) -> Option<()> {
-    if find(&source.text, &OWN_SIGNS).is_some() {
+    // The files of kind have a `name` too.
+    if find(&source.text, &OWN_SIGNS).is_some() && find(&source.text, &[KIND]).is_none() {
         return Some(());
     }
     let found = INSTALLERS
         .iter()
         .filter_map(|it| Some((find(&source.text, it.signs)?, it)));
-    let Some((line, installer)) = found.min_by_key(|(line, _)| *line) else {
+    // An inventory of kubespray is one of Ansible too.
+    let Some((line, installer)) = found.min_by_key(|(line, it)| (it.name == "Ansible", *line))
+    else {
         return Some(());
     };
     // These files have tokens and private keys.

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::event::{EventKind, Ready};
-use quorate_model::history::History;
+use quorate_model::Verb;
+use quorate_model::event::EventKind;
+use quorate_model::history::{History, Liveness};
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
@@ -67,7 +68,12 @@ impl Engine<'_> {
         };
         let (machines, why) = match of {
             None => by_part(self, step, part, span).await?,
-            Some(Of::Workload(workload)) => most_pods(self, part, Some(workload)).await?,
+            Some(Of::Workload(workload)) => {
+                search(self, target, span, async || {
+                    most_pods(self, part, Some(workload)).await
+                })
+                .await?
+            }
             Some(Of::Pods(selector)) => {
                 search(self, target, span, async || nodes_of(self, selector).await).await?
             }
@@ -89,6 +95,35 @@ impl Engine<'_> {
             why,
         });
         Ok(machines)
+    }
+
+    /// The step that has made the choice of a target. That may be the current `step`.
+    pub(super) fn choosing_step(&self, step: usize, target: &Target) -> Option<usize> {
+        let choices = &self.monitor.history().choices;
+        match target {
+            Target::Part { .. } => Some(step),
+            Target::Chosen(name) => Some(
+                choices
+                    .iter()
+                    .rfind(|it| name.is_none() || it.name == *name)?
+                    .step,
+            ),
+            Target::Machines(_) | Target::Except(_) => None,
+        }
+    }
+
+    /// The faults that `restore` leaves alone on the machines of a target: the pods of two choices
+    /// may happen to share a node.
+    pub(super) fn spared_by(&self, step: usize, target: &Target) -> Vec<Verb> {
+        if !matches!(target, Target::Chosen(_)) {
+            return Vec::new();
+        }
+        let own = self.choosing_step(step, target);
+        let faults = self.faults_in_pods.borrow();
+        let verbs = faults.iter().map(|(_, verb)| verb.clone());
+        verbs
+            .filter(|verb| !faults.contains(&(own, verb.clone())))
+            .collect()
     }
 
     fn has_fault(&self, machine: &MachineName) -> bool {
@@ -123,7 +158,12 @@ async fn by_part(engine: &Engine<'_>, step: usize, part: Part, span: &Span) -> R
             vec![leader(engine, part, span).await?],
             "it has the virtual address".to_owned(),
         ),
-        Part::DnsMaster => most_pods(engine, part, None).await?,
+        Part::DnsMaster => {
+            search(engine, &part, span, async || {
+                most_pods(engine, part, None).await
+            })
+            .await?
+        }
         _ => (pick(engine, step, part, None)?, random),
     })
 }
@@ -149,7 +189,7 @@ async fn others(
 /// Looks for the machines of a choice until they are found, or the time is up.
 async fn search(
     engine: &Engine<'_>,
-    target: &Target,
+    target: &impl std::fmt::Display,
     span: &Span,
     look: impl AsyncFn() -> Result<Chosen, Doubt>,
 ) -> Result<Chosen> {
@@ -233,9 +273,7 @@ async fn holder_of(engine: &Engine<'_>, lease: &str) -> Result<Chosen, Doubt> {
 
 /// Whether what the API says about the pods of a node is out of date.
 fn is_lost(engine: &Engine<'_>, machine: &str) -> bool {
-    let history = engine.monitor.history();
-    let node = history.nodes.get(machine);
-    history.halted(machine).is_some() || node.is_some_and(|node| node.ready != Ready::True)
+    engine.monitor.history().liveness(machine, None) != Liveness::Running
 }
 
 fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Doubt> {
@@ -332,10 +370,12 @@ async fn leader(engine: &Engine<'_>, part: Part, span: &Span) -> Result<MachineN
 }
 
 /// The machine with the most pods of a workload or of the cluster's DNS, and how many it runs.
-async fn most_pods(engine: &Engine<'_>, part: Part, workload: Option<&str>) -> Result<Chosen> {
-    let nodes = engine.world.placement(workload).await;
-    let nodes = nodes
-        .map_err(|failure| failure.map(|reason| format!("cannot choose `{part}`: {reason}")))?;
+async fn most_pods(
+    engine: &Engine<'_>,
+    part: Part,
+    workload: Option<&str>,
+) -> Result<Chosen, Doubt> {
+    let nodes = engine.world.placement(workload).await?;
     let of = workload.unwrap_or("the cluster's DNS");
     let count = |machine: &MachineName| {
         nodes
@@ -356,9 +396,10 @@ async fn most_pods(engine: &Engine<'_>, part: Part, workload: Option<&str>) -> R
         )),
         _ => {
             let role = part.among(topology.roles());
-            Err(broken(format!(
-                "cannot choose `{part}`: none of the healthy {role} runs a pod of {of}"
-            )))
+            Err(Doubt::new(
+                Obstacle::Cluster,
+                format!("none of the healthy {role} runs a pod of {of}"),
+            ))
         }
     }
 }

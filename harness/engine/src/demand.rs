@@ -41,6 +41,17 @@ impl Engine<'_> {
             let began = self.recorder.now();
             let history = self.monitor.history().clone();
             let (judgement, found) = self.world.test(check, history, cancel).await;
+            for part in found["untried"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(|it| it.as_str())
+            {
+                if self.untried.borrow_mut().insert(part.to_owned()) {
+                    let message = format!("Quorate could not try {part}");
+                    self.recorder.record(EventKind::Caveat { message });
+                }
+            }
             self.recorder.record(EventKind::Test(Test {
                 check: check.inner().to_string(),
                 began,

@@ -11,7 +11,7 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_steps::check::{
-    ApiIs, Check, ControllersWorking, EtcdIs, NodesAre, VirtualAddressHeld,
+    ApiIs, Check, ClusterWorking, ControllersWorking, EtcdIs, NodesAre, VirtualAddressHeld,
 };
 
 use crate::failure::{Failure, Result, broken, end};
@@ -43,11 +43,15 @@ pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
     let details = gate.details(inspections);
     if phase == Phase::Scenario {
         basics.await?;
-        return details.await;
+        details.await?;
+    } else {
+        // No fault has been injected, so the details need not wait. The basics still explain them.
+        let ((), details) = try_join(basics, details.map(Ok)).await?;
+        details?;
+        engine.world.start_observer_pods().await?;
     }
-    // No fault has been injected, so the details need not wait. The basics still explain them.
-    let ((), details) = try_join(basics, details.map(Ok)).await?;
-    details
+    gate.expect("check that the cluster works", &Check::new(ClusterWorking))
+        .await
 }
 
 struct Gate<'a> {

@@ -32,6 +32,7 @@ mod verdict;
 mod world;
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::pin;
 use std::time::Duration;
@@ -93,6 +94,10 @@ pub struct Engine<'a> {
     is_injecting: Cell<bool>,
     /// Once a step has failed: whether its scenario has announced that.
     step_failed_as_known: OnceCell<bool>,
+    /// All faults in pods, each with the step that has chosen its machines.
+    faults_in_pods: RefCell<Vec<(Option<usize>, Verb)>>,
+    /// What tests could not try on this cluster.
+    untried: RefCell<BTreeSet<String>>,
     /// How often a step has chosen `next-master`.
     turns: Cell<usize>,
     /// The masters whose API servers were ready before the first step.
@@ -183,6 +188,8 @@ impl<'a> Engine<'a> {
             steps_began: Cell::default(),
             is_injecting: Cell::default(),
             step_failed_as_known: OnceCell::new(),
+            faults_in_pods: RefCell::default(),
+            untried: RefCell::default(),
             turns: Cell::default(),
             ready_servers: RefCell::default(),
             settling: RwLock::default(),
@@ -642,7 +649,11 @@ impl<'a> Engine<'a> {
 
     /// Injects or reverts a fault, and returns the machines.
     async fn inject(&self, step: usize, fault: &Fault, span: &Span) -> Result<Vec<MachineName>> {
-        let Fault { verb, on, only } = fault;
+        let Fault {
+            verb,
+            on: target,
+            only,
+        } = fault;
         let deadline = fault::LIMIT * slowness();
         let injected = tokio::time::timeout(deadline, async {
             let mut verb = verb.clone();
@@ -653,14 +664,25 @@ impl<'a> Engine<'a> {
                 // first.
                 *from = Peers::Machines(self.machines(step, choice, span).await?);
             }
-            let on = self.machines(step, on, span).await?;
+            let on = self.machines(step, target, span).await?;
+            if matches!(verb, Verb::InPods { .. }) {
+                let choice = self.choosing_step(step, target);
+                self.faults_in_pods
+                    .borrow_mut()
+                    .push((choice, verb.clone()));
+            }
             // Choosing takes time, and no fault may follow a failure.
             if !verb.reverts() {
                 self.no_breach(&self.monitor.history())?;
             }
             self.is_injecting.set(true);
             match verb {
-                Verb::Restore => self.world.restore(step, &on, only.as_deref()).await?,
+                Verb::Restore => {
+                    let spared = self.spared_by(step, target);
+                    self.world
+                        .restore(step, &on, only.as_deref(), &spared)
+                        .await?;
+                }
                 verb => self.world.inject(step, &verb, &on).await?,
             }
             Ok(on)

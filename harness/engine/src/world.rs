@@ -33,7 +33,14 @@ pub trait World {
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()>;
 
     /// Ends the faults on these machines, or `only` the one with this name, and proves that.
-    async fn restore(&self, step: usize, on: &[MachineName], only: Option<&str>) -> Result<()>;
+    /// Those that are `spared` stay.
+    async fn restore(
+        &self,
+        step: usize,
+        on: &[MachineName],
+        only: Option<&str>,
+        spared: &[Verb],
+    ) -> Result<()>;
 
     /// Reverts all faults on these machines, and says which of them had already ended.
     async fn revert(&self, on: &[MachineName]) -> Ended;
@@ -54,7 +61,7 @@ pub trait World {
     async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested;
 
     /// The machine of each running pod of a workload, or of the cluster's DNS.
-    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>>;
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>, Doubt>;
 
     /// The running pods that a selector matches.
     async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt>;
@@ -67,6 +74,9 @@ pub trait World {
 
     /// The parts of the gate that apply to this cluster, besides its checks.
     async fn inspections(&self) -> Vec<Inspection>;
+
+    /// Gives every node the pod from which observers send requests.
+    async fn start_observer_pods(&self) -> Result<()>;
 
     /// Looks once at a part of the cluster.
     async fn inspect(&self, inspection: Inspection) -> Result<()>;
@@ -90,7 +100,7 @@ pub enum Inspection {
     ControlPlanes,
     /// No connection between etcd members is stuck.
     Peers,
-    /// The cluster's DNS works.
+    /// The cluster's DNS has all its pods.
     Dns,
     /// The workloads of the topology and the scenario have all their pods.
     Workload,

@@ -54,7 +54,7 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let before = ahead(rig).await?;
     faults.inject(&SKEW, &on).await.map_err(message)?;
     findings.add(Point::ClockSkewed, near(ahead(rig).await? - before, -600.0));
-    faults.restore(&on, None).await.map_err(message)?;
+    faults.restore(&on, None, &[]).await.map_err(message)?;
     findings.add(Point::ClockRestored, near(ahead(rig).await? - before, 0.0));
 
     faults.inject(&SKEW, &on).await.map_err(message)?;
@@ -62,7 +62,7 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     Clock::set(&ssh, &rig.cancel).await.map_err(message)?;
     findings.add(
         Point::ClockChangeReported,
-        match faults.restore(&on, None).await {
+        match faults.restore(&on, None, &[]).await {
             Err(error) if error.to_string().contains("the fault did not last") => {
                 Ok("the fault did not last")
             }

@@ -12,6 +12,7 @@ use quorate_model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, r
 use quorate_steps::check::{Invariant, invariant};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
+use quorate_syntax::table::Words;
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, Value, at_most, file, finish, name, target, text,
     text_schema, yaml,
@@ -67,6 +68,11 @@ pub static SCENARIO: Table = Table {
             step::schema,
         ),
         Field::optional(
+            "repeat: per-master",
+            "Take all steps once for each master of the cluster. `next-master` chooses them in turn. Default: once",
+            || PER_MASTER.schema(),
+        ),
+        Field::optional(
             "load: { writes: 200 }",
             "What keeps the cluster busy while the steps run. Default: only what Quorate checks",
             || load::LOAD.schema(),
@@ -77,6 +83,11 @@ pub static SCENARIO: Table = Table {
             step::finally_schema,
         ),
     ],
+};
+
+static PER_MASTER: Words<()> = Words {
+    what: "`per-master`",
+    words: &[("per-master", ())],
 };
 
 /// A scenario with the warnings about it.
@@ -254,6 +265,11 @@ pub(super) fn decode_scenario(
         invariant::decode(node, &scope, problems)
     });
     let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));
+    let repeat = fields.read("repeat", problems, |n, p| PER_MASTER.decode(n, p));
+    let rounds = repeat
+        .and(topology.as_ref())
+        .map_or(1, |it| it.masters().count());
+    let steps = steps.map(|it| vec![it; rounds].concat());
     let finally = fields.read("finally", problems, |n, p| {
         step::decode_finally(n, &scope, p)
     });
@@ -404,12 +420,14 @@ fn check_size(
 ) -> Option<()> {
     for role in [Role::Master, Role::Worker, Role::Etcd] {
         let [wanted, found] = [wanted, found].map(|topology| topology.of_role(role).count());
-        if found < wanted {
+        // The owner of a cluster with fewer than three masters should see it fail.
+        let is_usual = role == Role::Master && wanted <= 3;
+        if found < wanted && !is_usual {
             let problem = format!(
                 "this scenario needs {wanted} {}, but the cluster has {found}",
                 role.plural()
             );
-            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-one-master`, which fits every cluster";
+            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-each-master`, which fits every cluster";
             problems.error(place, problem).fix(fix);
             return None;
         }

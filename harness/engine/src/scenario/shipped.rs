@@ -42,11 +42,12 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
         "A machine dies",
         &[
             scenario!(
-                3,
-                "kill-one-master",
-                "Does the API survive when a master dies?"
+                7,
+                "kill-each-master",
+                "Does the cluster survive the loss of any one master?"
             )
             .in_suite(),
+            scenario!(3, "kill-one-master", "The same for one random master"),
             scenario!(3, "kill-master2", "The same, but it is always master2"),
             scenario!(
                 2,
@@ -107,8 +108,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 4,
                 "dns-lost",
                 "Does the cluster's DNS survive when a master dies?"
-            )
-            .in_suite(),
+            ),
             scenario!(
                 4,
                 "external-etcd",

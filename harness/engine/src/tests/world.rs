@@ -942,8 +942,15 @@ impl World for Script<'_> {
         Ok(())
     }
 
-    async fn restore(&self, step: usize, on: &[MachineName], only: Option<&str>) -> Result<()> {
-        let faults = self.faults.borrow().restored_by(on, only);
+    async fn restore(
+        &self,
+        step: usize,
+        on: &[MachineName],
+        only: Option<&str>,
+        spared: &[Verb],
+    ) -> Result<()> {
+        let mut faults = self.faults.borrow().restored_by(on, only);
+        faults.retain(|(fault, _)| !spared.contains(fault));
         for (fault, mut machines) in faults {
             machines.retain(|machine| self.faults.borrow().has(machine, &fault));
             self.restoring.replace(Some(fault.clone()));
@@ -960,7 +967,7 @@ impl World for Script<'_> {
             .flat_map(|name| faults.on(name))
             .map(|verb| verb.as_str().to_owned())
             .collect();
-        let _ = self.restore(0, on, None).await;
+        let _ = self.restore(0, on, None, &[]).await;
         Ended {
             reverted,
             ..Ended::default()
@@ -1020,7 +1027,10 @@ impl World for Script<'_> {
         (judgement, Json::Null)
     }
 
-    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>> {
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>, Doubt> {
+        if !self.is_api_up() {
+            return Err(Doubt::new(Obstacle::Cluster, "connection refused"));
+        }
         Ok(match workload {
             Some("web") => self.workers().map(ToString::to_string).collect(),
             Some(_) => Vec::new(),
@@ -1060,6 +1070,10 @@ impl World for Script<'_> {
             machine: worker.to_string(),
         });
         holder.ok_or_else(|| Doubt::new(Obstacle::Cluster, "nobody holds the Lease"))
+    }
+
+    async fn start_observer_pods(&self) -> Result<()> {
+        Ok(())
     }
 
     async fn inspections(&self) -> Vec<Inspection> {

@@ -214,10 +214,10 @@ pub struct Artifact {
     pub sha256: BTreeMap<String, String>,
 }
 
-/// A pod of a DaemonSet or a Deployment.
+/// A pod that should keep running.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Pod {
-    /// The DaemonSet it belongs to, or `deployment/NAME`.
+    /// The DaemonSet it belongs to, or `KIND/NAME` of any other owner, such as `deployment/web`.
     pub owner: String,
     /// Its name, after its namespace and a slash unless that is `default`.
     pub pod: String,
@@ -236,6 +236,11 @@ pub struct Pod {
 }
 
 impl Pod {
+    /// Whether the API no longer has it.
+    pub fn is_gone(&self) -> bool {
+        self.phase == "absent"
+    }
+
     /// Whether its containers will never run again, for example after an eviction. Kubernetes keeps
     /// such pods for a long time.
     pub fn has_ended(&self) -> bool {
@@ -796,6 +801,15 @@ pub enum EventKind {
         server: Option<String>,
         /// What went wrong, if anything.
         error: Option<String>,
+    },
+    /// A new client of an application has had its first write acknowledged.
+    FirstWrite {
+        /// The name of the application.
+        of: String,
+        /// Milliseconds from its start until then.
+        latency_ms: f64,
+        /// The primary that has acknowledged it, if the client can tell.
+        server: Option<String>,
     },
     /// A read has missed a write. The [`EventKind::AppSample`] of that read follows.
     StaleRead(StaleRead),

@@ -73,6 +73,9 @@ impl Request {
                 server,
                 error,
             ),
+            EventKind::FirstWrite {
+                latency_ms, server, ..
+            } => (&true, latency_ms, server, &None),
             _ => return None,
         };
         let sent = rounded(event.at - latency_ms / 1e3);

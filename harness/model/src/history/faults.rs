@@ -11,6 +11,7 @@ use crate::{Machine, State, Topology, Verb};
 pub struct ActiveFault {
     /// The fault. This can also be a revert that found no active fault.
     pub verb: Verb,
+    /// The machine that it acts on.
     pub machine: String,
     /// When it began.
     pub begun: f64,
@@ -52,6 +53,17 @@ impl History {
         self.injected()
             .filter(|it| it.machine == machine && (it.verb.halts() || it.verb.powers_off()))
             .map(ActiveFault::period)
+            .collect()
+    }
+
+    /// When nobody could reach a machine, because it was off or unplugged.
+    pub fn lost(&self, machine: &str) -> Periods {
+        let unplugged = self
+            .injected()
+            .filter(|it| it.machine == machine && it.verb == Verb::Isolate);
+        unplugged
+            .map(ActiveFault::period)
+            .chain(self.off(machine).iter())
             .collect()
     }
 

@@ -5,18 +5,23 @@
 mod api;
 mod faults;
 pub mod log;
+mod objects;
 mod periods;
+mod pods;
 mod primaries;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
-pub(crate) use faults::ActiveFault;
+pub use faults::ActiveFault;
 use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
+pub use objects::{ObjectReading, ObjectReadings};
 pub use periods::Periods;
+pub use pods::Liveness;
 pub use primaries::SplitBrain;
+use serde::Deserialize;
 
 use crate::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StaleRead, StreamState,
@@ -38,6 +43,12 @@ pub struct History {
     pub nodes: BTreeMap<String, NodeStatus>,
     /// Existing pods by name.
     pub pods: BTreeMap<String, Pod>,
+    /// When each of them became ready, or stopped being ready.
+    readiness: BTreeMap<String, Vec<(f64, bool)>>,
+    /// What each `object` check has read, by its words.
+    pub objects: BTreeMap<String, ObjectReadings>,
+    /// The acknowledged first writes of new clients, by application.
+    first_writes: BTreeMap<String, Vec<Request>>,
     /// The containers that have ended.
     pub exits: Vec<ContainerExit>,
     /// The names of all DaemonSets.
@@ -187,6 +198,8 @@ pub struct NodeStatus {
 pub struct Choice {
     /// The index of the step.
     pub step: usize,
+    /// The name by which later steps refer to it.
+    pub name: Option<String>,
     /// How it has chosen them.
     pub part: Part,
     /// Their names.
@@ -394,8 +407,7 @@ impl History {
                 ..
             } => self.node(event.at, node, *ready, reason),
             EventKind::NodeLease { node, renewed } => self.lease(event, node, *renewed),
-            EventKind::Pod(pod) if pod.phase == "absent" => _ = self.pods.remove(&pod.pod),
-            EventKind::Pod(pod) => _ = self.pods.insert(pod.pod.clone(), pod.clone()),
+            EventKind::Pod(pod) => self.pod(event.at, pod),
             EventKind::Exit(exit) => self.exit(event, exit),
             EventKind::DaemonSet {
                 name, exists: true, ..
@@ -428,6 +440,7 @@ impl History {
             } => {
                 self.choices.push(Choice {
                     step: *step,
+                    name: name.clone(),
                     part: *part,
                     machines: machines.clone(),
                 });
@@ -459,6 +472,12 @@ impl History {
                 self.app_request(event, &client.to_string());
                 self.clients.entry(of.clone()).or_default().insert(client);
             }
+            EventKind::FirstWrite { of, .. } => {
+                self.first_writes
+                    .entry(of.clone())
+                    .or_default()
+                    .extend(Request::of(event, &self.stalls));
+            }
             EventKind::StaleRead(read) => self.stale_reads.push(Seen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {
                 self.audits
@@ -466,9 +485,7 @@ impl History {
             }
             EventKind::Stream { .. } => self.stream(event.at, &event.what),
             EventKind::Test(test) if !self.has_stalled(test.began, event.at) => {
-                let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
-                Seen::after(self.tests.get(&test.check), event.at, test, is_evidence)
-                    .replace(&test.check, &mut self.tests);
+                self.test(event.at, test);
             }
             EventKind::Machine { machine, state, .. } => {
                 self.machines.insert(machine.clone(), *state);
@@ -500,6 +517,18 @@ impl History {
             .chain(self.apps.values_mut())
         {
             requests.retain_mut(|request| request.survives(from, to));
+        }
+    }
+
+    fn test(&mut self, at: f64, test: &Test) {
+        let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
+        Seen::after(self.tests.get(&test.check), at, test, is_evidence)
+            .replace(&test.check, &mut self.tests);
+        if let Ok(list) = Vec::deserialize(&test.found["objects"]) {
+            self.objects
+                .entry(test.check.clone())
+                .or_default()
+                .add(at, list);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 use super::{History, Request, between};
 use crate::event::rounded;
@@ -38,11 +39,24 @@ struct Term<'a> {
 }
 
 impl History {
+    /// How many primaries of an application have acknowledged a write between two times.
+    pub fn primaries_met(&self, application: &str, from: f64, to: f64) -> usize {
+        let servers = self
+            .all_writes(application, from, to)
+            .filter_map(|it| it.server.as_ref());
+        BTreeSet::from_iter(servers).len()
+    }
+
+    /// The writes of the clients that stay connected, and of new ones.
+    fn all_writes(&self, application: &str, from: f64, to: f64) -> impl Iterator<Item = &Request> {
+        let new = self.first_writes.get(application).map(Vec::as_slice);
+        let clients = self.clients(application).map(|it| self.app(it)).chain(new);
+        clients.flat_map(move |writes| between(writes, from, to))
+    }
+
     /// The split brains of an application between two times, in order.
     pub fn split_brains(&self, application: &str, from: f64, to: f64) -> Vec<SplitBrain> {
-        let writes = self
-            .clients(application)
-            .flat_map(|it| between(self.app(it), from, to));
+        let writes = self.all_writes(application, from, to);
         // If a write spans a stall or a pause, we cannot tell when it was sent.
         let terms = terms(writes.filter(|it| it.ok && it.latency_ms > 0.0).collect());
         let mut splits = Vec::new();

@@ -52,6 +52,8 @@ pub struct Application {
     writers: Vec<Arc<Writer>>,
     /// Clients that only read.
     readers: Vec<Arc<Writer>>,
+    /// Whether new clients keep arriving, beside those that stay connected.
+    has_new_clients: bool,
     /// The next number. Applications share it, because they may share a store.
     next: Arc<AtomicU64>,
     recorder: Recorder,
@@ -76,6 +78,7 @@ impl Application {
             endpoint,
             writers: writers.into_iter().map(Arc::new).collect(),
             readers: Vec::new(),
+            has_new_clients: false,
             next: Arc::clone(next),
             recorder: recorder.clone(),
             tasks: RefCell::default(),
@@ -88,6 +91,13 @@ impl Application {
     #[must_use]
     pub fn read_by(mut self, readers: Vec<Writer>) -> Self {
         self.readers = readers.into_iter().map(Arc::new).collect();
+        self
+    }
+
+    /// Lets new clients keep arriving, to find a second primary.
+    #[must_use]
+    pub fn with_new_clients(mut self, wanted: bool) -> Self {
+        self.has_new_clients = wanted;
         self
     }
 
@@ -112,6 +122,14 @@ impl Application {
         tokio::select! {
                     why = self.crashed() => return Err(why),
         () = self.await_first_writes(span) => {}
+        }
+        for writer in self.writers.iter().filter(|_| self.has_new_clients) {
+            let writer = Arc::clone(writer);
+            let next = Arc::clone(&self.next);
+            self.supervise(
+                writer.name(),
+                async move { writer.run_new_clients(&next).await },
+            );
         }
         for client in &self.readers {
             let client = Arc::clone(client);

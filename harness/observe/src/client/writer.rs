@@ -25,6 +25,8 @@ use crate::probe::chain;
 const SAMPLE: f64 = 0.2;
 /// The pause after a write that has failed. The next one usually needs a new connection.
 pub(super) const BACK_OFF: Duration = Duration::from_millis(400);
+/// The pause between two new clients.
+const NEW_CLIENT_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit for reading all numbers.
 const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -141,6 +143,23 @@ impl Writer {
             logged.map_err(|error| format!("cannot write {}: {error}", self.log_path()))?;
             if has_failed {
                 sleep(BACK_OFF).await;
+            }
+        }
+    }
+
+    /// Keeps starting new clients that write one number each. A client that stays connected to an
+    /// old primary would never meet the new one. Returns only if a client crashes.
+    pub(super) async fn run_new_clients(&self, next: &AtomicU64) -> Result<Infallible, String> {
+        loop {
+            sleep(NEW_CLIENT_INTERVAL).await;
+            let sent = self.recorder.now();
+            let number = next.fetch_add(1, Ordering::Relaxed);
+            if let (Outcome::Acknowledged { primary }, _) = self.write(&mut None, number).await? {
+                self.recorder.record(EventKind::FirstWrite {
+                    of: self.application.clone(),
+                    latency_ms: ((self.recorder.now() - sent) * 1e3).ceil(),
+                    server: primary.filter(|it| !is_loopback(it)),
+                });
             }
         }
     }

@@ -53,6 +53,9 @@ pub use watch::{machine, workload};
 pub use writer::NAMESPACE;
 use writer::{Writer, Writes};
 
+/// The label of the pods that `cluster: working` starts.
+pub const CANARY: &str = "quorate-canary";
+
 /// The time limit for one API server to list all writes.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long it is asked alone, before the next one is asked too.
@@ -152,7 +155,7 @@ pub struct Subjects<'a> {
     pub topology: &'a Topology,
     /// The applications to send requests to.
     pub apps: BTreeSet<&'a App>,
-    /// Whether to watch objects outside the `default` namespace.
+    /// Whether to watch DaemonSets outside the `default` namespace.
     pub all_namespaces: bool,
     /// Whether to watch the Leases of applications.
     pub leases: bool,

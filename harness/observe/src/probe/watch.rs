@@ -31,7 +31,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// A watch that has delivered nothing for this long may be dead, so it starts again.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Starts a watch for each kind of object. DaemonSets and pods are only watched in the `default`
+/// Starts a watch for each kind of object. DaemonSets are only watched in the `default`
 /// namespace, unless checks need all.
 pub(super) fn start(
     tasks: &mut JoinSet<()>,
@@ -64,12 +64,7 @@ pub(super) fn start(
         daemon_set,
         context.clone(),
     ));
-    tasks.spawn(watch(
-        PODS,
-        api(client, all_namespaces),
-        pod,
-        context.clone(),
-    ));
+    tasks.spawn(watch(PODS, Api::all(client.clone()), pod, context.clone()));
 }
 
 /// Watches the Leases in all namespaces until cancelled.
@@ -370,9 +365,26 @@ fn last_start(pod: &Pod) -> Option<jiff::Timestamp> {
         .max()
 }
 
+/// The application of a pod, unless the pod is meant to end or is a static pod.
+fn owner(pod: &Pod) -> Option<String> {
+    if let Some((kind, name)) = workload(pod) {
+        return Some(kind.map_or_else(|| name.clone(), |kind| kind.owner(&name)));
+    }
+    let restart_policy = pod.spec.as_ref()?.restart_policy.as_deref();
+    match pod.owner_references().first() {
+        Some(owner) if owner.kind == "Node" => None,
+        _ if restart_policy != Some("Always") => None,
+        Some(owner) => Some(format!(
+            "{}/{}",
+            owner.kind.to_lowercase(),
+            qualified(pod, &owner.name)
+        )),
+        None => Some(format!("pod/{}", key(pod))),
+    }
+}
+
 fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
-    let (kind, name) = workload(pod)?;
-    let owner = kind.map_or_else(|| name.clone(), |kind| kind.owner(&name));
+    let owner = owner(pod)?;
     let status = pod.status.as_ref();
     let phase = if deleted {
         Some("absent".to_owned())

@@ -19,6 +19,7 @@ use quorate_observe::client;
 use quorate_observe::client::{
     Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
 };
+use quorate_steps::check::Invariant;
 use tokio::time::timeout;
 
 use super::procedure;
@@ -86,7 +87,8 @@ pub(super) async fn start(
                     &started.next,
                     &testbed.recorder,
                 )
-                .read_by(readers),
+                .read_by(readers)
+                .with_new_clients(must_have_one_primary(testbed, spec)),
             ));
         }
         // In the console, an earlier attempt with the same name may have failed.
@@ -187,6 +189,11 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
             deleted.and_then(|()| testbed.folder.enter(&entry).map_err(broken)),
         );
     }
+}
+
+fn must_have_one_primary(testbed: &Testbed, spec: &ClientSpec) -> bool {
+    let mut invariants = testbed.scenario.always.iter().map(|it| &it.invariant);
+    invariants.any(|it| matches!(it, Invariant::OnePrimary(of) if of.application() == Some(spec.name.as_str())))
 }
 
 /// Where the clients find their application now.

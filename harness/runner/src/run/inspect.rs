@@ -8,15 +8,13 @@ use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::World;
-use quorate_engine::failure::{Failure, Result, broken, unseen};
+use quorate_engine::failure::{Failure, Result, broken};
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::clock::Clock;
 use quorate_machines::process::ProcessError;
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
-use quorate_model::{Judgement, Machine, MachineName, Service, Supervisor, Topology};
-use quorate_steps::check::{Check, DnsResolves};
+use quorate_model::{Machine, MachineName, Service, Supervisor, Topology};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -105,8 +103,8 @@ pub(super) async fn peers(Testbed { fleet, .. }: &Testbed) -> Result<()> {
     .collect()
 }
 
-/// Fails unless the DNS works. A cluster has none if CoreDNS could not be downloaded.
-pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> Result<()> {
+/// Fails unless the DNS has all its pods. A cluster has none if CoreDNS could not be downloaded.
+pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
     let deployments: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
     let dns = deployments.get_opt("coredns").await;
     let dns = dns
@@ -130,16 +128,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client, world: &dyn World) -> R
             "{ready} of {wanted} pods of coredns are ready"
         )));
     }
-    let history = testbed.monitor.history().clone();
-    match world
-        .test(&Check::new(DnsResolves), history, &testbed.cancel)
-        .await
-        .0
-    {
-        Judgement::True => Ok(()),
-        Judgement::False(reason) => Err(Failure::Failed(reason)),
-        Judgement::Unknown(doubt) => Err(unseen("cannot test the DNS", doubt)),
-    }
+    Ok(())
 }
 
 /// Makes kubelet probe the pods of CoreDNS now, which it does whenever a pod changes. Its first

@@ -6,14 +6,15 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Pod, Secret};
 use kube::api::{DeleteParams, ListParams};
 use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, Client, Resource, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
-use quorate_observe::probe::NAMESPACE;
+use quorate_observe::probe::{CANARY, NAMESPACE};
+use quorate_steps::fault::VerbExt;
 use serde::de::DeserializeOwned;
 
 use super::code;
@@ -46,6 +47,7 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
             .connect(&testbed.cancel)
             .await
             .map_err(broken)?;
+        forget_restarts(testbed).await?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         clear_until_done(client, Clear::Writes, |error| span.progress(error))
             .await
@@ -53,6 +55,26 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
             .map_err(broken)
     };
     end(&span, within(deadline, &span, &testbed.cancel, work).await)
+}
+
+/// Makes kubelet start a container that the scenario kills as quickly as in a new cluster.
+async fn forget_restarts(
+    Testbed {
+        scenario, fleet, ..
+    }: &Testbed,
+) -> Result<()> {
+    let mut faults = scenario.steps.iter().filter_map(|it| it.fault());
+    if !scenario.has_unknown_steps() && !faults.any(|it| it.verb.as_str().starts_with("kill-")) {
+        return Ok(());
+    }
+    let each = fleet.machines().map(async |machine| {
+        let ssh = fleet.ssh(&machine.name).map_err(broken)?;
+        ssh.script(include_str!("forget-restarts.sh"), &[])
+            .output()
+            .await
+            .map_err(broken)
+    });
+    futures::future::try_join_all(each).await.map(drop)
 }
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a
@@ -112,6 +134,11 @@ async fn clear_writes(client: Client, what: Clear) -> Result<(), Error> {
     };
     if namespace.metadata.deletion_timestamp.is_none() {
         if what == Clear::Writes {
+            // A run that was killed may have left the pod of a health check.
+            let pods = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
+            let canaries = ListParams::default().labels(CANARY);
+            pods.delete_collection(&DeleteParams::default().grace_period(0), &canaries)
+                .await?;
             delete_all::<ConfigMap>(Api::namespaced(client.clone(), NAMESPACE)).await?;
             return Ok(delete_all::<Secret>(Api::namespaced(client, NAMESPACE)).await?);
         }

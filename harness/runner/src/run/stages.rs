@@ -31,7 +31,7 @@ use super::standing::{Record, Standing};
 use super::store::Folder;
 use super::testbed::{StandingCluster, Testbed};
 use super::volumes::Volumes;
-use super::workload::{Inventory, names, observer_pods, versions};
+use super::workload::{Inventory, names, versions};
 use super::world::{RealWorld, wind_down};
 use super::{
     Ending, admission, attach, balancer, build, clients, code, evidence, finally, images, refused,
@@ -543,7 +543,6 @@ fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
 
 /// Prepares a cluster that has passed the gate for the first step.
 async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
-    observer_pods::provide(testbed, api).await?;
     // A reused cluster was compared before the gate too, but pods can move while it recovers.
     versions::save_or_compare(testbed, api).await?;
     testbed
@@ -598,6 +597,7 @@ async fn on_cluster(
         let set_up = Box::pin(set_up(testbed, observers.balancer()));
         let inventory = testbed.monitor.follow(set_up).await?;
         world.inventory.get_or_init(|| inventory);
+        testbed.monitor.follow(build::flush(testbed)).await?;
         let start = clients::start(
             testbed,
             observers.balancer(),
@@ -606,7 +606,6 @@ async fn on_cluster(
             applications,
         );
         testbed.monitor.follow(start).await?;
-        testbed.monitor.follow(build::flush(testbed)).await?;
         let steps = async {
             match session.link.take() {
                 Some(link) => code::run(testbed, &engine, observers.balancer(), link).await,

@@ -102,9 +102,15 @@ impl World for RealWorld<'_> {
         pod_network::verify(self.testbed, verb, on, inject).await
     }
 
-    async fn restore(&self, step: usize, on: &[MachineName], only: Option<&str>) -> Result<()> {
+    async fn restore(
+        &self,
+        step: usize,
+        on: &[MachineName],
+        only: Option<&str>,
+        spared: &[Verb],
+    ) -> Result<()> {
         let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
-        faults.restore(on, only).await.map_err(failure_of)
+        faults.restore(on, only, spared).await.map_err(failure_of)
     }
 
     async fn revert(&self, on: &[MachineName]) -> Ended {
@@ -177,7 +183,7 @@ impl World for RealWorld<'_> {
             .await
     }
 
-    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>> {
+    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>, Doubt> {
         let is_meant = |pod: &&Pod| match workload {
             Some(name) => probe::workload(pod).is_some_and(|(_, owner)| owner == name),
             // Whatever the distribution, these pods have this label.
@@ -190,7 +196,7 @@ impl World for RealWorld<'_> {
         let pods = pods
             .list(&ListParams::default().fields("status.phase=Running"))
             .await
-            .map_err(broken)?;
+            .map_err(|error| Doubt::new(Obstacle::Cluster, probe::chain(&error)))?;
         let pods = pods
             .iter()
             .filter(|pod| pod.metadata.deletion_timestamp.is_none())
@@ -229,6 +235,10 @@ impl World for RealWorld<'_> {
         locate::holder(self.observers.balancer(), lease, topology).await
     }
 
+    async fn start_observer_pods(&self) -> Result<()> {
+        workload::observer_pods::provide(self.testbed, self.observers.balancer()).await
+    }
+
     async fn inspections(&self) -> Vec<Inspection> {
         let fleet = &self.testbed.fleet;
         let mut inspections = vec![
@@ -265,7 +275,7 @@ impl World for RealWorld<'_> {
             Inspection::ControlPlanes => inspect::control_planes(self.testbed).await,
             Inspection::Runtimes => inspect::runtimes(self.testbed).await,
             Inspection::Peers => inspect::peers(self.testbed).await,
-            Inspection::Dns => inspect::dns(self.testbed, self.observers.balancer(), self).await,
+            Inspection::Dns => inspect::dns(self.testbed, self.observers.balancer()).await,
             Inspection::Workload => {
                 workload::inspect(
                     self.testbed,

@@ -654,7 +654,7 @@ impl Traffic {
     }
 
     /// The name of the application, if these are its clients.
-    pub(super) fn application(&self) -> Option<&str> {
+    pub fn application(&self) -> Option<&str> {
         match self {
             Self::Clients(application, _) => Some(application),
             _ => None,

@@ -2,8 +2,8 @@
 //! kubelet for 40 s and more after its machine was killed, paused or cut off.
 
 use jiff::Timestamp;
+use quorate_model::event::Ready;
 use quorate_model::event::names::LEASES;
-use quorate_model::event::{Pod, Ready};
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
 use quorate_model::{Doubt, Judgement, Obstacle, Role, Service, Topology};
@@ -36,7 +36,7 @@ pub(super) struct Unconfirmed {
     pub(super) since: f64,
     /// When it last showed that it works.
     alive: f64,
-    obstacle: Obstacle,
+    pub(super) obstacle: Obstacle,
 }
 
 impl Unconfirmed {
@@ -64,7 +64,7 @@ pub(super) fn confirms_node(
 /// changed in the meantime, so they count with the first renewal after that, or earlier if they
 /// have started since.
 pub(super) fn confirms_pod(
-    pod: &Pod,
+    started: Option<Timestamp>,
     machine: &str,
     topology: &Topology,
     history: &History,
@@ -76,17 +76,57 @@ pub(super) fn confirms_pod(
             obstacle: Obstacle::Cluster,
         });
     }
-    let is_new =
-        disturbed(machine, topology, history).is_some_and(|since| has_started_since(pod, since));
+    // Kubernetes reports whole seconds.
+    let is_new = started
+        .zip(disturbed(machine, topology, history))
+        .is_some_and(|(started, since)| started.as_second() >= since.as_second());
     let within_period = (0..).take_while(|n| f64::from(*n) * renewal(topology) < PERIOD);
     let needed = if is_new { 1 } else { 1 + within_period.count() };
     has_renewed(machine, needed, topology, history)
 }
 
-/// Whether a container of the pod has started since then. Kubernetes reports that in whole seconds.
-pub(super) fn has_started_since(pod: &Pod, time: Timestamp) -> bool {
-    pod.started
-        .is_some_and(|started| started.as_second() >= time.as_second())
+/// Whether a kubelet has been unable to learn of a change that was made at this time of the run.
+pub(super) fn has_missed(
+    machine: &str,
+    change: f64,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    let Some(node) = history.nodes.get(machine) else {
+        return false;
+    };
+    let was_not_ready = node
+        .turns
+        .iter()
+        .rfind(|(at, _)| *at <= change)
+        .is_some_and(|(_, it)| *it != Ready::True);
+    let was_disabled = history.injected().any(|it| {
+        it.machine == machine
+            && it.period().contains(&change)
+            && it.verb.spec().disables.contains(&Service::Kubelet)
+    });
+    let was_cut_off = history.cut_off(machine, topology).overlaps(change, change);
+    (was_not_ready || was_disabled || was_cut_off)
+        && node.renewals.last().is_none_or(|(at, _)| *at < change)
+}
+
+/// Fails unless a kubelet has reported since this time of the run.
+pub(super) fn has_reported_since(
+    machine: &str,
+    since: f64,
+    topology: &Topology,
+    history: &History,
+) -> Result<(), Unconfirmed> {
+    let last = history.nodes.get(machine).and_then(|it| it.renewals.last());
+    let alive = last.map_or(0.0, |(at, _)| at.max(0.0));
+    if alive >= since {
+        return Ok(());
+    }
+    Err(Unconfirmed {
+        since: alive,
+        alive,
+        obstacle: obstacle(machine, alive, topology, history),
+    })
 }
 
 /// The machines that the reports of a kubelet depend on: its own, and the balancers through which

@@ -10,6 +10,7 @@ mod api;
 mod app;
 mod certificates;
 pub(crate) mod clients;
+mod cluster;
 mod command;
 mod containers;
 mod controllers;
@@ -36,6 +37,7 @@ mod wanted;
 mod writes;
 
 pub use api::ApiIs;
+pub use cluster::{ClusterWorking, SERVICE_TARGETS};
 pub use controllers::ControllersWorking;
 pub use daemonset::DaemonSet;
 pub use definition::{CheckSpec, TestContext, Tested};

@@ -112,7 +112,12 @@ impl Definition for NodesAre {
     }
 }
 
-fn has_state(name: &str, state: NodeState, topology: &Topology, history: &History) -> Judgement {
+pub(super) fn has_state(
+    name: &str,
+    state: NodeState,
+    topology: &Topology,
+    history: &History,
+) -> Judgement {
     let Some(node) = history
         .nodes
         .get(name)

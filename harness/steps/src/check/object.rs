@@ -1,23 +1,26 @@
 //! Whether objects of any kind have a condition or a value, exist, or are gone.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
-use quorate_model::history::History;
-use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, State};
+use quorate_model::Topology;
+use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings};
+use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle};
 use quorate_observe::probe;
 use quorate_observe::probe::object::{Kind, Which};
 use quorate_syntax::table::{Field, number, number_schema, text_schema};
 use quorate_syntax::{Problems, name, selector};
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
+use super::definition::latest_test;
 use super::definition::{CheckSpec, Definition, TestContext, Tested};
 use super::key::{CheckFields, Key};
+use super::kubelet;
 use super::statement::Check;
 use super::wanted::Wanted;
 use crate::written;
@@ -81,7 +84,6 @@ fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
         wanted: wanted?,
         at_most,
         discovered: OnceLock::new(),
-        has_matched: AtomicBool::default(),
     }))
 }
 
@@ -115,8 +117,6 @@ struct ObjectHas {
     at_most: Option<u32>,
     /// Discovery takes dozens of requests, so it is not repeated once it has found the kind.
     discovered: OnceLock<Kind>,
-    /// Whether any object has ever had it. Otherwise, a typo would satisfy `at-most`.
-    has_matched: AtomicBool,
 }
 
 #[async_trait(?Send)]
@@ -132,9 +132,39 @@ impl Definition for ObjectHas {
         }
     }
 
+    fn judge(
+        &self,
+        topology: &Topology,
+        history: &History,
+        since: f64,
+    ) -> Result<Judgement, Doubt> {
+        let words = self.spec().words;
+        let tested = latest_test(&words, history, since)?;
+        let has_read = history
+            .tests
+            .get(&words)
+            .is_some_and(|it| !it.found.is_null());
+        Ok(match history.objects.get(&words).filter(|_| has_read) {
+            Some(readings) => self.conclude(readings, topology, history),
+            None => tested,
+        })
+    }
+
     async fn test(&self, context: &TestContext<'_>) -> Tested {
-        let judged = self.look(context).await;
-        (judged.unwrap_or_else(Judgement::Unknown), Json::Null)
+        let history = &context.history;
+        let list = match self.look(context).await {
+            Ok(list) => list,
+            Err(doubt) => return (doubt.into(), Json::Null),
+        };
+        let found = json!({ "objects": list });
+        // This judgement is only for the reader of the log.
+        let mut readings = history
+            .objects
+            .get(&self.spec().words)
+            .cloned()
+            .unwrap_or_default();
+        readings.add(history.now, list);
+        (self.conclude(&readings, context.topology, history), found)
     }
 }
 
@@ -151,7 +181,7 @@ impl ObjectHas {
         }
     }
 
-    async fn look(&self, context: &TestContext<'_>) -> Result<Judgement, Doubt> {
+    async fn look(&self, context: &TestContext<'_>) -> Result<Vec<ObjectReading>, Doubt> {
         let client = context.observers.balancer();
         let kind = match self.discovered.get() {
             Some(kind) => kind,
@@ -164,100 +194,123 @@ impl ObjectHas {
         if objects.is_empty() {
             kind.require_namespace(client, &self.namespace).await?;
         }
-        Ok(self.judge_all(objects, &kind.resource.kind, &context.history))
+        Ok(objects
+            .iter()
+            .map(|it| self.reading(it, &kind.resource.kind))
+            .collect())
     }
 
-    fn judge_all(
+    fn reading(&self, object: &DynamicObject, kind: &str) -> ObjectReading {
+        let name = format!("{}/{}", self.kind, object.name_any());
+        let mut json = json!(object);
+        let pod = Pod::deserialize(&json).ok().filter(|_| kind == "Pod");
+        if pod.is_some() && self.at_most.is_some() {
+            // Its status is not outdated: a pod keeps running until kubelet learns of a change.
+            json["metadata"]["generation"].take();
+        }
+        ObjectReading {
+            has: self.wanted.judge(&name, &json, kind == "Secret"),
+            name,
+            uid: object.uid().unwrap_or_default(),
+            started: pod.as_ref().and_then(last_started),
+            machine: pod
+                .and_then(|it| it.spec?.node_name)
+                .as_deref()
+                .map(probe::machine),
+        }
+    }
+
+    fn conclude(
         &self,
-        mut objects: Vec<DynamicObject>,
-        kind: &str,
+        readings: &ObjectReadings,
+        topology: &Topology,
         history: &History,
     ) -> Judgement {
-        let judge = |object: &DynamicObject| {
-            let name = format!("{}/{}", self.kind, object.name_any());
-            (
-                self.wanted.judge(&name, &json!(object), kind == "Secret"),
-                name,
-            )
-        };
+        let ObjectReadings {
+            listed,
+            gone,
+            has_matched,
+        } = readings;
         let Some(most) = self.at_most else {
-            if objects.is_empty() && self.wanted != Wanted::Delete {
+            if listed.is_empty() && self.wanted != Wanted::Delete {
                 return Judgement::False(format!("the API has no {}", self.subject()));
             }
-            return Judgement::all(objects.iter().map(|it| judge(it).0));
+            return Judgement::all(
+                listed
+                    .iter()
+                    .map(|it| self.really_has(it, topology, history)),
+            );
         };
-        if kind == "Pod" {
-            // A pod keeps running until kubelet learns of a change, such as its deletion.
-            for pod in &mut objects {
-                pod.metadata.generation = None;
-            }
-        }
-        // If none may have it, only the labels can be shown to be right.
-        let proof = if most == 0 {
-            &Wanted::Create
-        } else {
-            &self.wanted
+        // Otherwise, a typo would satisfy the check. If none may have it, only the labels can be shown to be right.
+        let (is_spelled_right, proof) = match most {
+            0 => (!listed.is_empty() || !gone.is_empty(), &Wanted::Create),
+            _ => (*has_matched, &self.wanted),
         };
-        let matches = objects
-            .iter()
-            .any(|it| most == 0 || judge(it).0 == Judgement::True);
-        if !self.has_matched.fetch_or(matches, Ordering::Relaxed) && !matches {
+        if !is_spelled_right {
             let reason = format!(
                 "there have never been {} {proof}; if they come later, add `except: {{ during: start-up }}`",
                 self.subject()
             );
             return Judgement::unknown(Obstacle::Quorate, reason);
         }
-        if kind == "Pod" {
-            for pod in &mut objects {
-                if serde_json::from_value(json!(pod))
-                    .is_ok_and(|pod| has_died_with_its_machine(&pod, history))
+        let still_running = gone.values().filter_map(|(at, pod)| {
+            let machine = pod
+                .machine
+                .as_ref()
+                .filter(|_| self.wanted.claims_life() == Some(true))?;
+            kubelet::has_missed(machine, *at, topology, history).then(|| {
+                (
+                    pod,
+                    format!("{} (deleted, but still on {machine})", pod.name),
+                )
+            })
+        });
+        let all = listed
+            .iter()
+            .map(|it| (it, it.name.clone()))
+            .chain(still_running);
+        at_most(
+            most as usize,
+            all.map(|(it, name)| (self.really_has(it, topology, history), name)),
+        )
+    }
+
+    /// Corrects what the API says about a pod by what has become of its machine.
+    fn really_has(
+        &self,
+        object: &ObjectReading,
+        topology: &Topology,
+        history: &History,
+    ) -> Judgement {
+        let ObjectReading {
+            name, has, started, ..
+        } = object;
+        let Some((machine, claims_life)) = object.machine.as_ref().zip(self.wanted.claims_life())
+        else {
+            return has.clone();
+        };
+        let stopped =
+            |how| Judgement::unless(claims_life.then(|| format!("{name} {how} {machine}")));
+        match history.liveness(machine, *started) {
+            Liveness::Dead => stopped("has died with"),
+            // A pod that is frozen or cut off can go on at any moment.
+            _ if self.at_most.is_some() => has.clone(),
+            Liveness::Frozen => stopped("is frozen with"),
+            _ => match kubelet::confirms_pod(*started, machine, topology, history) {
+                Err(silent)
+                    if silent.obstacle == Obstacle::Cluster
+                        && claims_life
+                        && *has == Judgement::True =>
                 {
-                    mark_as_dead(&mut pod.data["status"]);
+                    silent.judgement(format!(
+                        "nobody has heard from {name} on {machine} since {:.1} s",
+                        silent.since
+                    ))
                 }
-            }
-        }
-        at_most(most as usize, objects.iter().map(judge))
-    }
-}
-
-/// Changes the status of a pod so that it is neither running nor ready.
-fn mark_as_dead(status: &mut Json) {
-    if status["phase"] == "Running" {
-        status["phase"] = json!("Unknown");
-    }
-    for condition in items(status, "conditions") {
-        if condition["type"] == "Ready" || condition["type"] == "ContainersReady" {
-            condition["status"] = json!("False");
+                _ => has.clone(),
+            },
         }
     }
-    for containers in ["initContainerStatuses", "containerStatuses"] {
-        for container in items(status, containers) {
-            if container["state"].get("running").is_some() {
-                container["state"] = json!({});
-                container["started"] = json!(false);
-                container["ready"] = json!(false);
-            }
-        }
-    }
-}
-
-/// The items of a list in an object, if it has one.
-fn items<'a>(object: &'a mut Json, list: &str) -> impl Iterator<Item = &'a mut Json> + use<'a> {
-    let list = object.get_mut(list).and_then(Json::as_array_mut);
-    list.into_iter().flatten()
-}
-
-/// The API goes on reporting such a pod until its kubelet is back. Even then, its phase changes
-/// later than the state of its containers.
-fn has_died_with_its_machine(pod: &Pod, history: &History) -> bool {
-    let node = pod.spec.as_ref().and_then(|it| it.node_name.as_deref());
-    let machine = probe::machine(node.unwrap_or_default());
-    let booted = history.disturbed.get(&machine).and_then(|it| it.booted);
-    history.halted(&machine) == Some(State::Stopped)
-        || last_started(pod)
-            .zip(booted)
-            .is_some_and(|(started, booted)| started.as_second() < booted.as_second())
 }
 
 /// When the pod or any of its containers last started, even if that has ended since.
@@ -325,10 +378,65 @@ impl written::Check {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::State;
+    use quorate_model::event::Ready;
     use quorate_model::history::Disturbance;
 
     use super::*;
     use crate::written::tests::assert_documented;
+
+    impl ObjectHas {
+        /// Judges one list of pods.
+        fn judge_all(&self, pods: Vec<DynamicObject>, history: &History) -> Judgement {
+            self.judge_lists(vec![pods], history)
+        }
+
+        fn judge_lists(&self, lists: Vec<Vec<DynamicObject>>, history: &History) -> Judgement {
+            let mut readings = ObjectReadings::default();
+            for list in lists {
+                readings.add(
+                    10.0,
+                    list.iter().map(|it| self.reading(it, "Pod")).collect(),
+                );
+            }
+            self.conclude(&readings, &crate::check::tests::story::topology(), history)
+        }
+    }
+
+    #[test]
+    fn a_pod_that_is_deleted_by_force_counts_until_its_kubelet_is_back() {
+        for (ready, renewed, counts) in [
+            (Ready::Unknown, 1.0, true),
+            (Ready::Unknown, 11.0, false),
+            (Ready::True, 9.0, false),
+        ] {
+            let mut history = History::default();
+            let node = history.nodes.entry("a".to_owned()).or_default();
+            node.turns.push((5.0, ready));
+            node.renewals.push((renewed, Timestamp::UNIX_EPOCH));
+            let lists = vec![vec![pod("a", "Running", 1)], vec![pod("b", "Running", 1)]];
+            let problem =
+                counts.then(|| "there are 2: pods/b, pods/a (deleted, but still on a)".to_owned());
+            assert_eq!(
+                running(1).judge_lists(lists, &history),
+                Judgement::unless(problem)
+            );
+        }
+    }
+
+    #[test]
+    fn pods_on_a_machine_that_is_off_or_paused_are_not_all_running() {
+        let all_run = ObjectHas {
+            at_most: None,
+            ..running(0)
+        };
+        for state in [State::Stopped, State::Paused] {
+            let mut history = History::default();
+            history.machines.insert("a".to_owned(), state);
+            let judged = all_run.judge_all(vec![pod("a", "Running", 1)], &history);
+            assert!(matches!(judged, Judgement::False(_)), "{state}");
+        }
+    }
 
     #[test]
     fn no_object_at_all_has_nothing_but_is_gone() {
@@ -348,13 +456,9 @@ mod tests {
                 wanted: Wanted::parse(wanted).unwrap(),
                 at_most: None,
                 discovered: OnceLock::new(),
-                has_matched: AtomicBool::default(),
             };
             let expected = Judgement::unless(problem.map(str::to_owned));
-            assert_eq!(
-                check.judge_all(vec![], "Pod", &History::default()),
-                expected
-            );
+            assert_eq!(check.judge_all(vec![], &History::default()), expected);
         }
     }
 
@@ -405,7 +509,6 @@ mod tests {
             wanted: Wanted::parse(wanted).unwrap(),
             at_most: Some(at_most),
             discovered: OnceLock::new(),
-            has_matched: AtomicBool::default(),
         }
     }
 
@@ -413,7 +516,7 @@ mod tests {
     fn pod(node: &str, phase: &str, generation: u32) -> DynamicObject {
         let container = json!({ "state": { "running": { "startedAt": "2026-01-01T00:00:00Z" } } });
         serde_json::from_value(json!({
-            "metadata": { "name": node, "generation": generation },
+            "metadata": { "name": node, "uid": node, "generation": generation },
             "spec": { "nodeName": node },
             "status": { "phase": phase, "observedGeneration": 1, "containerStatuses": [container] },
         }))
@@ -434,7 +537,7 @@ mod tests {
     /// Whether a pod of the machine `a` counts, after a boot one minute past midnight.
     fn counts(pod: &DynamicObject, wanted: &str) -> bool {
         let history = after_boot("2026-01-01T00:01:00Z");
-        limit(0, wanted).judge_all(vec![pod.clone()], "Pod", &history) != Judgement::True
+        limit(0, wanted).judge_all(vec![pod.clone()], &history) != Judgement::True
     }
 
     #[test]
@@ -451,10 +554,7 @@ mod tests {
             for first in [pod("a", "Running", 2), without_containers] {
                 let pods = vec![first, pod("b", "Running", 1)];
                 let problem = (!holds).then(|| "there are 2: pods/a, pods/b".to_owned());
-                assert_eq!(
-                    check.judge_all(pods, "Pod", &history),
-                    Judgement::unless(problem)
-                );
+                assert_eq!(check.judge_all(pods, &history), Judgement::unless(problem));
             }
         }
     }
@@ -534,10 +634,7 @@ mod tests {
         let history = after_boot("2026-01-01T00:01:00Z");
         for most in [0, 1] {
             let pods = vec![pod("a", "Running", 1)];
-            assert_eq!(
-                running(most).judge_all(pods, "Pod", &history),
-                Judgement::True
-            );
+            assert_eq!(running(most).judge_all(pods, &history), Judgement::True);
         }
     }
 
@@ -545,10 +642,14 @@ mod tests {
     fn a_count_proves_nothing_until_an_object_has_matched() {
         for (most, phase) in [(1, "Running"), (0, "Pending")] {
             let check = running(most);
-            let judge = |pods| check.judge_all(pods, "Pod", &History::default());
+            let judge = |pods| check.judge_all(pods, &History::default());
             assert!(matches!(judge(vec![]), Judgement::Unknown(_)));
             assert_eq!(judge(vec![pod("a", phase, 1)]), Judgement::True);
-            assert_eq!(judge(vec![]), Judgement::True);
+            let lists = vec![vec![pod("a", phase, 1)], vec![]];
+            assert_eq!(
+                check.judge_lists(lists, &History::default()),
+                Judgement::True
+            );
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_model::event::Pod;
-use quorate_model::history::History;
+use quorate_model::history::{History, Liveness};
 use quorate_model::{Judgement, Topology};
 
 use super::kubelet;
@@ -27,7 +27,9 @@ pub(super) fn run_on(
             missing.push(format!("{name} is on {machine}, where it should not be"));
         } else if let Some(reason) = unwell(name, pod, machine, history) {
             missing.push(reason);
-        } else if let Err(unconfirmed) = kubelet::confirms_pod(pod, machine, topology, history) {
+        } else if let Err(unconfirmed) =
+            kubelet::confirms_pod(pod.started, machine, topology, history)
+        {
             silent
                 .entry(machine)
                 .or_insert((unconfirmed, Vec::new()))
@@ -42,7 +44,10 @@ pub(super) fn run_on(
         let reason = format!(
             "nobody has heard from {pods} on {machine} since {since:.1} s, but the API still reports {them} as running"
         );
-        if history.halted(machine).is_some() { Judgement::False(reason) } else { unconfirmed.judgement(reason) }
+        match history.liveness(machine, None) {
+            Liveness::Dead | Liveness::Frozen => Judgement::False(reason),
+            Liveness::Running | Liveness::Unconfirmed => unconfirmed.judgement(reason),
+        }
     });
     Judgement::all(missing.into_iter().map(Judgement::False).chain(silent))
 }
@@ -56,11 +61,10 @@ fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<Str
         let ready = if pod.ready { "ready" } else { "not ready" };
         return Some(format!("{name} on {machine} is {} and {ready}", pod.phase));
     }
-    let booted = history
-        .disturbed
-        .get(machine)
-        .and_then(|disturbance| disturbance.booted)?;
-    (!kubelet::has_started_since(pod, booted)).then(|| {
+    // The caller says since when a machine has been off.
+    let has_rebooted = history.halted(machine).is_none()
+        && history.liveness(machine, pod.started) == Liveness::Dead;
+    has_rebooted.then(|| {
         format!("the API says that {name} on {machine} is Running, but that status dates from before {machine} booted")
     })
 }

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_machines::machine::Fleet;
 use quorate_model::event::names::PODS;
-use quorate_model::history::History;
+use quorate_model::history::{History, Liveness};
 use quorate_model::{Doubt, Judgement, MachineName, NetworkPlugin, Obstacle, Placement, Topology};
 use quorate_observe::probe::pod::doubt;
 use quorate_syntax::name;
@@ -150,9 +150,12 @@ impl PodsConnected {
         let mut pods = Vec::new();
         for pod in running.filter(|pod| !pod.terminating) {
             let machine = MachineName(pod.node.clone().unwrap_or_default());
-            // The API goes on reporting the pods of a machine that is off as Running.
+            // A pod from before a boot stays, so that it is missed.
             if !topology.machines.contains_key(&machine)
-                || history.halted(machine.as_str()).is_some()
+                || matches!(
+                    history.liveness(machine.as_str(), None),
+                    Liveness::Dead | Liveness::Frozen
+                )
             {
                 continue;
             }

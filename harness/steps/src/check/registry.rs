@@ -14,6 +14,7 @@ use super::statement::Check;
 
 /// The checks in the order of the reference. `not` is the last.
 static KEYS: &[&Key] = &[
+    &super::cluster::KEY,
     &super::nodes::ALL,
     &super::nodes::SOME,
     &super::daemonset::KEY,

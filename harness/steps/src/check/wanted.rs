@@ -32,6 +32,34 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
+    /// What this says about the processes of a pod: `true` that they run, `false` that they do not
+    /// serve, and `None` if it is about something else.
+    pub(super) fn claims_life(&self) -> Option<bool> {
+        let is_true = |value: &str| value.eq_ignore_ascii_case("true");
+        match self {
+            Self::Condition { name, status } => ["ready", "containersready"]
+                .contains(&name.to_lowercase().as_str())
+                .then(|| is_true(status)),
+            Self::Value { path, value, .. } if path.contains("status") => {
+                let names = |words: &[&str]| {
+                    path.split(|it: char| !it.is_alphabetic())
+                        .any(|it| words.contains(&it))
+                };
+                match value.as_deref() {
+                    _ if names(&["running"]) => Some(true),
+                    Some("Running") if names(&["phase"]) => Some(true),
+                    Some(value @ ("true" | "True" | "false" | "False"))
+                        if names(&["ready", "started", "Ready", "ContainersReady"]) =>
+                    {
+                        Some(is_true(value))
+                    }
+                    _ => None,
+                }
+            }
+            _ => None,
+        }
+    }
+
     pub(super) fn parse(text: &str) -> Option<Self> {
         match text.split_once('=') {
             None if text == "create" => Some(Self::Create),

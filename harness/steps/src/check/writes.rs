@@ -240,10 +240,14 @@ fn acknowledged(what: &str, _: &[Request], last: &Request, _: f64) -> Judgement 
     Judgement::unless((!last.ok).then(failure))
 }
 
-/// Whether writes were tried since the step began and none was acknowledged.
+/// Whether the latest writes since the step began have all failed, for long enough.
 fn stopped(what: &str, all: &[Request], last: &Request, since: f64) -> Judgement {
     let mut writes = between(all, since, f64::INFINITY);
     if let Some(write) = writes.clone().rfind(|write| write.ok) {
+        let first_failure = writes.find(|it| it.sent > write.sent);
+        if first_failure.is_some_and(|it| last.done - it.sent >= STOPPED) {
+            return Judgement::True;
+        }
         return Judgement::False(format!(
             "a {what} that was sent at {:.1} s was acknowledged",
             write.sent

@@ -112,6 +112,8 @@ struct Known {
     touched: BTreeMap<MachineName, (Instant, bool)>,
     /// What the look-ups of each fault have found since its injection.
     found: Vec<(MachineName, Verb, BTreeSet<String>)>,
+    /// The faults that have had an effect on a machine, while they are still active on others.
+    effective: Vec<Verb>,
     /// The pods that each fault in pods has hit, the latest fault last.
     hit: Vec<(MachineName, Verb, Vec<Pod>)>,
 }
@@ -170,6 +172,15 @@ impl Active {
         let reverted = known.faults.revert(machine, verb);
         self.save_reverted(&known);
         reverted
+    }
+
+    /// Notes whether a fault that was just reverted on a machine had no effect there. Returns whether
+    /// that was its last machine, and it had none on any.
+    pub(super) fn has_missed_everywhere(&self, fault: &Verb, has_missed: bool) -> bool {
+        let mut known = self.known();
+        known.effective.extend((!has_missed).then(|| fault.clone()));
+        let is_over = known.faults.0.iter().all(|(_, it)| it != fault);
+        is_over && known.effective.extract_if(.., |it| it == fault).count() == 0
     }
 
     /// Adds what a look-up of a fault has found, and returns all that it has found so far.
@@ -335,6 +346,24 @@ mod tests {
     use quorate_model::Service;
 
     use super::*;
+
+    #[test]
+    fn a_fault_has_missed_only_if_it_had_no_effect_on_any_machine() {
+        let active = Active::default();
+        let machines = ["a", "b"].map(|it| MachineName(it.to_owned()));
+        for missed_first in [false, true] {
+            machines
+                .iter()
+                .for_each(|it| active.begin(it, &Verb::Isolate).unwrap());
+            active.forget(&machines[0], &Verb::Isolate);
+            assert!(!active.has_missed_everywhere(&Verb::Isolate, missed_first));
+            active.forget(&machines[1], &Verb::Isolate);
+            assert_eq!(
+                active.has_missed_everywhere(&Verb::Isolate, true),
+                missed_first
+            );
+        }
+    }
 
     #[test]
     fn active_faults_are_reverted_once_and_the_latest_first() {

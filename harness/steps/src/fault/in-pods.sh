@@ -9,7 +9,7 @@
 # A POD is NAME/UID/ADDRESS. A SEEN_PEER is ADDRESS, or ADDRESS/UID if it existed at the same time as that pod.
 # Lists have commas. The function `slow` is slow.sh.
 # Before each change, the command that undoes it goes into the file of this ID.
-undo=/run/quorate/in-pods-$1 chain=quorate-pods-${1#*-} fault=$2
+undo=/run/quorate/in-pods-$1 chain=quorate-pods-${1#*-} label=quorate-$1 fault=$2
 shift 2
 parameters=()
 while [ "${1:---}" != -- ]; do parameters+=("$1") && shift; done
@@ -22,8 +22,13 @@ inside() { if [ "$1" = - ]; then "${@:2}"; else ip netns exec "$@"; fi; }
 exists() { [ "$1" = - ] || [ -e "/run/netns/$1" ] || { replaced=yes && false; }; }
 
 mangle() { inside "$1" "$(command -v iptables || command -v iptables-legacy)" --wait 10 --table mangle "${@:2}"; }
-add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --comment quorate; }
-remove_rule() { ! exists "$1" || mangle "$1" -D "${@:2}" -m comment --comment quorate; }
+add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --comment "$label"; }
+remove_rule() { ! exists "$1" || mangle "$1" -D "${@:2}" -m comment --comment "$label"; }
+# Adds the packets that this fault has dropped in a namespace to $dropped.
+count_drops() {
+  ! exists "$1" ||
+    dropped=$(mangle "$1" -L -v -x -n | awk -v label="$label" -v sum="$dropped" '$3 == "DROP" && index($0, label) { sum += $1 } END { print sum + 0 }')
+}
 
 # separate VERDICT PEER...: for the packets between the pod and these peers.
 separate() {
@@ -137,6 +142,7 @@ inject() {
   isolate)
     add_rule "$namespace" PREROUTING ! -i lo -j DROP
     add_rule "$namespace" POSTROUTING ! -o lo -j DROP
+    remember count_drops "$namespace"
     echo "$name drops all packets"
     ;;
   block)
@@ -145,6 +151,7 @@ inject() {
       [ "${parameters[0]}" = out ] || add_rule "$namespace" PREROUTING ! -i lo "${ports[@]}"
       [ "${parameters[0]}" = in ] || add_rule "$namespace" POSTROUTING ! -o lo "${ports[@]}"
     done
+    remember count_drops "$namespace"
     echo "$name drops packets to TCP and UDP ports ${parameters[1]}"
     ;;
   partition) partition "${parameters[@]}" ;;
@@ -158,11 +165,14 @@ inject() {
 
 if [ "$fault" = restore ]; then
   [ -e "$undo" ] || gone "the machine no longer knows it"
-  replaced='' lapsed=''
+  replaced='' lapsed='' dropped=''
+  if grep -q -e "-X $chain" "$undo"; then count_drops -; fi
   while read -r -a command; do "${command[@]}" > /dev/null || lapsed='something else has ended it in one of the pods'; done < <(tac "$undo")
   rm "$undo"
   [ -z "$lapsed" ] || gone "$lapsed"
-  echo "ended the fault in the pods${replaced:+; some of them or their processes had ended meanwhile}"
+  # The counters of a pod end with it.
+  [ -z "$replaced" ] || dropped=''
+  echo "ended the fault in the pods${dropped:+, which dropped $dropped packets}${replaced:+; some of them or their processes had ended meanwhile}"
   exit
 fi
 

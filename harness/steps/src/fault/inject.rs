@@ -24,6 +24,8 @@ use super::registry::VerbExt;
 use super::rules::describe;
 use super::tools::{FaultTools, LIMIT, OtherFaults};
 
+/// What the scripts of network faults print at their revert if they have had no effect.
+const DROPPED_NOTHING: &str = "dropped 0 packets";
 const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Separates what was done from a problem that does not change that: something else had ended the
@@ -125,10 +127,16 @@ impl FaultContext<'_> {
         problem
     }
 
-    /// Ends the faults on these machines, or `only` the one with this name. It goes on after an
-    /// error.
-    pub async fn restore(&self, on: &[MachineName], only: Option<&str>) -> Result<()> {
-        let faults = self.active.faults().restored_by(on, only);
+    /// Ends the faults on these machines, or `only` the one with this name. Those that are `spared`
+    /// stay. It goes on after an error.
+    pub async fn restore(
+        &self,
+        on: &[MachineName],
+        only: Option<&str>,
+        spared: &[Verb],
+    ) -> Result<()> {
+        let mut faults = self.active.faults().restored_by(on, only);
+        faults.retain(|(fault, _)| !spared.contains(fault));
         if faults.is_empty() {
             let on = MachineName::list(on);
             let problem = format!("`restore` would do nothing to {on}: it has no such fault");
@@ -160,8 +168,18 @@ impl FaultContext<'_> {
         let (done, gone) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
+        let has_missed = self
+            .active
+            .has_missed_everywhere(fault, done.proof.contains(DROPPED_NOTHING));
         self.record(machine, &Verb::Restore, vec![fault.clone()], done);
         self.active.touch([machine].into_iter(), false);
+        if has_missed {
+            return Err(FaultError::Gone(format!(
+                "`{}` dropped no packet, so it has tested nothing. Let it last longer, or check its ports: \
+                 a pod receives at the `targetPort` of a Service, and sends to its `port`",
+                fault.as_str()
+            )));
+        }
         gone
     }
 

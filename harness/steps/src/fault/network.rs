@@ -195,9 +195,24 @@ fn partition(from: &Peers, direction: Direction) -> FaultSpec {
             let peers = addresses.chain(tools.fleet.virtual_address_of(&named));
             let peers: Vec<String> = peers.map(|address| address.to_string()).collect();
             let own = tools.address(machine);
+            let shared = tools
+                .fleet
+                .virtual_address()
+                .map_or("-".to_owned(), |it| it.to_string());
+            let mut bystanders = Vec::from_iter(tools.others(machine));
+            bystanders.retain(|it| !peers.contains(it));
+            let bystanders = if bystanders.is_empty() {
+                "-".to_owned()
+            } else {
+                bystanders.join(",")
+            };
             Script {
                 text: SCRIPT,
-                inject: [args(&[&"partition", &own, &direction]), peers.clone()].concat(),
+                inject: [
+                    args(&[&"partition", &own, &direction, &shared, &bystanders]),
+                    peers.clone(),
+                ]
+                .concat(),
                 undo: [args(&[&"restore", &own, &"partition"]), peers].concat(),
             }
         })),

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Drops packets between a machine and the private network, and prints the proof:
-#   network.sh partition ADDRESS both|in|out PEER...
+#   network.sh partition ADDRESS both|in|out VIRTUAL_ADDRESS|- BYSTANDER,...|- PEER...
 #   network.sh block ADDRESS both|in|out PORT...
 #   network.sh restore ADDRESS partition|block PEER...
 # ADDRESS is the machine's own address on the private network. Only the interface with this address is affected, so SSH still works.
@@ -50,12 +50,34 @@ remove() {
 }
 lost() { ipt -L -v -x -n | awk -v chain="quorate-$1-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "DROP" { sum += $1 } END { print sum + 0 }'; }
 
+# Multicast and broadcast would reach all machines at once. Now only the bystanders get a copy, which is not tracked.
+cut_multicast() { # BYSTANDER...
+  local to_many=(-m addrtype --dst-type 'MULTICAST,BROADCAST' -m conntrack ! --ctstate UNTRACKED) bystander
+  for bystander; do
+    ipt -A quorate-partition-out "${to_many[@]}" -j TEE --gateway "$bystander" 2> /dev/null || remark='; no machine gets its multicast, because the kernel lacks xt_TEE'
+  done
+  lose quorate-partition-out "${to_many[@]}"
+}
+# The virtual address moves, so its packets are recognized by the machine that sends them.
+cut_virtual_address() { # ADDRESS PEER...
+  local peer mac
+  for peer in "${@:2}"; do
+    mac=$(ip neighbour show to "$peer" dev "$interface" | awk '$2 == "lladdr" { print $3 }')
+    [ -z "$mac" ] || lose quorate-partition-in -s "$1" -m mac --mac-source "$mac"
+  done
+}
+
 inject() {
-  local direction=$1 ways='in out' way before after
+  local direction=$1 ways='in out' way before after virtual bystanders remark=
   shift
   case $direction in in | out) ways=$direction ;; esac
   if [ -n "$(rules "$verb")" ]; then refuse "there are still rules of an earlier $verb"; fi
-  if [ "$verb" = partition ]; then before=$(answering "$@"); fi
+  if [ "$verb" = partition ]; then
+    virtual=${1#-}
+    IFS=, read -r -a bystanders <<< "${2#-}"
+    shift 2
+    before=$(answering "$@")
+  fi
   changing
   for way in $ways; do
     ipt -N "quorate-$verb-$way"
@@ -68,6 +90,10 @@ inject() {
           esac
         done
       done
+      case $way in
+      in) [ -z "$virtual" ] || cut_virtual_address "$virtual" "$@" ;;
+      out) cut_multicast "${bystanders[@]}" ;;
+      esac
     else
       for protocol in tcp udp; do
         lose "quorate-$verb-$way" -p "$protocol" -m multiport --dports "$(IFS=, && echo "$*")"
@@ -85,7 +111,7 @@ inject() {
   if [ "$verb" = partition ]; then
     after=$(answering "$@")
     [ -z "$after" ] || fail "these addresses still answer pings: $after"
-    echo "$count rules on $interface drop packets; pinged $*; answers before: ${before:-none}; answers now: none"
+    echo "$count rules on $interface drop packets; pinged $*; answers before: ${before:-none}; answers now: none$remark"
   else
     echo "$count rules on $interface drop packets to TCP and UDP ports $*"
   fi

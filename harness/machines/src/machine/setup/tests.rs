@@ -71,7 +71,11 @@ async fn only_what_is_missing_is_changed() {
         tools::IMAGE,
         &[tools::USERMOD, tools::SG],
     ];
-    for tool in all.concat().iter().chain(&[tools::NFT, tools::SKOPEO, tools::SYSCTL]) {
+    for tool in all
+        .concat()
+        .iter()
+        .chain(&[tools::NFT, tools::SKOPEO, tools::SYSCTL])
+    {
         fake.write(&tool.path().to_string_lossy(), "");
     }
     fake.program("docker", "echo 28.5.2");

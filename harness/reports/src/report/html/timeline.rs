@@ -516,7 +516,11 @@ fn address_bar(history: &History, machine: &str) -> Option<Bar> {
 fn pods_by_owner<'a>(history: &'a History, machine: &str) -> BTreeMap<&'a str, &'a Pod> {
     let mut pods = BTreeMap::new();
     for pod in history.pods.values() {
-        if pod.node.as_deref() != Some(machine) {
+        // A row for each of these would hide the applications.
+        let is_plumbing = ["/quorate-observer", "/kube-proxy"]
+            .iter()
+            .any(|it| pod.owner.ends_with(it));
+        if pod.node.as_deref() != Some(machine) || is_plumbing {
             continue;
         }
         let best = pods.entry(pod.owner.as_str()).or_insert(pod);

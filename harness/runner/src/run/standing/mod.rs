@@ -7,6 +7,7 @@
 //! killed run or a reboot has done. Between runs, the `caretaker` serves images and volumes.
 
 mod caretaker;
+mod configuration;
 mod record;
 mod repair;
 mod space;

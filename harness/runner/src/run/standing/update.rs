@@ -2,6 +2,7 @@
 
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
+use kube::api::Preconditions;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
@@ -12,6 +13,7 @@ use quorate_model::problem::Error;
 use quorate_model::{ImageName, Object, Recipe};
 
 use super::Record;
+use super::configuration::Configuration;
 use crate::run::store::{Folder, Owned};
 use crate::run::testbed::Testbed;
 use crate::run::workload::{owned, versions};
@@ -70,6 +72,9 @@ pub(in crate::run) async fn apply(
         };
         change(testbed, &format!("remove {object}"), removal).await?;
     }
+    let before = Configuration::read(&client, &objects)
+        .await
+        .map_err(broken)?;
     workload::install_shared(
         testbed,
         recipe,
@@ -77,6 +82,17 @@ pub(in crate::run) async fn apply(
     )
     .await?;
 
+    for pod in before
+        .outdated_pods(&client, &objects)
+        .await
+        .map_err(broken)?
+    {
+        let title = format!(
+            "replace the pod {}, whose configuration has changed",
+            pod.name_any()
+        );
+        change(testbed, &title, replace(&client, pod)).await?;
+    }
     record.owned = Owned {
         objects: [obsolete, objects].concat(),
         ..Owned::default()
@@ -157,7 +173,18 @@ fn uses(pod: &Pod, image: &str) -> bool {
 async fn replace(client: &Client, pod: Pod) -> Result<(), Error> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
     let name = pod.name_any();
-    pods.delete(&name, &DeleteParams::default()).await?;
+    let only_this = Preconditions {
+        uid: pod.uid(),
+        resource_version: None,
+    };
+    match pods
+        .delete(&name, &DeleteParams::default().preconditions(only_this))
+        .await
+    {
+        // Its controller has replaced it already.
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => return Ok(()),
+        deleted => drop(deleted?),
+    }
     while pods
         .get_opt(&name)
         .await?

@@ -8,7 +8,7 @@ pub(super) mod foreign;
 mod install;
 mod inventory;
 pub(super) mod names;
-mod objects;
+pub(super) mod objects;
 pub(super) mod observer_pods;
 pub(super) mod owned;
 mod ready;

@@ -27,7 +27,10 @@ pub(super) async fn api(
 }
 
 /// An object, if it exists.
-pub(super) async fn get(client: &Client, object: &Object) -> kube::Result<Option<DynamicObject>> {
+pub(in crate::run) async fn get(
+    client: &Client,
+    object: &Object,
+) -> kube::Result<Option<DynamicObject>> {
     match api(client, object).await? {
         Some(api) => api.get_opt(&object.name).await,
         None => Ok(None),

@@ -1,15 +1,15 @@
 //! Quorate's own pod on every node, from which observers send requests. A pod of the user's would
 //! not do: the scenario may evict or delete it.
 //!
-//! A cluster that Quorate builds always has these pods. Any other gets them only if the run may
-//! need them, in the namespace of the observers, which the ledger removes.
+//! A cluster that Quorate builds always has these pods. Any other gets them for one run,
+//! in the namespace of the observers, which the ledger removes.
 
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use minijinja::context;
-use quorate_engine::failure::{Result, end, within};
+use quorate_engine::failure::{Failure, Result, broken, end, within};
 use quorate_engine::scenario::Scenario;
 use quorate_machines::template::render;
 use quorate_model::App;
@@ -34,16 +34,27 @@ pub(super) async fn create(testbed: &Testbed, client: &Client) -> Result<()> {
     repeat(testbed, "create the pods of the observers", attempt).await
 }
 
-/// Makes sure that every node of a healthy cluster has its pod, if the run may need it.
+/// Makes sure that every node of a healthy cluster has its pod. If somebody else's cluster does not
+/// let them start, the run goes on without them unless a step needs them.
 pub(in crate::run) async fn provide(testbed: &Testbed, client: &Client) -> Result<()> {
-    if !are_needed(&testbed.scenario) {
-        return Ok(());
+    let is_built = testbed.fleet.is_built();
+    let attempt = async || {
+        if !is_built {
+            apply(testbed, client).await?;
+        }
+        check_ready(testbed, client).await
+    };
+    match repeat(testbed, "start the pods of the observers", attempt).await {
+        Err(Failure::Broken(_)) if !is_built && !are_needed(&testbed.scenario) => {
+            let ours = ListParams::default().fields(&format!("metadata.name={NAME}"));
+            let api = Api::<DaemonSet>::namespaced(client.clone(), namespace(testbed));
+            api.delete_collection(&DeleteParams::default(), &ours)
+                .await
+                .map(drop)
+                .map_err(broken)
+        }
+        started => started,
     }
-    if !testbed.fleet.is_built() {
-        create(testbed, client).await?;
-    }
-    let attempt = async || check_ready(testbed, client).await;
-    repeat(testbed, "start the pods of the observers", attempt).await
 }
 
 /// Some steps are not known yet, and no pod may be able to start when they arrive.

@@ -114,7 +114,14 @@ impl Limit<'_> {
         } else {
             "split brains"
         };
-        Number::count(splits.len() as u64, name, |_| {
+        let name = match self
+            .history
+            .primaries_met(of, self.window.from, self.window.to)
+        {
+            1 => format!("{name} (the clients met 1 primary)"),
+            met => format!("{name} (the clients met {met} primaries)"),
+        };
+        Number::count(splits.len() as u64, &name, |_| {
             let SplitBrain {
                 start,
                 end,

@@ -1,0 +1,47 @@
+//! The objects that the tests of an `object` check have read.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::judgement::Judgement;
+
+/// One object, as the API has returned it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ObjectReading {
+    /// `KIND/NAME`.
+    pub name: String,
+    /// Tells it from later objects with the same name.
+    pub uid: String,
+    /// Whether the object, as it was read, has what the check wants.
+    pub has: Judgement,
+    /// Its machine, if it is a pod that has one.
+    pub machine: Option<String>,
+    /// When that pod or one of its containers last started.
+    pub started: Option<Timestamp>,
+}
+
+/// All objects that one check has read, by their UIDs.
+#[derive(Debug, Clone, Default)]
+pub struct ObjectReadings {
+    /// Those of the latest list.
+    pub listed: Vec<ObjectReading>,
+    /// The others, each with the time of the first list that lacked it.
+    pub gone: BTreeMap<String, (f64, ObjectReading)>,
+    /// Whether any has ever had what the check wants.
+    pub has_matched: bool,
+}
+
+impl ObjectReadings {
+    /// Adds a list that was read at this time of the run.
+    pub fn add(&mut self, at: f64, list: Vec<ObjectReading>) {
+        self.has_matched |= list.iter().any(|it| it.has == Judgement::True);
+        let before = std::mem::replace(&mut self.listed, list);
+        self.gone
+            .extend(before.into_iter().map(|it| (it.uid.clone(), (at, it))));
+        for object in &self.listed {
+            self.gone.remove(&object.uid);
+        }
+    }
+}

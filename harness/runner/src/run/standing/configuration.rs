@@ -1,0 +1,97 @@
+//! Finds the pods that have started with an older ConfigMap or Secret. Most programs read their
+//! configuration only once, so a run would test the old one.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt};
+use quorate_model::Object;
+use serde_json::{Value, json};
+
+use crate::run::workload::objects;
+
+/// The ConfigMaps and Secrets of a workload with their contents, and the pods that run meanwhile.
+pub(super) struct Configuration {
+    contents: Vec<(Object, Option<Value>)>,
+    pods: Vec<Pod>,
+}
+
+impl Configuration {
+    pub(super) async fn read(client: &Client, workload: &[Object]) -> kube::Result<Self> {
+        let mut contents = Vec::new();
+        for object in workload
+            .iter()
+            .filter(|it| it.kind == "ConfigMap" || it.kind == "Secret")
+        {
+            contents.push((
+                object.clone(),
+                objects::get(client, object).await?.map(|it| it.data),
+            ));
+        }
+        let mut pods = Vec::new();
+        if !contents.is_empty() {
+            let running = ListParams::default().fields("status.phase=Running");
+            pods = Api::all(client.clone()).list(&running).await?.items;
+        }
+        Ok(Self { contents, pods })
+    }
+
+    /// Those of its pods that use an object which has changed since.
+    pub(super) async fn outdated_pods(
+        mut self,
+        client: &Client,
+        workload: &[Object],
+    ) -> kube::Result<Vec<Pod>> {
+        let mut changed = Self::read(client, workload).await?.contents;
+        changed.retain(|it| !self.contents.contains(it));
+        self.pods.retain(|pod| {
+            let mut nearby = changed
+                .iter()
+                .filter(|(it, _)| pod.namespace().as_ref() == Some(&it.namespace));
+            nearby.any(|(object, _)| refers_to(&json!(pod.spec), object))
+        });
+        Ok(self.pods)
+    }
+}
+
+/// Volumes and variables refer to a ConfigMap with `configMap`, `configMapRef` or `configMapKeyRef`,
+/// and likewise to a Secret.
+fn refers_to(spec: &Value, object: &Object) -> bool {
+    match spec {
+        Value::Array(items) => items.iter().any(|it| refers_to(it, object)),
+        Value::Object(fields) => fields.iter().any(|(key, value)| {
+            let names_it = value["name"] == object.name || value["secretName"] == object.name;
+            names_it && key.to_lowercase().starts_with(&object.kind.to_lowercase())
+                || refers_to(value, object)
+        }),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_uses_a_secret_through_a_volume_or_a_variable() {
+        for (spec, uses) in [
+            (
+                json!({ "volumes": [{ "secret": { "secretName": "db" } }] }),
+                true,
+            ),
+            (
+                json!({ "containers": [{ "envFrom": [{ "secretRef": { "name": "db" } }] }] }),
+                true,
+            ),
+            (
+                json!({ "volumes": [{ "name": "db", "configMap": { "name": "db" } }] }),
+                false,
+            ),
+        ] {
+            assert_eq!(
+                refers_to(&spec, &Object::core("Secret", "shop", "db")),
+                uses,
+                "{spec}"
+            );
+        }
+    }
+}

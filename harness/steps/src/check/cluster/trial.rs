@@ -1,0 +1,274 @@
+//! Tries once what users of a cluster do.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::core::v1::Service;
+use kube::api::{Api, ListParams};
+use quorate_model::Machine;
+use quorate_model::slowness::slowness;
+use quorate_model::{Doubt, Judgement, Obstacle};
+use quorate_observe::probe::NAMESPACE;
+use quorate_observe::probe::pod::{SCRIPT, attempt, doubt};
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use super::canary::{Canary, ask};
+use crate::check::definition::{TestContext, Tested};
+
+/// A script that prints `ADDRESS SERVICE` for each place to which a node sends the traffic of a Service.
+pub const SERVICE_TARGETS: &str = include_str!("service-targets.sh");
+
+/// The time limit for a trial. The result of the previous one counts for 25 s.
+const LIMIT: Duration = Duration::from_secs(22);
+/// The pause before a part that takes time is tried again.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Each request goes to a random server, and a dead one must not go unnoticed.
+const REQUESTS_PER_MASTER: usize = 3;
+
+/// Fails with the judgement of a part that does not work, or could not be tried.
+type Part<T = ()> = Result<T, Judgement>;
+
+pub(super) struct Trial<'a> {
+    context: &'a TestContext<'a>,
+    survivors: Vec<&'a Machine>,
+    lost: Vec<&'a Machine>,
+    /// The judgement if the time is up now.
+    pending: RefCell<Judgement>,
+    /// The parts that this cluster gives no way to try.
+    untried: RefCell<BTreeSet<&'static str>>,
+}
+
+impl<'a> Trial<'a> {
+    pub(super) fn new(
+        context: &'a TestContext<'a>,
+        survivors: Vec<&'a Machine>,
+        lost: Vec<&'a Machine>,
+    ) -> Self {
+        Self {
+            context,
+            survivors,
+            lost,
+            pending: RefCell::new(Judgement::unknown(
+                Obstacle::Quorate,
+                "a machine did not answer in time",
+            )),
+            untried: RefCell::default(),
+        }
+    }
+
+    pub(super) async fn run(self) -> Tested {
+        let judgement = match timeout(LIMIT * slowness(), Box::pin(self.all_parts())).await {
+            Ok(result) => result.err().unwrap_or(Judgement::True),
+            Err(_) => self.pending.into_inner(),
+        };
+        (judgement, json!({ "untried": self.untried }))
+    }
+
+    async fn all_parts(&self) -> Part {
+        let api = self.ask_api_from_outside().await?;
+        self.on_each_node(async |node| self.avoids_lost_machines(node).await)
+            .await?;
+        let Some(observers) = self.observers().await? else {
+            self.untried
+                .borrow_mut()
+                .insert("new pods and requests from pods, because Quorate's own pods do not start");
+            return Ok(());
+        };
+        self.on_each_node(async |node| {
+            self.send(node, &format!("kubernetes:{api}:443"), "the API", |_| false)
+                .await
+        })
+        .await?;
+
+        let client = self.context.observers.balancer();
+        self.pending.replace(Judgement::False(
+            "a new pod is not admitted in time".to_owned(),
+        ));
+        let canary = Canary::create(client, &observers, &self.survivors).await?;
+        self.repeat(async || canary.is_ready().await).await;
+        let address = format!("{}:80", self.host_of(&canary).await?);
+        // On somebody else's cluster, the pod has no server. Its refusal shows that it was reached.
+        let is_answer =
+            |error: &str| !self.context.fleet.is_built() && error.contains("Connection refused");
+        self.pending.replace(Judgement::False(
+            "the Service of a new pod is not reached in time".to_owned(),
+        ));
+        self.repeat(async || {
+            self.on_each_node(async |node| {
+                self.send(node, &address, "the Service of a new pod", is_answer)
+                    .await
+            })
+            .await
+        })
+        .await;
+        canary.delete().await;
+        Ok(())
+    }
+
+    /// Repeats a part until it works. Only the time limit of the trial ends this otherwise.
+    async fn repeat(&self, part: impl AsyncFn() -> Part) {
+        while let Err(judgement) = part().await {
+            self.pending.replace(judgement);
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn on_each_node(&self, part: impl AsyncFn(&Machine) -> Part) -> Part {
+        let results = join_all(self.survivors.iter().map(|it| part(it))).await;
+        match Judgement::all(results.into_iter().filter_map(Result::err)) {
+            Judgement::True => Ok(()),
+            other => Err(other),
+        }
+    }
+
+    fn requests(&self) -> usize {
+        REQUESTS_PER_MASTER * self.context.topology.masters().count().max(2)
+    }
+
+    /// Reads from etcd through the balancer, each time over a new connection. Returns the address at
+    /// which pods reach the API.
+    async fn ask_api_from_outside(&self) -> Part<String> {
+        let each = (0..self.requests()).map(async |_| {
+            let client = self.context.access.through_balancer().await;
+            let client =
+                client.map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
+            ask(
+                "a request to the API failed",
+                Api::<Service>::namespaced(client, "default").get("kubernetes"),
+            )
+            .await
+        });
+        let mut answers = join_all(each).await.into_iter().collect::<Part<Vec<_>>>()?;
+        Ok(answers
+            .pop()
+            .and_then(|it| it.spec?.cluster_ip)
+            .unwrap_or_default())
+    }
+
+    async fn avoids_lost_machines(&self, node: &Machine) -> Part {
+        if self.lost.is_empty() {
+            return Ok(());
+        }
+        let targets = self.script(node, SERVICE_TARGETS, &[]).await?;
+        if targets.trim().is_empty() {
+            self.untried
+                .borrow_mut()
+                .insert("whether Services avoid a lost machine, because no kube-proxy runs");
+        }
+        for (address, service) in targets.lines().filter_map(|it| it.split_once(' ')) {
+            if let Some(lost) = self.lost.iter().find(|it| self.has_address(it, address)) {
+                let service = if service.is_empty() {
+                    "a Service"
+                } else {
+                    service
+                };
+                return Err(Judgement::False(format!(
+                    "{} still sends the traffic of {service} to {}",
+                    node.name, lost.name
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a machine or one of its pods has an address.
+    fn has_address(&self, machine: &Machine, address: &str) -> bool {
+        let mut pods = self
+            .context
+            .history
+            .pods
+            .values()
+            .filter(|it| !it.has_ended());
+        machine.ip.to_string() == address
+            || pods.any(|it| {
+                it.address.as_deref() == Some(address)
+                    && it.node.as_deref() == Some(machine.name.as_str())
+            })
+    }
+
+    /// The DaemonSet of Quorate's own pods. A cluster of somebody else may not let them start.
+    async fn observers(&self) -> Part<Option<DaemonSet>> {
+        let is_built = self.context.fleet.is_built();
+        let namespace = if is_built { "kube-system" } else { NAMESPACE };
+        let api = Api::namespaced(self.context.observers.balancer().clone(), namespace);
+        match ask(
+            "a request to the API failed",
+            api.get_opt("quorate-observer"),
+        )
+        .await?
+        {
+            None if is_built => Err(Judgement::unknown(
+                Obstacle::Quorate,
+                "the DaemonSet quorate-observer was deleted",
+            )),
+            found => Ok(found),
+        }
+    }
+
+    /// The name of the Service, or its address if the cluster has no DNS.
+    async fn host_of(&self, canary: &Canary) -> Part<String> {
+        let services = Api::<Service>::all(self.context.observers.balancer().clone());
+        let dns = ListParams::default().labels("k8s-app=kube-dns");
+        if ask("a request to the API failed", services.list_metadata(&dns))
+            .await?
+            .items
+            .is_empty()
+        {
+            self.untried
+                .borrow_mut()
+                .insert("the names of Services, because no Service has the label k8s-app=kube-dns");
+            return Ok(canary.address.clone());
+        }
+        Ok(format!("{}.{NAMESPACE}.svc", canary.name))
+    }
+
+    /// Sends requests from the pod on a node. `what` is their destination in words.
+    async fn send(
+        &self,
+        node: &Machine,
+        to: &str,
+        what: &str,
+        is_answer: impl Fn(&str) -> bool,
+    ) -> Part {
+        let output = self
+            .script(
+                node,
+                SCRIPT,
+                &["send", to, "0", &self.requests().to_string()],
+            )
+            .await?;
+        let errors = Vec::from_iter(output.lines().filter_map(attempt).map(|(_, error)| error));
+        let node = &node.name;
+        match errors.iter().find(|it| !it.is_empty() && !is_answer(it)) {
+            Some(error) => {
+                let error = error.rsplit(": ").next().unwrap_or(error);
+                Err(Judgement::False(format!(
+                    "a pod on {node} does not reach {what}: {error}"
+                )))
+            }
+            None if errors.len() < self.requests() => Err(Judgement::unknown(
+                Obstacle::Cluster,
+                format!("the pod on {node} ended during its requests"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    async fn script(&self, node: &Machine, script: &str, args: &[&str]) -> Result<String, Doubt> {
+        let ssh = self
+            .context
+            .fleet
+            .ssh(&node.name)
+            .map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
+        let output = ssh
+            .script(script, args)
+            .label("a script of the check")
+            .run_async(self.context.cancel)
+            .await;
+        Ok(output.map_err(|error| doubt(&node.name, &error))?.stdout)
+    }
+}
