@@ -7,7 +7,9 @@ description: |
   A failure in the first part means that a full disk on one master affects more than its own etcd member, or that
   the member does not recover. A failure in the second part means that the usual repair (compact, defragment,
   disarm) does not bring these writes back, and you would need a backup.
-topology: stacked-3
+# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
+# master without etcd. To see that, add `--topology stacked-3`.
+topology: stacked-3-readyz
 always:
   - api: { outage-below: 20s }
   - writes: { none-lost: true }
@@ -17,6 +19,7 @@ steps:
   - fill-disk: { on: not-etcd-leader }
   - expect: { not: { etcd: healthy }, within: 5m }
   - hold: 20s
+  - expect: { cluster: working, within: 2m }
   - restore: chosen
   - expect: { etcd: healthy, within: 2m }
   - fill-etcd: not-etcd-leader

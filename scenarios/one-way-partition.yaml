@@ -8,7 +8,9 @@ description: |
   that they could not hear, two members believed that they were the leader, or the member disturbed the cluster when
   it came back. Firewalls, broken optics and asymmetric routes cause such failures, and health checks often miss
   them.
-topology: stacked-3
+# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
+# master without etcd. To see that, add `--topology stacked-3`.
+topology: stacked-3-readyz
 always:
   - api: { outage-below: 20s }
   - writes: { none-lost: true }
@@ -19,6 +21,7 @@ steps:
   - partition: { on: etcd-leader, from: other-masters, direction: out }
   - expect: { not: { etcd: healthy }, within: 30s }
   - hold: 20s
+  - expect: { cluster: working, within: 2m }
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }
   # This member can still open connections to the others, so it may stay healthy.

@@ -5,7 +5,9 @@ description: |
 
   A failure means that the cluster depends on a single etcd member: clients lost the API for too long, or the member
   did not catch up. Upgrading or defragmenting etcd member by member will then cause outages.
-topology: stacked-3
+# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
+# master without etcd. To see that, add `--topology stacked-3`.
+topology: stacked-3-readyz
 always:
   - api: { outage-below: 15s }
   - writes: { none-lost: true }
@@ -18,7 +20,7 @@ steps:
   - expect: { etcd: healthy, within: 1m }
   - stop-service: { service: etcd, on: not-etcd-leader }
   - hold: 30s
-  - expect: { cluster: working, within: 2m }
+  - expect: { cluster: working, within: 1m }
   - restore: chosen
   - expect: { etcd: healthy, within: 2m }
   - expect: { nodes: ready, within: 2m }

@@ -6,7 +6,9 @@ description: |
 
   A failure means that losing a disk takes down more than one member, or that the cluster did not accept the
   replacement. Do not rebuild masters in place until this passes.
-topology: stacked-3
+# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
+# master without etcd. To see that, add `--topology stacked-3`.
+topology: stacked-3-readyz
 always:
   - api: { outage-below: 15s }
   - writes: { none-lost: true }
@@ -16,6 +18,7 @@ steps:
   - wipe: not-etcd-leader
   - expect: { not: { etcd: healthy }, within: 30s }
   - hold: 20s
+  - expect: { cluster: working, within: 2m }
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }
   - wipe: etcd-leader

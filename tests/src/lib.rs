@@ -655,16 +655,19 @@ impl Finished {
         self
     }
 
-    /// Asserts that the report names this as the likely cause.
+    /// What the failure followed, and its diagnosis.
+    pub fn cause(&self) -> String {
+        let failure = self.summary().failure.unwrap();
+        let diagnosis = failure.diagnosis.lines().into_iter().map(|(_, text)| text);
+        Vec::from_iter(failure.after.into_iter().chain(diagnosis)).join("\n")
+    }
+
+    /// Asserts that [`Self::cause`] has this text.
     pub fn assert_cause(&self, text: &str) {
-        let cause = self
-            .summary()
-            .failure
-            .and_then(|failure| failure.cause)
-            .unwrap_or_default();
         assert!(
-            cause.contains(text),
-            "the cause is not `{text}` but `{cause}`{}",
+            self.cause().contains(text),
+            "`{text}` is not the cause: {}\n{}",
+            self.cause(),
             self.details()
         );
     }

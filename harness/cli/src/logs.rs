@@ -9,7 +9,7 @@ use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_reports::report::Summary;
-use quorate_reports::report::logs::{Around, read, window};
+use quorate_reports::report::logs::{Around, read, read_all, window};
 use quorate_syntax::duration::parse_duration;
 
 use crate::{Exit, which};
@@ -19,8 +19,14 @@ use crate::{Exit, which};
 /// Merges the journal of the machine, the logs of its pods, and the events of the run by time.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Machine, such as master2
-    machine: String,
+    /// Machine, such as master2 [default: all, around the moment of the failure]
+    machine: Option<String>,
+    /// Show only the units and pods that have this in their names, such as kubelet
+    #[arg(long, value_name = "NAME")]
+    program: Option<String>,
+    /// Show only errors and warnings
+    #[arg(long)]
+    errors: bool,
     /// Run: its id or the beginning of it, `last`, the name of its scenario, its folder, or its
     /// events.jsonl
     #[arg(long, value_name = "RUN", default_value = "last")]
@@ -29,18 +35,22 @@ pub(crate) struct Args {
     /// such as 81.2s [default: where the failure probably began]
     #[arg(long, value_name = "STEP")]
     around: Option<Around>,
-    /// Show this much time before and after it
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
-    margin: Duration,
+    /// Show this much time before and after it [default: 2s, or 10s with a filter]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    margin: Option<Duration>,
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
     let folder = which::find(&args.run)?;
     let log = log::read(&folder.join(EVENTS))?;
     let failure = || {
-        Summary::of(&log.events)
-            .failure
-            .map(|failure| Around::At(failure.logs_from))
+        Summary::of(&log.events).failure.map(|failure| {
+            Around::At(if args.machine.is_some() {
+                failure.logs_from
+            } else {
+                failure.at
+            })
+        })
     };
     let around = args.around.or_else(failure).ok_or_else(|| {
         Problem::new(
@@ -48,8 +58,27 @@ pub(crate) fn run(args: &Args) -> Exit {
             "name a step, for example with `--around 4`",
         )
     })?;
-    let window = window(&log, around, args.margin.as_secs_f64())?;
-    let lines = read(&log, &folder, &args.machine, &window)?;
+    let usual = if args.errors || args.program.is_some() {
+        10.0
+    } else {
+        2.0
+    };
+    let window = window(
+        &log,
+        around,
+        args.margin.map_or(usual, |it| it.as_secs_f64()),
+    )?;
+    let mut lines = match &args.machine {
+        Some(machine) => read(&log, &folder, machine, &window)?,
+        None => read_all(&log, &folder, &window)?,
+    };
+    lines.retain(|it| {
+        (!args.errors || it.is_error())
+            && args
+                .program
+                .as_ref()
+                .is_none_or(|name| it.source.contains(name))
+    });
     let mut out = output::stdout();
     if lines.is_empty() {
         writeln!(

@@ -120,7 +120,10 @@ impl Engine<'_> {
         }
         let own = self.choosing_step(step, target);
         let faults = self.faults_in_pods.borrow();
-        let verbs = faults.iter().map(|(_, verb)| verb.clone());
+        let verbs = faults
+            .iter()
+            .filter(|(choice, _)| choice.is_some())
+            .map(|(_, verb)| verb.clone());
         verbs
             .filter(|verb| !faults.contains(&(own, verb.clone())))
             .collect()

@@ -42,6 +42,7 @@ use failure::{Failure, Result, broken, end, unseen};
 use invariants::Watched;
 pub use monitor::Monitor;
 use monitor::Tracked;
+use quorate_diagnosis::Diagnosis;
 use quorate_model::event::{EventKind, Marked, NO_LINE, Phase};
 use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
@@ -64,6 +65,9 @@ use crate::scenario::{Action, Scenario, Step, StepSource};
 
 /// How long a step whose time is up waits for requests that are under way.
 const PENDING_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// When the health check after the steps has waited this long, it says what is broken.
+const DIAGNOSE_AFTER: Duration = Duration::from_secs(60);
 
 /// A scenario and the cluster that it runs on.
 pub struct Engine<'a> {
@@ -340,6 +344,13 @@ impl<'a> Engine<'a> {
         ended.map_err(|failure| failure.map(|reason| format!("{heading}: {reason}")))
     }
 
+    /// Says what is broken now.
+    async fn diagnose(&self) -> Diagnosis {
+        let at = self.recorder.now();
+        self.world.record_snapshot().await;
+        quorate_diagnosis::diagnose(&self.monitor.history(), None, at)
+    }
+
     /// Repeats the gate after the last step, unless a fault is active.
     async fn gate_again(&self) -> Result<()> {
         let active: Vec<String> = {
@@ -350,7 +361,22 @@ impl<'a> Engine<'a> {
                 .collect()
         };
         if active.is_empty() {
-            return gate::pass(self, Phase::Scenario).await;
+            let explain = async {
+                tokio::time::sleep(DIAGNOSE_AFTER * slowness()).await;
+                for finding in self.diagnose().await.findings {
+                    let seen = finding.seen.join("; ");
+                    self.recorder.notice(format!(
+                        "while the health check waits: {} ({seen})",
+                        finding.because
+                    ));
+                }
+                std::future::pending().await
+            };
+            return tokio::select! {
+                biased;
+                checked = gate::pass(self, Phase::Scenario) => checked,
+                never = explain => never,
+            };
         }
         let active = active.join(", ");
         self.recorder.notice(format!(

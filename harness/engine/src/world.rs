@@ -45,6 +45,9 @@ pub trait World {
     /// Reverts all faults on these machines, and says which of them had already ended.
     async fn revert(&self, on: &[MachineName]) -> Ended;
 
+    /// Records the state of the cluster for a diagnosis.
+    async fn record_snapshot(&self);
+
     /// Looks for the cause of a failure, and then reverts all faults.
     async fn wind_down(&self, ended: &Result<()>);
 

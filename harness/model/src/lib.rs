@@ -20,6 +20,7 @@ pub mod problem;
 pub mod record;
 pub mod secret;
 pub mod slowness;
+pub mod snapshot;
 pub mod source;
 pub mod text;
 

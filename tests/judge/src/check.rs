@@ -119,7 +119,7 @@ impl Question<'_> {
                     .for_each(|it| it.value = it.value.map(|value| !value));
                 return Some(answers);
             }
-            ("api", "balanced") | ("writes", "present") => return None,
+            ("api", "balanced") | ("writes", "present") | ("cluster", _) => return None,
             ("api", _) if !check["on"].is_null() => (self.states(key, check)?, false),
             ("api" | "writes" | "http" | "tcp" | "lookup", _) => (self.requests(key, check)?, true),
             ("certificates" | "controllers" | "dns" | "object" | "command" | "pods", _) => {
@@ -207,7 +207,9 @@ impl Question<'_> {
         }
         let mut fresh = ended.iter().filter(|it| self.is_fresh(it));
         match word {
-            "stopped" if fresh.clone().any(|it| it.ok) => Some(false),
+            "stopped" if latest.ok => self.is_fresh(latest).then_some(false),
+            // It takes a while after the last acknowledgement, and requests overlap.
+            "stopped" if fresh.clone().any(|it| it.ok) => None,
             "stopped" => (now - fresh.next()?.time.end > 2.5 && recent.iter().all(|it| !it.ok))
                 .then_some(true),
             "unreachable" if latest.ok => self.is_fresh(latest).then_some(false),

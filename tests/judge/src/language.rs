@@ -39,7 +39,7 @@ pub const CLIENT_KEYS: [&str; 8] = [
 ];
 
 /// All checks, with the words that they take. `pods` is last, because others have such a key too.
-pub const CHECKS: [(&str, &[&str]); 20] = [
+pub const CHECKS: [(&str, &[&str]); 21] = [
     ("not", &[]),
     ("api", &["reachable", "unreachable", "balanced"]),
     ("writes", &["acknowledged", "stopped", "present"]),
@@ -55,6 +55,7 @@ pub const CHECKS: [(&str, &[&str]); 20] = [
     ("virtual-address", &["held"]),
     ("lease", &[]),
     ("certificates", &["valid"]),
+    ("cluster", &["working"]),
     ("controllers", &["working"]),
     ("dns", &["resolves"]),
     ("object", &[]),

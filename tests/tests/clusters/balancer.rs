@@ -102,7 +102,7 @@ fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason(bench: Bench) 
     let run = run(&bench, "unwatched.yaml");
     run.assert(Verdict::Failed).assert_clean(&bench);
     run.assert_cause("stop-service haproxy");
-    let reason = "kept the virtual address, because keepalived does not watch the balancer";
+    let reason = "has no `track_script`";
     assert!(run.output.contains(reason), "{}", run.details());
 }
 
@@ -123,7 +123,7 @@ fn a_script_that_needs_another_host_breaks_the_run(bench: Bench) {
 fn keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server(bench: Bench) {
     let run = run(&bench, "keepalived-alone.yaml");
     run.assert(Verdict::Failed).assert_clean(&bench);
-    let reason = "kept the virtual address, because keepalived does not watch the API server";
+    let reason = "has no `track_script`";
     assert!(run.output.contains(reason), "{}", run.details());
 }
 

@@ -113,7 +113,7 @@ fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept(bench: Bench
         .assert_reason(&["initialize the cluster"])
         .assert_clean(&bench);
     let error = "flag provided but not defined: -no-such-flag";
-    let cause = run.summary().failure.unwrap().cause.unwrap_or_default();
+    let cause = run.cause();
     assert!(
         cause.starts_with("master1: etcd exited with 2") && cause.contains(error),
         "{cause}{}",

@@ -28,6 +28,7 @@ mod reasons;
 mod sandbox;
 mod secrets;
 mod series;
+mod sick;
 mod workload;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -58,6 +59,7 @@ fn main() {
         sandbox::cases(),
         secrets::cases(),
         series::cases(),
+        sick::cases(),
         workload::cases(),
     ];
     let mut trials = Vec::from_iter(modules.into_iter().flatten());

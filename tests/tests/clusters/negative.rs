@@ -349,11 +349,8 @@ fn pods_count_again_when_their_machine_is_back(bench: Bench) {
 }
 
 fn a_statefulset_that_does_not_replace_a_pod_is_explained(bench: Bench) {
-    let reason = [
-        "step 4",
-        "Kubernetes replaces pods of a StatefulSet only when their node is back",
-    ];
-    let run = assert_fails(&bench, "database-on-a-dead-worker.yaml", &reason);
+    let run = assert_fails(&bench, "database-on-a-dead-worker.yaml", &["step 4"]);
+    run.assert_cause("a StatefulSet must never run a pod twice");
     let log = std::fs::read_to_string(run.folder().join("logs/finally-1.log")).unwrap();
     assert!(log.contains("cleaned up"), "{log}");
 }

@@ -79,7 +79,11 @@ fn two_upgrades_at_once_cost_etcd_its_quorum(bench: Bench) {
     run.assert(Verdict::Failed)
         .assert_reason(&["the API did not answer"])
         .assert_clean(&bench);
-    for cause in ["etcd on master2", "etcd on master3", "a quorum needs 2"] {
+    for cause in [
+        "etcd on master2",
+        "etcd on master3",
+        "it needs 2 of its 3 members",
+    ] {
         run.assert_cause(cause);
     }
 }

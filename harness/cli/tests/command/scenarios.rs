@@ -11,9 +11,8 @@ use tempfile::TempDir;
 use crate::common;
 
 /// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
-const NOT_PORTABLE: [&str; 10] = [
+const NOT_PORTABLE: [&str; 9] = [
     "balancers-on-masters",
-    "external-etcd",
     "failed-upgrade",
     "kill-master2",
     "local-balancers",
@@ -67,8 +66,9 @@ fn the_list_has_every_scenario_and_its_question() {
         }
     }
     assert!(
-        listed
-            .contains("* kill-one-master         3 min  Does the API survive when a master dies?"),
+        listed.contains(
+            "* kill-each-master        7 min  Does the cluster survive the loss of any one master?"
+        ),
         "{listed}"
     );
 }

@@ -8,7 +8,7 @@ use quorate_syntax::{Node, Rendering, flow};
 use crate::scenario::parse_line;
 
 /// The words that are not steps.
-pub const COMMANDS: [&str; 5] = ["continue", "help", "quit", "retry", "save"];
+pub const COMMANDS: [&str; 6] = ["continue", "help", "quit", "retry", "save", "why"];
 /// The keys that add a client which sends requests.
 pub const PROBES: [&str; 4] = ["api", "http", "lookup", "tcp"];
 
@@ -17,6 +17,8 @@ pub(super) enum Command {
     Nothing,
     Help,
     Quit,
+    /// Says what is broken now.
+    Why,
     Save(PathBuf),
     /// Takes a step of the file again: the one with this number, or else the latest one.
     Retry(Option<usize>),
@@ -39,6 +41,7 @@ impl Command {
             _ if line.is_empty() || line.starts_with('#') => Self::Nothing,
             ("help" | "?", _) => Self::Help,
             ("quit" | "exit", "") => Self::Quit,
+            ("why", "") => Self::Why,
             ("continue", "") => Self::Continue,
             ("save", "") => return Err(error("`save` needs a file", "write `save my-test.yaml`")),
             ("save", file) => Self::Save(path(file)),

@@ -178,6 +178,11 @@ impl<'a> Session<'a> {
             Command::Nothing => {}
             Command::Help => self.console.say(include_str!("help.txt").trim_end()),
             Command::Quit => self.is_over = true,
+            Command::Why => {
+                for (label, text) in self.engine.diagnose().await.lines() {
+                    self.console.say(&format!("{label:<12} {text}"));
+                }
+            }
             Command::Save(path) => self.save(&path)?,
             Command::Retry(number) => self.retry(number).await?,
             Command::Continue => self.go_on().await?,

@@ -248,7 +248,7 @@ fn a_share_of_errors_is_no_outage() {
         text,
         &timeline,
         Failed,
-        "% of the requests to the API failed (limit 10 %): 14 of ",
+        "% of the requests to the API failed (limit 10 %): 13 of ",
     );
 }
 

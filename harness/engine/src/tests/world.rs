@@ -974,6 +974,8 @@ impl World for Script<'_> {
         }
     }
 
+    async fn record_snapshot(&self) {}
+
     async fn wind_down(&self, _: &Result<()>) {
         self.faults.take();
     }

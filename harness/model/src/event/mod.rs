@@ -18,6 +18,7 @@ use serde_json::Value as Json;
 
 use crate::comparison::Comparison;
 use crate::named::named;
+use crate::snapshot::Snapshot;
 use crate::{Adaptation, Doubt, Judgement, MachineName, Part, Service, State, Verb};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
@@ -629,6 +630,13 @@ pub enum EventKind {
         /// The output that proves it.
         proof: String,
     },
+    /// The latest fault on a machine acts only on some of its pods.
+    PodsHit {
+        /// The name of the machine.
+        machine: String,
+        /// The names of the pods, as in [`Pod`].
+        pods: Vec<String>,
+    },
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {
         /// The machines that it ran on.
@@ -874,6 +882,10 @@ pub enum EventKind {
         /// What happened to it.
         message: String,
     },
+    /// The settings and units of the machines were read before the first fault.
+    FirstSnapshot(Box<Snapshot>),
+    /// The state of the cluster was read for a diagnosis.
+    Snapshot(Box<Snapshot>),
     /// A program crashed on a machine.
     Crash(Crash),
     /// Kubernetes reported a problem: an event of the type `Warning`.

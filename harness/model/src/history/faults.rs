@@ -13,6 +13,8 @@ pub struct ActiveFault {
     pub verb: Verb,
     /// The machine that it acts on.
     pub machine: String,
+    /// The pods that it acts on, if it spares the rest of the machine.
+    pub pods: Vec<String>,
     /// When it began.
     pub begun: f64,
     /// When its effect was confirmed.
@@ -54,6 +56,24 @@ impl History {
             .filter(|it| it.machine == machine && (it.verb.halts() || it.verb.powers_off()))
             .map(ActiveFault::period)
             .collect()
+    }
+
+    /// Whether faults of the network kept a machine from all of these others at a time of the run.
+    /// False if there are none.
+    pub fn is_separated<'a>(
+        &self,
+        machine: &Machine,
+        others: impl IntoIterator<Item = &'a Machine>,
+        at: f64,
+    ) -> bool {
+        let active = self.injected().filter(|it| it.period().contains(&at));
+        let mut others = others.into_iter().peekable();
+        others.peek().is_some()
+            && others.all(|other| {
+                active
+                    .clone()
+                    .any(|it| it.separates(machine, other) || it.separates(other, machine))
+            })
     }
 
     /// When nobody could reach a machine, because it was off or unplugged.
@@ -144,6 +164,7 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
     faults.push(ActiveFault {
         verb,
         machine,
+        pods: Vec::new(),
         begun: event.began(),
         confirmed: event.at,
         proof,

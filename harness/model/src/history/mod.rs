@@ -12,6 +12,7 @@ mod primaries;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
+use std::sync::Arc;
 
 pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
 pub use faults::ActiveFault;
@@ -27,6 +28,7 @@ use crate::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StaleRead, StreamState,
     Test, WritesAudit,
 };
+use crate::snapshot::Snapshot;
 use crate::{App, Doubt, Judgement, Part, Peers, State, Verb};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
@@ -43,12 +45,16 @@ pub struct History {
     pub nodes: BTreeMap<String, NodeStatus>,
     /// Existing pods by name.
     pub pods: BTreeMap<String, Pod>,
-    /// When each of them became ready, or stopped being ready.
-    readiness: BTreeMap<String, Vec<(f64, bool)>>,
+    /// Each pod as it was whenever it became ready, stopped being ready, or was deleted.
+    readiness: BTreeMap<String, Vec<(f64, Pod)>>,
     /// What each `object` check has read, by its words.
     pub objects: BTreeMap<String, ObjectReadings>,
     /// The acknowledged first writes of new clients, by application.
     first_writes: BTreeMap<String, Vec<Request>>,
+    /// The state before the first fault.
+    pub first_snapshot: Arc<Snapshot>,
+    /// The state that was last read for a diagnosis.
+    pub snapshot: Arc<Snapshot>,
     /// The containers that have ended.
     pub exits: Vec<ContainerExit>,
     /// The names of all DaemonSets.
@@ -57,6 +63,8 @@ pub struct History {
     pub etcd: BTreeMap<String, Seen<Etcd>>,
     /// The machine of each etcd member, by its id.
     pub members: BTreeMap<String, String>,
+    /// How many members etcd last listed. Without a quorum, it lists none.
+    pub etcd_size: Option<usize>,
     /// The latest known term of each etcd member, by its machine.
     terms: BTreeMap<String, u64>,
     /// Elections of etcd leaders, oldest first. The first one took place before the run began to
@@ -478,6 +486,13 @@ impl History {
                     .or_default()
                     .extend(Request::of(event, &self.stalls));
             }
+            EventKind::FirstSnapshot(snapshot) => self.first_snapshot = snapshot.clone().into(),
+            EventKind::Snapshot(snapshot) => self.snapshot = snapshot.clone().into(),
+            EventKind::PodsHit { machine, pods } => {
+                if let Some(fault) = self.faults.iter_mut().rfind(|it| it.machine == *machine) {
+                    fault.pods.clone_from(pods);
+                }
+            }
             EventKind::StaleRead(read) => self.stale_reads.push(Seen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {
                 self.audits
@@ -675,6 +690,7 @@ impl History {
     }
 
     fn etcd(&mut self, at: f64, etcd: &Etcd) {
+        self.etcd_size = etcd.members.or(self.etcd_size);
         self.members.extend(
             etcd.member
                 .iter()

@@ -42,26 +42,37 @@ impl History {
         }
     }
 
-    /// Whether the API reported an existing pod as ready at this time of the run.
-    pub fn was_ready(&self, pod: &str, at: f64) -> bool {
-        let mut turns = self.readiness.get(pod).into_iter().flatten();
-        turns
-            .rfind(|(since, _)| *since <= at)
-            .is_some_and(|(_, ready)| *ready)
+    /// The pods that the API reported as ready at this time of the run.
+    pub fn ready_pods_at(&self, at: f64) -> impl Iterator<Item = &Pod> {
+        let then = self
+            .readiness
+            .values()
+            .filter_map(move |turns| turns.iter().rfind(|(since, _)| *since <= at));
+        then.map(|(_, pod)| pod).filter(|it| is_ready(it))
+    }
+
+    /// The pods that were deleted, each with the time of the run at which that was reported.
+    pub fn deleted_pods(&self) -> impl Iterator<Item = &(f64, Pod)> {
+        self.readiness
+            .values()
+            .flatten()
+            .filter(|(_, pod)| pod.is_gone())
     }
 
     pub(super) fn pod(&mut self, at: f64, pod: &Pod) {
-        if pod.is_gone() {
-            self.pods.remove(&pod.pod);
-            self.readiness.remove(&pod.pod);
-            return;
-        }
-        let before = self.pods.insert(pod.pod.clone(), pod.clone());
-        if before.is_some_and(|it| it.ready) != pod.ready {
+        let before = match pod.is_gone() {
+            true => self.pods.remove(&pod.pod),
+            false => self.pods.insert(pod.pod.clone(), pod.clone()),
+        };
+        if pod.is_gone() || before.as_ref().is_some_and(is_ready) != is_ready(pod) {
             self.readiness
                 .entry(pod.pod.clone())
                 .or_default()
-                .push((at, pod.ready));
+                .push((at, pod.clone()));
         }
     }
+}
+
+fn is_ready(pod: &Pod) -> bool {
+    pod.ready && pod.is_live() && !pod.is_gone()
 }

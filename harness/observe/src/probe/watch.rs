@@ -195,7 +195,7 @@ impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = EventKind>> WatchedOb
 }
 
 /// Two namespaces can have objects of the same name.
-fn key(object: &impl ResourceExt) -> String {
+pub fn key(object: &impl ResourceExt) -> String {
     qualified(object, &object.name_any())
 }
 
@@ -366,7 +366,7 @@ fn last_start(pod: &Pod) -> Option<jiff::Timestamp> {
 }
 
 /// The application of a pod, unless the pod is meant to end or is a static pod.
-fn owner(pod: &Pod) -> Option<String> {
+pub fn owner(pod: &Pod) -> Option<String> {
     if let Some((kind, name)) = workload(pod) {
         return Some(kind.map_or_else(|| name.clone(), |kind| kind.owner(&name)));
     }

@@ -1,12 +1,10 @@
-//! The likely cause of a failure. A cause is named only if the events support it: a wrong one sends
+//! The fault, the restart or the crash that a failure followed. It is named only if the events support it: a wrong one sends
 //! the reader the wrong way.
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use quorate_model::Service;
-use quorate_model::event::{Crash, Event, EventKind, Verdict, names};
-use quorate_model::history::History;
+use quorate_model::event::{Crash, Event, EventKind, Verdict};
 
 use super::span::Fault;
 use super::summary::Summary;
@@ -39,7 +37,7 @@ pub(super) struct Symptom<'a> {
     pub(super) text: &'a str,
 }
 
-/// The likely cause of a failure.
+/// What a failure followed.
 pub(super) enum Cause<'a> {
     Crash(Crashed<'a>),
     /// Faults or restarts, in words.
@@ -79,7 +77,7 @@ impl Crashed<'_> {
 }
 
 impl<'a> Symptom<'a> {
-    /// The likely cause, if the events support one.
+    /// What the failure followed, if the events show that.
     pub(super) fn cause(&self) -> Option<Cause<'a>> {
         let crash = || {
             self.crashes()
@@ -218,42 +216,7 @@ impl<'a> Symptom<'a> {
         let active = self.active();
         let steps = active.chunk_by(|one, other| one.step == other.step);
         let steps: Vec<String> = steps.map(|faults| self.describe(faults)).collect();
-        (!steps.is_empty()).then(|| steps.join("; ") + &self.quorum() + &self.kept_address())
-    }
-
-    fn balancer_setting(&self, name: &str) -> Option<&str> {
-        self.events.iter().find_map(|event| match &event.what {
-            EventKind::Settings { settings } => {
-                Some(settings.get(&format!("load-balancer.{name}"))?.as_str())
-            }
-            _ => None,
-        })
-    }
-
-    /// Says if the virtual address stayed on a machine where the service behind it was stopped.
-    fn kept_address(&self) -> String {
-        let (server, services) = match self.balancer_setting(names::KEEPALIVED_ALONE) {
-            Some(_) => ("API server", &[Service::KubeApiserver][..]),
-            None => ("balancer", &[Service::Haproxy, Service::Nginx][..]),
-        };
-        let history = History::of(self.events.iter().filter(|event| event.at <= self.at));
-        let kept = history.addressed.iter().find(|(machine, held)| {
-            let mut faults = history.active_faults(machine);
-            ***held && faults.any(|it| it.verb.service().is_some_and(|it| services.contains(&it)))
-        });
-        let Some((machine, _)) = kept else {
-            return String::new();
-        };
-        let why = match self.balancer_setting(names::KEEPALIVED_TRACKS) {
-            Some(names::NOTHING) => {
-                format!(
-                    ", because keepalived does not watch the {server}: it has no `track_script`"
-                )
-            }
-            Some(scripts) => format!(", although keepalived tracks {scripts}"),
-            None => String::new(),
-        };
-        format!(": {machine} kept the virtual address{why}")
+        (!steps.is_empty()).then(|| steps.join("; "))
     }
 
     /// The latest fault that has ended, if the trouble began with it, or else if the failure is
@@ -319,13 +282,7 @@ impl<'a> Symptom<'a> {
                     .map(ToString::to_string)
                     .collect::<Vec<_>>()
                     .join(" and ");
-                (!names.is_empty()).then(|| {
-                    format!(
-                        "restart of {names} (step {}){}",
-                        step.step + 1,
-                        self.quorum()
-                    )
-                })
+                (!names.is_empty()).then(|| format!("restart of {names} (step {})", step.step + 1))
             })
     }
 
@@ -347,22 +304,6 @@ impl<'a> Symptom<'a> {
             "{title} (step {}, {state} {since:.1} s)",
             fault.step.unwrap_or_default() + 1
         )
-    }
-
-    /// Says if too few etcd members answered for a quorum.
-    fn quorum(&self) -> String {
-        let members = History::of(self.events.iter().filter(|event| event.at <= self.at)).etcd;
-        let all = members.len();
-        let answer = members
-            .values()
-            .filter(|member| member.member.is_some())
-            .count();
-        let needed = all / 2 + 1;
-        if all == 0 || answer >= needed {
-            String::new()
-        } else {
-            format!(": {answer} of {all} etcd members answered, and a quorum needs {needed}")
-        }
     }
 }
 

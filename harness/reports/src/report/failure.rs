@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::slice;
 
+use quorate_diagnosis::{Diagnosis, Finding, MOST_FINDINGS, diagnose};
 use quorate_model::event::{
     CHECK_SETTINGS, Event, EventKind, FileRole, NO_LINE, Phase, Verdict, rounded,
 };
+use quorate_model::history::History;
 use quorate_model::{Adaptation, paths};
 
 use super::cause::{Cause, Symptom, machines_in};
@@ -19,6 +21,8 @@ use super::{clients, regression};
 
 /// How many problems that Kubernetes reported are shown.
 const WARNINGS: usize = 5;
+/// How many stopped nodes and applications are shown.
+const STOPS: usize = 8;
 /// kubelet reports these whenever its machine starts, so they explain nothing.
 const ROUTINE_WARNINGS: [&str; 2] = ["CgroupV1", "InvalidDiskCapacity"];
 
@@ -58,11 +62,26 @@ impl Failure {
             machines,
             text: &format!("{expected} {instead}"),
         };
-        let (cause, crashed) = match symptom.cause() {
-            Some(Cause::Crash(crashed)) => (Some(crashed.crash.to_string()), Some(crashed)),
+        let (after, crashed) = match symptom.cause() {
+            Some(Cause::Crash(crashed)) => (None, Some(crashed)),
             Some(Cause::Steps(steps)) => (Some(steps), None),
             None => (None, None),
         };
+        let mut diagnosis = match summary.verdict {
+            Verdict::Failed => diagnose(
+                &history_before_revert(events, at),
+                Some(&format!("{expected}\n{instead}")),
+                at,
+            ),
+            _ => Diagnosis::default(),
+        };
+        if let Some(crashed) = crashed {
+            diagnosis
+                .findings
+                .insert(0, Finding::new(crashed.crash.to_string()));
+            diagnosis.findings.truncate(MOST_FINDINGS);
+            diagnosis.new_errors.clear();
+        }
         // An outage begins before it exceeds its limit.
         let since = begun.or_else(|| last_change(summary, at));
         let from = since.or(span.map(|span| span.start)).unwrap_or(at);
@@ -71,7 +90,8 @@ impl Failure {
         Some(Self {
             at,
             step,
-            cause,
+            after,
+            diagnosis,
             crashes: symptom.other_crashes(crashed.map(|it| it.crash)),
             warnings: warnings(&symptom, from),
             machine: crashed
@@ -86,10 +106,28 @@ impl Failure {
         })
     }
 
+    /// Whether the diagnosis has a finding.
+    pub fn has_cause(&self) -> bool {
+        !self.diagnosis.findings.is_empty()
+    }
+
     /// Whether the cluster itself explains why the scenario has not started.
     fn is_explained_before_the_steps(&self) -> bool {
-        self.step.is_none() && (self.cause.is_some() || !self.warnings.is_empty())
+        self.step.is_none() && (self.has_cause() || !self.warnings.is_empty())
     }
+}
+
+/// The history up to a failure, with the state that was read after it.
+fn history_before_revert(events: &[Event], failed: f64) -> History {
+    let snapshot = events
+        .iter()
+        .find(|it| it.at > failed && matches!(it.what, EventKind::Snapshot(_)));
+    History::of(
+        events
+            .iter()
+            .take_while(|it| it.at <= failed)
+            .chain(snapshot),
+    )
 }
 
 /// The invariant that has failed the run, if one has. The cluster may only have hidden its evidence.
@@ -150,9 +188,32 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
         };
         add(expected, slice::from_ref(&failure.expected));
         add(instead, slice::from_ref(&failure.instead));
-        add("likely cause", failure.cause.as_slice());
-        add("crashing", &failure.crashes);
-        add("Kubernetes", &failure.warnings);
+        add("after", failure.after.as_slice());
+        if summary.verdict == Verdict::Failed || failure.has_cause() {
+            for (label, text) in failure.diagnosis.lines() {
+                add(label, &[text]);
+            }
+        }
+        // Beside a remedy, these would only be its consequences.
+        if failure
+            .diagnosis
+            .findings
+            .iter()
+            .all(|it| it.change.is_none())
+        {
+            add("crashing", &failure.crashes);
+            add("Kubernetes", &failure.warnings);
+        }
+    }
+    add(
+        "stopped",
+        &Vec::from_iter(summary.stops.iter().take(STOPS).map(ToString::to_string)),
+    );
+    if let more @ 1.. = summary.stops.len().saturating_sub(STOPS) {
+        add(
+            "stopped",
+            &[format!("{more} more, for a shorter time: see report.json")],
+        );
     }
     if summary.steps.iter().any(|step| step.start.is_some()) {
         for always in &summary.always {
@@ -209,7 +270,7 @@ fn commands(
     let first = match (summary.verdict, &failure.machine) {
         (verdict, Some(machine))
             if verdict == Verdict::Failed
-                || failure.cause.is_some()
+                || failure.has_cause()
                 || !failure.warnings.is_empty() =>
         {
             // Only runs in the state folder can be named by their id.
@@ -218,12 +279,20 @@ fn commands(
             let id =
                 elsewhere.map_or_else(|| run.id.clone(), |folder| folder.display().to_string());
             let around = format!("{:.1}s", failure.logs_from);
-            Some((
-                "see logs",
-                command(&[
+            // The others say why they cannot do without a machine that has a fault.
+            let has_fault = summary.faults.iter().any(|it| {
+                !it.reverts
+                    && it.machine == *machine
+                    && it.over.is_none_or(|over| over > failure.at)
+            });
+            let words: &[&str] = if has_fault {
+                &["quorate", "logs", "--errors", "--run", &id]
+            } else {
+                &[
                     "quorate", "logs", machine, "--run", &id, "--around", &around,
-                ]),
-            ))
+                ]
+            };
+            Some(("see logs", command(words)))
         }
         (Verdict::Broken, _) if failure.expected == CHECK_SETTINGS => None,
         (Verdict::Broken, _) => Some(("check host", command(&["quorate", "doctor"]))),
@@ -640,7 +709,7 @@ mod tests {
         ] {
             let logs = &next_steps(&summary, evidence)[0].1;
             assert!(
-                logs.starts_with(&format!("quorate logs master2 --run {expected}")),
+                logs.starts_with(&format!("quorate logs --errors --run {expected}")),
                 "{logs}"
             );
         }

@@ -28,6 +28,13 @@ pub struct Line {
     pub text: String,
 }
 
+impl Line {
+    /// Whether it reports an error or a warning.
+    pub fn is_error(&self) -> bool {
+        quorate_diagnosis::logs::is_error(&self.text)
+    }
+}
+
 /// The moment to show.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Around {
@@ -120,6 +127,31 @@ pub fn read(
             _ => stream(file, None, &mut add),
         });
         read.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    }
+    lines.sort_by(|one, other| one.at.total_cmp(&other.at));
+    Ok(lines)
+}
+
+/// The same for all machines, without the events of the run. Each source begins with its machine.
+pub fn read_all(
+    log: &Log,
+    folder: &Path,
+    window: &RangeInclusive<f64>,
+) -> Result<Vec<Line>, String> {
+    let machines = folder.join("machines");
+    let mut lines = Vec::new();
+    for entry in std::fs::read_dir(&machines)
+        .map_err(|_| no_logs(&machines, ""))?
+        .flatten()
+    {
+        let machine = entry.file_name().to_string_lossy().into_owned();
+        let own = read(log, folder, &machine, window)?
+            .into_iter()
+            .filter(|it| it.source != "quorate");
+        lines.extend(own.map(|it| Line {
+            source: format!("{machine} {}", it.source),
+            ..it
+        }));
     }
     lines.sort_by(|one, other| one.at.total_cmp(&other.at));
     Ok(lines)

@@ -14,7 +14,7 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
     let failure = summary
         .failure
         .as_ref()
-        .filter(|_| summary.verdict != Verdict::Interrupted)?;
+        .filter(|it| summary.verdict != Verdict::Interrupted && !it.has_cause())?;
     let step = summary
         .steps
         .iter()

@@ -45,6 +45,7 @@ impl Summary {
         summary.apps = apps(&history, from, to);
         summary.applications = applications(&history, from, to, summary.steps_ended());
         summary.observed = observed(&history, from, to, summary.steps_ended());
+        summary.stops = quorate_diagnosis::stops(events, &history, from..summary.steps_ended());
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
         let end = summary.run.ended.then_some(summary.run.seconds);

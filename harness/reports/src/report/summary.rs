@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use quorate_diagnosis::{Diagnosis, Stop};
 use quorate_model::Adaptation;
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
@@ -33,6 +34,9 @@ pub struct Summary {
     pub known_failure: Option<KnownFailure>,
     /// What else a reader should know.
     pub caveats: Vec<String>,
+    /// The nodes without a fault that became NotReady, and the applications that lost all their pods.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stops: Vec<Stop>,
     /// The provider of the machines.
     pub provider: Option<Provider>,
     /// The software that the cluster was made of.
@@ -83,8 +87,11 @@ pub struct Failure {
     pub expected: String,
     /// What happened instead.
     pub instead: String,
-    /// The likely cause, if the events support one.
-    pub cause: Option<String>,
+    /// The faults or restarts that it followed.
+    pub after: Option<String>,
+    /// Why it happened.
+    #[serde(default)]
+    pub diagnosis: Diagnosis,
     /// Other containers that kept crashing, with their last errors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub crashes: Vec<String>,

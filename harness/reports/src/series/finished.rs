@@ -35,7 +35,7 @@ impl Finished {
         Self {
             folder: folder.to_owned(),
             picture: Picture::of(&summary, &history),
-            signs: weakness::signs(events, &summary, &history),
+            signs: weakness::signs(&summary, &history),
             summary,
         }
     }

@@ -3,9 +3,10 @@
 //!
 //! What each change bought is from `docs/explanation/what-to-set.md` and `findings.md`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
-use quorate_model::event::{Event, Verdict};
+use quorate_model::event::Verdict;
 use quorate_model::history::{History, Outage, Request, between};
 use quorate_model::text::time;
 use quorate_model::{Role, Service};
@@ -38,7 +39,7 @@ pub enum Kind {
     BlindBalancer,
     /// All pods of the DNS run on one machine.
     DnsOnOneMachine,
-    /// All pods of a Deployment run on one machine.
+    /// All pods of an application run on one machine.
     PodsOnOneMachine,
     /// An application gets errors until Kubernetes notices a dead node.
     SlowToNotice,
@@ -97,8 +98,19 @@ pub(super) fn ranked<'a>(runs: impl Iterator<Item = (&'a Summary, &'a [Sign])>) 
     let mut all: Vec<_> = by_kind.into_iter().collect();
     for (_, signs) in &mut all {
         signs.sort_by(|one, other| other.1.cost.total_cmp(&one.1.cost));
-        let mut scenarios = BTreeSet::new();
-        signs.retain(|(summary, _)| scenarios.insert(&summary.run.scenario));
+        let mut scenarios = BTreeMap::new();
+        // One run stands for its scenario, with each application that it has seen stop.
+        signs.retain(
+            |(summary, sign)| match scenarios.entry(&summary.run.scenario) {
+                Entry::Vacant(entry) => {
+                    entry.insert(&summary.run.id);
+                    true
+                }
+                Entry::Occupied(run) => {
+                    sign.kind == Kind::PodsOnOneMachine && *run.get() == &summary.run.id
+                }
+            },
+        );
     }
     all.sort_by_key(|(kind, signs)| {
         let has_failed = signs.iter().any(|it| it.0.verdict == Verdict::Failed);
@@ -146,7 +158,7 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
         },
         Kind::Failure => weakness(
             "The cluster did not keep what a scenario demands",
-            "Quorate has no ready advice for this. Open the report of the run: it says what happened, and which logs to read.",
+            "Open the report of the run: it has the evidence, and says which logs to read.",
         ),
         Kind::BlindBalancer if setting("load-balancer.check").is_some_and(|it| it.starts_with('/')) => weakness(
             BLIND,
@@ -194,13 +206,13 @@ fn advice(kind: Kind, run: &Summary) -> Weakness {
 }
 
 /// The patterns in a run. One that did not get a verdict proves nothing.
-pub(super) fn signs(events: &[Event], summary: &Summary, history: &History) -> Vec<Sign> {
+pub(super) fn signs(summary: &Summary, history: &History) -> Vec<Sign> {
     if !matches!(summary.verdict, Verdict::Passed | Verdict::Failed) {
         return Vec::new();
     }
     let mut signs = lost_writes(summary);
     let mut is_explained = !signs.is_empty();
-    for incident in Incident::all(events, summary, history) {
+    for incident in Incident::all(summary, history) {
         signs.extend(incident.blind_balancer());
         signs.extend(incident.one_balancer());
         signs.extend(incident.slow_to_notice());
@@ -213,11 +225,25 @@ pub(super) fn signs(events: &[Event], summary: &Summary, history: &History) -> V
     if has_failed && !is_explained {
         signs.push(Sign {
             kind: Kind::Failure,
-            evidence: summary.why().to_owned(),
+            evidence: diagnosis(summary).unwrap_or_else(|| summary.why().to_owned()),
             cost: 0.0,
         });
     }
     signs
+}
+
+/// The findings of a failed run with their remedies, if it has any.
+fn diagnosis(summary: &Summary) -> Option<String> {
+    let failure = summary.failure.as_ref().filter(|it| it.has_cause())?;
+    let each = failure
+        .diagnosis
+        .findings
+        .iter()
+        .map(|it| match &it.change {
+            Some(change) => format!("{}. To fix it, {change}", it.because),
+            None => it.because.clone(),
+        });
+    Some(Vec::from_iter(each).join(". "))
 }
 
 fn lost_writes(summary: &Summary) -> Vec<Sign> {
@@ -239,7 +265,6 @@ fn lost_writes(summary: &Summary) -> Vec<Sign> {
 
 /// A fault while no other one was active, so that it alone explains what clients felt.
 struct Incident<'a> {
-    events: &'a [Event],
     summary: &'a Summary,
     history: &'a History,
     fault: &'a Fault,
@@ -248,7 +273,7 @@ struct Incident<'a> {
 }
 
 impl<'a> Incident<'a> {
-    fn all(events: &'a [Event], summary: &'a Summary, history: &'a History) -> Vec<Self> {
+    fn all(summary: &'a Summary, history: &'a History) -> Vec<Self> {
         let (_, end) = summary.measured_time();
         let injected = || summary.faults.iter().filter(|fault| !fault.reverts);
         let mut all = Vec::new();
@@ -261,7 +286,6 @@ impl<'a> Incident<'a> {
                 |it: &&Fault| it.begun < until && it.over.is_none_or(|over| over > fault.begun);
             if injected().filter(overlaps).count() == 1 {
                 all.push(Self {
-                    events,
                     summary,
                     history,
                     fault,
@@ -381,32 +405,17 @@ impl<'a> Incident<'a> {
         })
     }
 
-    /// Deployments that had all their ready pods on the dead machine, and none elsewhere later.
     fn pods_on_one_machine(&self) -> Vec<Sign> {
-        let machine = &self.fault.machine;
-        let mut faults = self.history.faults.iter();
-        let is_dead = faults.any(|it| it.begun == self.fault.begun && it.verb.halts());
-        if !is_dead || self.seconds() < 30.0 {
-            return Vec::new();
-        }
-        let owners = |at: f64, is_here: bool| -> BTreeSet<String> {
-            let then = History::of(self.events.iter().take_while(|event| event.at <= at));
-            let ready = then.pods.into_values().filter(|pod| pod.ready);
-            let placed = ready.filter(|pod| (pod.node.as_ref() == Some(machine)) == is_here);
-            placed.map(|pod| pod.owner).collect()
-        };
-        let elsewhere = &owners(self.fault.begun, false) | &owners(self.until, false);
-        let stranded = &owners(self.fault.begun, true) - &elsewhere;
-        let sign = |owner: &String| {
-            let name = owner.strip_prefix("deployment/")?;
-            let text = format!("{name} had no pod for {}", time(self.seconds()));
-            let kind = match owner.as_str() {
+        let stops = self.summary.stops.iter();
+        let stranded = stops.filter(|it| it.start == self.fault.begun && it.machine.is_some());
+        let each = stranded.map(|stop| {
+            let kind = match stop.name.as_str() {
                 DNS => Kind::DnsOnOneMachine,
                 _ => Kind::PodsOnOneMachine,
             };
-            Some(self.sign(kind, &text, self.seconds()))
-        };
-        stranded.iter().filter_map(sign).collect()
+            self.sign(kind, &stop.to_string(), stop.seconds)
+        });
+        each.collect()
     }
 }
 

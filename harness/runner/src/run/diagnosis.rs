@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use futures::future::{join, join_all, select_ok, try_join};
+use futures::future::{join_all, join3, select_ok, try_join};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::ListParams;
@@ -20,7 +20,7 @@ use super::testbed::Testbed;
 /// The time limit for asking the API. It is short, because the faults are still active.
 const API_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time limit for looking at a machine.
-const MACHINE_TIMEOUT: Duration = Duration::from_secs(40);
+const MACHINE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Records the warnings of Kubernetes, and crashes if the run has failed or is broken. What cannot
 /// be found out does not fail the run.
@@ -38,7 +38,13 @@ pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
             let error = record_crashes(testbed, name).await.err()?;
             Some(format!("cannot look for crashes on {name}: {error}"))
         });
-    let (gaps, ()) = join(join_all(machines), record_warnings(testbed)).await;
+    let state = async {
+        if !matches!(ended, Err(Failure::Broken(_))) {
+            Box::pin(super::snapshot::record(testbed)).await;
+        }
+    };
+    super::secrets::learn(testbed).await;
+    let (gaps, (), ()) = join3(join_all(machines), record_warnings(testbed), state).await;
     let gaps: Vec<String> = gaps.into_iter().flatten().collect();
     span.end(Verdict::Passed, (!gaps.is_empty()).then(|| gaps.join("; ")));
 }

@@ -123,25 +123,31 @@ async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error
     try_join(journal, pods).await.map(drop)
 }
 
-/// The patterns of the files to collect. Somebody's own cluster also has pods that are none of
-/// Quorate's business, and manifests whose secrets Quorate does not know.
+/// The patterns of the namespaces whose logs and objects become evidence. Somebody's own cluster also
+/// has pods that are none of Quorate's business.
+pub(super) fn visible_namespaces(testbed: &Testbed) -> BTreeSet<&str> {
+    if testbed.fleet.is_built() {
+        return BTreeSet::from(["*"]);
+    }
+    let objects = testbed
+        .workloads
+        .own
+        .iter()
+        .flat_map(|it| &it.manifest.objects);
+    let with_pods = objects.filter(|it| it.has_pods() || it.is_custom());
+    with_pods
+        .map(|it| it.namespace.as_str())
+        .chain(["kube-system", "quorate-*"])
+        .collect()
+}
+
+/// The patterns of the files to collect. Other people's manifests have secrets that Quorate does not know.
 fn pod_files(testbed: &Testbed) -> Vec<String> {
-    let mut namespaces = BTreeSet::new();
     let mut files = Vec::new();
     if testbed.fleet.is_built() {
-        namespaces.insert("*");
         files.extend(STATIC_PODS.map(|pod| format!("etc/kubernetes/manifests/{pod}.yaml")));
-    } else {
-        namespaces.extend(["kube-system", "quorate-*"]);
-        let objects = testbed
-            .workloads
-            .own
-            .iter()
-            .flat_map(|it| &it.manifest.objects);
-        let with_pods = objects.filter(|it| it.has_pods() || it.is_custom());
-        namespaces.extend(with_pods.map(|it| it.namespace.as_str()));
     }
-    for namespace in namespaces {
+    for namespace in visible_namespaces(testbed) {
         // The log before the current one has a time in its name.
         files.extend(
             ["*.log", "*.log.*[0-9]"].map(|log| format!("var/log/pods/{namespace}_*/*/{log}")),

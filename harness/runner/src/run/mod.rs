@@ -28,6 +28,7 @@ mod reuse;
 mod secrets;
 mod session;
 mod settings;
+mod snapshot;
 mod stages;
 pub mod standing;
 pub mod store;

@@ -57,7 +57,7 @@ pub(super) async fn report(testbed: &Testbed) {
     if refused.is_empty() {
         return;
     }
-    let pods = testbed.list::<Pod>().await.unwrap_or_default();
+    let pods = testbed.list::<Pod>("").await.unwrap_or_default();
     let mut by_sender: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (
         machine,

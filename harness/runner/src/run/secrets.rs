@@ -3,15 +3,12 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use quorate_model::secret;
+use quorate_observe::probe::NAMESPACE;
 
 use super::testbed::Testbed;
 
 /// These have only secrets that their shape gives away, or copies of other Secrets.
-const IGNORED_TYPES: [&str; 3] = [
-    "bootstrap.kubernetes.io/token",
-    "kubernetes.io/service-account-token",
-    "helm.sh/release.v1",
-];
+const IGNORED_TYPES: [&str; 2] = ["kubernetes.io/service-account-token", "helm.sh/release.v1"];
 
 /// Operators put these beside a password. Reports need them.
 const PUBLIC_KEYS: [&str; 5] = ["host", "port", "dbname", "user", "username"];
@@ -21,18 +18,14 @@ pub(super) async fn learn(testbed: &Testbed) -> bool {
     if !testbed.fleet.is_built() {
         return false;
     }
-    let Some(secrets) = testbed.list::<Secret>().await else {
+    let Some(secrets) = testbed
+        .list::<Secret>(&format!("metadata.namespace!={NAMESPACE}"))
+        .await
+    else {
         return false;
     };
-    for Secret {
-        type_,
-        data,
-        metadata,
-        ..
-    } in secrets
-    {
-        let is_load = metadata.namespace.as_deref() == Some(quorate_observe::probe::NAMESPACE);
-        if is_load || type_.is_some_and(|it| IGNORED_TYPES.contains(&it.as_str())) {
+    for Secret { type_, data, .. } in secrets {
+        if type_.is_some_and(|it| IGNORED_TYPES.contains(&it.as_str())) {
             continue;
         }
         for (key, value) in data.into_iter().flatten() {

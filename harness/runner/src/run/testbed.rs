@@ -78,13 +78,15 @@ impl Testbed {
         }
     }
 
-    /// All objects of a kind, even if the balancer is down or etcd has no quorum. In that case they
+    /// The objects of a kind that a field selector matches,
+    /// even if the balancer is down or etcd has no quorum. In that case they
     /// come from the cache of an API server, and may be out of date.
-    pub(super) async fn list<K>(&self) -> Option<Vec<K>>
+    pub(super) async fn list<K>(&self, fields: &str) -> Option<Vec<K>>
     where
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
     {
-        for parameters in [ListParams::default(), ListParams::default().match_any()] {
+        let current = ListParams::default().fields(fields);
+        for parameters in [current.clone(), current.match_any()] {
             let each = self.scenario.topology.masters().map(|master| {
                 Box::pin(async {
                     let client = self.access.directly(master.ip).await.map_err(drop)?;

@@ -27,7 +27,9 @@ use tokio_util::sync::CancellationToken;
 use super::clients::Applications;
 use super::testbed::Testbed;
 use super::workload::Inventory;
-use super::{admission, clients, diagnosis, inspect, pod_network, procedure, workload};
+use super::{
+    admission, clients, diagnosis, inspect, pod_network, procedure, secrets, snapshot, workload,
+};
 
 /// The time limit for one attempt of the command in `node-of`.
 const TARGET_COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
@@ -98,6 +100,9 @@ impl World for RealWorld<'_> {
 
     async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
         let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
+        if self.testbed.monitor.history().faults.is_empty() {
+            snapshot::record_first(self.testbed).await;
+        }
         let inject = async { faults.inject(verb, on).await.map_err(failure_of) };
         pod_network::verify(self.testbed, verb, on, inject).await
     }
@@ -118,6 +123,11 @@ impl World for RealWorld<'_> {
             .faults(None, &self.testbed.cancel)
             .end_all(|machine, _| on.contains(machine))
             .await
+    }
+
+    async fn record_snapshot(&self) {
+        secrets::learn(self.testbed).await;
+        Box::pin(snapshot::record(self.testbed)).await;
     }
 
     async fn wind_down(&self, ended: &Result<()>) {

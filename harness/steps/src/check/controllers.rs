@@ -142,6 +142,9 @@ async fn lacks(context: &TestContext<'_>, master: &Machine, service: &str) -> Op
 
 fn ignored(history: &History, stale: &[String]) -> String {
     let leader = match history.leaders.get(Service::KubeControllerManager.as_str()) {
+        Some(machine) if history.lost(machine).is_ongoing() => {
+            format!("no controller manager has taken over from {machine}")
+        }
         Some(machine) => format!(
             "the controller manager on {machine} holds the lease, but ignores a new Service"
         ),

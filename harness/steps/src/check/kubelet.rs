@@ -6,7 +6,7 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::LEASES;
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Obstacle, Role, Service, Topology};
+use quorate_model::{Doubt, Judgement, Machine, Obstacle, Role, Service, Topology};
 
 use super::evidence::is_older;
 use crate::fault::VerbExt;
@@ -105,9 +105,23 @@ pub(super) fn has_missed(
             && it.period().contains(&change)
             && it.verb.spec().disables.contains(&Service::Kubelet)
     });
-    let was_cut_off = history.cut_off(machine, topology).overlaps(change, change);
-    (was_not_ready || was_disabled || was_cut_off)
-        && node.renewals.last().is_none_or(|(at, _)| *at < change)
+    let was_cut_off = history.cut_off(machine, topology).overlaps(change, change)
+        || topology.nodes().any(|it| {
+            it.name.as_str() == machine && lacks_balancers(it, change, topology, history)
+        });
+    let last = node.renewals.last().map_or(0.0, |(at, _)| *at);
+    let was_silent = change - last > SILENT * period(topology) * f64::from(slowness());
+    (was_not_ready || was_disabled || was_cut_off || was_silent) && last < change
+}
+
+/// Whether a node was cut off from all machines that are only balancers, at this time of the run.
+pub(super) fn lacks_balancers(
+    node: &Machine,
+    at: f64,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    history.is_separated(node, topology.of_role(Role::Balancer), at)
 }
 
 /// Fails unless a kubelet has reported since this time of the run.

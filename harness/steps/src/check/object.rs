@@ -258,7 +258,12 @@ impl ObjectHas {
                 .machine
                 .as_ref()
                 .filter(|_| self.wanted.claims_life() == Some(true))?;
-            kubelet::has_missed(machine, *at, topology, history).then(|| {
+            // It may only have lost its label.
+            let exists = history
+                .pods
+                .get(&self.in_history(pod))
+                .is_some_and(|it| it.node == pod.machine);
+            (!exists && kubelet::has_missed(machine, *at, topology, history)).then(|| {
                 (
                     pod,
                     format!("{} (deleted, but still on {machine})", pod.name),
@@ -271,8 +276,60 @@ impl ObjectHas {
             .chain(still_running);
         at_most(
             most as usize,
-            all.map(|(it, name)| (self.really_has(it, topology, history), name)),
+            all.map(|(it, name)| (self.really_has(it, topology, history), name))
+                .chain(self.unread_pods(readings, topology, history)),
         )
+    }
+
+    /// The name of a pod in the history.
+    fn in_history(&self, pod: &ObjectReading) -> String {
+        let name = pod.name.rsplit('/').next().unwrap_or_default();
+        match self.namespace.as_str() {
+            DEFAULT_NAMESPACE => name.to_owned(),
+            namespace => format!("{namespace}/{name}"),
+        }
+    }
+
+    /// The pods of the same application that were deleted before this check read them, and may still run.
+    fn unread_pods(
+        &self,
+        readings: &ObjectReadings,
+        topology: &Topology,
+        history: &History,
+    ) -> Vec<(Judgement, String)> {
+        let read = readings
+            .listed
+            .iter()
+            .chain(readings.gone.values().map(|(_, it)| it));
+        let read = Vec::from_iter(
+            read.filter(|it| it.machine.is_some())
+                .map(|it| (self.in_history(it), &it.machine)),
+        );
+        let deleted = history
+            .deleted_pods()
+            .filter(|_| self.wanted.claims_life() == Some(true));
+        let each = deleted.filter_map(|(at, pod)| {
+            let machine = pod.node.as_ref()?;
+            let is_related = read.iter().any(|(name, _)| {
+                history
+                    .pods
+                    .get(name)
+                    .is_some_and(|it| it.owner == pod.owner)
+            });
+            let may_run = history.liveness(machine, pod.started) != Liveness::Dead
+                && kubelet::has_missed(machine, *at, topology, history);
+            (is_related && may_run && !read.contains(&(pod.pod.clone(), &pod.node))).then(|| {
+                let reason = format!(
+                    "{} was deleted before this check began, but may still run on {machine}",
+                    pod.pod
+                );
+                (
+                    Judgement::unknown(Obstacle::Cluster, reason),
+                    pod.pod.clone(),
+                )
+            })
+        });
+        each.collect()
     }
 
     /// Corrects what the API says about a pod by what has become of its machine.

@@ -1,10 +1,10 @@
 //! Whether a Deployment or a StatefulSet has all its pods, Running and Ready, on the given machines
 //! and nowhere else.
 
+use quorate_model::event::Pod;
 use quorate_model::event::names::{LEASES, NODES, PODS};
-use quorate_model::event::{Pod, Ready};
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Machine, Program, Replicated, Target, Topology};
+use quorate_model::{Doubt, Judgement, Replicated, Target, Topology};
 use quorate_syntax::table::{Field, number, number_schema};
 use quorate_syntax::{Problems, name, target};
 use serde_json::json;
@@ -14,10 +14,6 @@ use super::key::{CheckFields, Key};
 use super::statement::Check;
 use super::{key, pods};
 use crate::written;
-
-/// From this percentage of dead nodes on, and from three dead nodes on, Kubernetes evicts no pods.
-/// Source: pkg/controller/nodelifecycle/node_lifecycle_controller.go of Kubernetes.
-const NO_EVICTIONS: usize = 55;
 
 const COUNT: Field = Field::required("pods: 4", "Exact number of Running and Ready pods", || {
     number_schema(1, 1000)
@@ -129,43 +125,6 @@ impl Definition for Replicas {
             topology,
             history,
         ))
-    }
-
-    /// Why Kubernetes does not replace pods on dead nodes, or not yet, although it works as
-    /// intended.
-    fn details(&self, topology: &Topology, history: &History, _: f64) -> Option<String> {
-        let is_dead = |machine: &&Machine| {
-            history
-                .nodes
-                .get(machine.name.as_str())
-                .is_some_and(|node| matches!(node.ready, Ready::False | Ready::Unknown))
-        };
-        let dead: Vec<&str> = topology
-            .nodes()
-            .filter(is_dead)
-            .map(|machine| machine.name.as_str())
-            .collect();
-        let owner = self.kind.owner(&self.name);
-        let is_there = |pod: &Pod| {
-            pod.owner == owner && pod.node.as_deref().is_some_and(|node| dead.contains(&node))
-        };
-        if !history.pods.values().any(is_there) {
-            return None;
-        }
-        Some(match self.kind {
-            Replicated::StatefulSet => {
-                "Kubernetes replaces pods of a StatefulSet only when their node is back, or after somebody has deleted the node".to_owned()
-            }
-            Replicated::Deployment if dead.len() > 2 && 100 * dead.len() >= NO_EVICTIONS * topology.nodes().count() => {
-                format!("Kubernetes replaces no pods while {NO_EVICTIONS} % of the nodes or more are dead")
-            }
-            Replicated::Deployment => {
-                let flag = "default-unreachable-toleration-seconds";
-                let own = topology.kubeadm().and_then(|it| it.flag(Program::ApiServer, flag));
-                let default = own.map_or("5 minutes".to_owned(), |seconds| format!("{seconds} s (`{flag}`)"));
-                format!("Kubernetes replaces pods on a dead node after their `tolerationSeconds`, by default {default}")
-            }
-        })
     }
 }
 

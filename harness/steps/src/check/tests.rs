@@ -568,41 +568,6 @@ fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
 }
 
 #[test]
-fn a_failed_check_says_when_kubernetes_replaces_pods_of_dead_nodes() {
-    let (story, deployment) = web();
-    let story = story.owned_pod("statefulset/db", 10.0, "db-0", Some("master1"), 8.0);
-    let database = Check::new(Replicas {
-        kind: Replicated::StatefulSet,
-        name: "db".into(),
-        pods: 1,
-        on: Some(Target::Machines(vec![name("master2")])),
-    });
-    let told = |check: &Check, story: &Story| {
-        details(check, &topology(), &story.0, 10.0).unwrap_or_default()
-    };
-    assert_eq!(told(&deployment, &story), "");
-    let one = story.node(60.0, "master1", Ready::Unknown);
-    assert!(
-        told(&deployment, &one).contains("after their `tolerationSeconds`"),
-        "{}",
-        told(&deployment, &one)
-    );
-    assert!(
-        told(&database, &one).contains("only when their node is back"),
-        "{}",
-        told(&database, &one)
-    );
-    let all = one
-        .node(60.0, "master2", Ready::Unknown)
-        .node(60.0, "master3", Ready::Unknown);
-    assert!(
-        told(&deployment, &all).contains("no pods while 55 %"),
-        "{}",
-        told(&deployment, &all)
-    );
-}
-
-#[test]
 fn exactly_one_running_machine_must_have_the_virtual_address() {
     let topology = load_topology(
         Some(Path::new("../../scenarios/topologies/stacked-3-vip.yaml")),

@@ -24,7 +24,7 @@ exists() { [ "$1" = - ] || [ -e "/run/netns/$1" ] || { replaced=yes && false; };
 mangle() { inside "$1" "$(command -v iptables || command -v iptables-legacy)" --wait 10 --table mangle "${@:2}"; }
 add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --comment "$label"; }
 remove_rule() { ! exists "$1" || mangle "$1" -D "${@:2}" -m comment --comment "$label"; }
-# Adds the packets that this fault has dropped in a namespace to $dropped.
+# Adds the packets that this fault has dropped in a namespace to $dropped. The counters of a pod end with it.
 count_drops() {
   ! exists "$1" ||
     dropped=$(mangle "$1" -L -v -x -n | awk -v label="$label" -v sum="$dropped" '$3 == "DROP" && index($0, label) { sum += $1 } END { print sum + 0 }')
@@ -69,6 +69,8 @@ partition() {
   separate DROP "${peers[@]}"
   separate RETURN "${spared[@]}"
   assert_unreachable "$3"
+  # These pings are no effect on the application.
+  mangle - -Z "$chain"
 }
 # A peer that came after the end of the pod is no hole. It may be its successor.
 knows_peers() { # NAMESPACE UID KNOWN
@@ -170,8 +172,6 @@ if [ "$fault" = restore ]; then
   while read -r -a command; do "${command[@]}" > /dev/null || lapsed='something else has ended it in one of the pods'; done < <(tac "$undo")
   rm "$undo"
   [ -z "$lapsed" ] || gone "$lapsed"
-  # The counters of a pod end with it.
-  [ -z "$replaced" ] || dropped=''
   echo "ended the fault in the pods${dropped:+, which dropped $dropped packets}${replaced:+; some of them or their processes had ended meanwhile}"
   exit
 fi

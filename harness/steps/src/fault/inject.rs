@@ -14,6 +14,7 @@ use quorate_model::event::EventKind;
 use quorate_model::record::Recorder;
 use quorate_model::text::format_duration;
 use quorate_model::{Layout, MachineName, Verb};
+use quorate_observe::probe::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::active::Active;
@@ -124,6 +125,13 @@ impl FaultContext<'_> {
             self.end_lease(machine, fault).await;
         }
         self.record(machine, verb, reverted, done);
+        let pods = Vec::from_iter(self.active.hit_by(machine, verb).iter().map(watch::key));
+        if !pods.is_empty() {
+            self.recorder.record(EventKind::PodsHit {
+                machine: machine.to_string(),
+                pods,
+            });
+        }
         problem
     }
 

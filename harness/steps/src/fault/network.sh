@@ -111,6 +111,8 @@ inject() {
   if [ "$verb" = partition ]; then
     after=$(answering "$@")
     [ -z "$after" ] || fail "these addresses still answer pings: $after"
+    # These pings are no effect on the cluster.
+    for way in $ways; do ipt -Z "quorate-$verb-$way"; done
     echo "$count rules on $interface drop packets; pinged $*; answers before: ${before:-none}; answers now: none$remark"
   else
     echo "$count rules on $interface drop packets to TCP and UDP ports $*"

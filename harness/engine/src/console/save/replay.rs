@@ -224,6 +224,7 @@ pub(super) fn rounded_up(seconds: f64, unit: f64) -> String {
 impl Aftermath<'_> {
     fn sights(&self) -> Vec<Sight> {
         let mut sights = Vec::from_iter(self.not_ready());
+        sights.extend(self.survival());
         sights.extend(self.api());
         sights.extend(self.lease());
         sights.extend(
@@ -255,6 +256,19 @@ impl Aftermath<'_> {
             .iter()
             .rfind(|(at, _)| self.contains(*at))?;
         ((*ready == Ready::True) == is_ready).then_some(*at)
+    }
+
+    /// If the cluster has noticed a lost machine and kept its API, the rest of it should work.
+    fn survival(&self) -> Option<Sight> {
+        let noticed = self.not_ready()?.at;
+        let is_lost = |it: &MachineName| self.history.lost(it.as_str()).overlaps(noticed, noticed);
+        let last = self
+            .history
+            .requests
+            .iter()
+            .rfind(|it| self.contains(it.done))?;
+        (last.ok && self.change.machines.iter().all(is_lost))
+            .then(|| Sight::new(noticed, "cluster: working", ""))
     }
 
     fn not_ready(&self) -> Option<Sight> {

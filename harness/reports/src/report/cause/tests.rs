@@ -82,7 +82,12 @@ fn broken(mut log: LogBuilder) -> Failure {
 
 /// The cause without the details in parentheses.
 fn cause(failure: &Failure) -> Option<&str> {
-    failure.cause.as_deref()?.split(" (").next()
+    failure
+        .after
+        .as_ref()
+        .or(failure.diagnosis.findings.first().map(|it| &it.because))?
+        .split(" (")
+        .next()
 }
 
 #[test]
@@ -164,7 +169,7 @@ fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
     ] {
         let failure = failed_with(&[], crash, message);
         assert_eq!(
-            (failure.cause.is_some(), failure.crashes.is_empty()),
+            (failure.has_cause(), failure.crashes.is_empty()),
             (is_cause, is_cause),
             "{failure:?}"
         );
@@ -301,37 +306,4 @@ fn a_crash_in_an_old_log_can_be_read() {
         serde_json::from_str(old).unwrap(),
         EventKind::Crash(Crash { restarts: None, .. })
     ));
-}
-
-#[test]
-fn the_cause_says_why_the_virtual_address_stayed_with_a_stopped_balancer() {
-    let stop = Verb::StopService {
-        service: Service::Haproxy,
-    };
-    for (holder, tracks, end) in [
-        ("master1", "nothing", "it has no `track_script`"),
-        ("master1", "check", "although keepalived tracks check"),
-        ("master2", "nothing", "s)"),
-    ] {
-        let mut log = log(&[(50.0, stop.clone(), "master1")]);
-        let setting = (
-            "load-balancer.keepalived.tracks".to_owned(),
-            tracks.to_owned(),
-        );
-        log.add(
-            1.0,
-            EventKind::Settings {
-                settings: [setting].into(),
-            },
-        );
-        log.add(
-            55.0,
-            EventKind::VirtualAddress {
-                machine: holder.to_owned(),
-                held: true,
-            },
-        );
-        let cause = failed(log, API).cause.unwrap();
-        assert!(cause.ends_with(end), "{cause}");
-    }
 }

@@ -388,6 +388,16 @@ impl Schedule {
             steps.push(format!("hold: {}s", hit.seconds));
             active.push(index);
         }
+        // The earlier faults stay short, so that they hit a cluster that is still recovering. While an
+        // API server runs without its etcd, the usual balancer keeps sending requests to it.
+        if active.iter().all(|it| {
+            matches!(
+                self.0[*it].kind,
+                FaultKind::Kill | FaultKind::Pause | FaultKind::Isolate
+            )
+        }) {
+            steps.push("expect: { cluster: working, within: 3m }".to_owned());
+        }
         steps.extend(self.repair(&active, shape));
         steps
     }

@@ -2,7 +2,7 @@
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::Etcd;
-use quorate_model::{Doubt, Machine, Role, Topology};
+use quorate_model::{Doubt, Role, Topology};
 
 use super::*;
 
@@ -169,44 +169,6 @@ fn a_member_that_leads_is_named() {
         10.0,
         &words,
     );
-}
-
-#[test]
-fn kubernetes_evicts_no_pods_from_three_dead_nodes_and_55_percent_on() {
-    let (story, check) = web();
-    for (dead, nodes, expected) in [
-        (2, 3, false),
-        (3, 5, true),
-        (3, 6, false),
-        (11, 20, true),
-        (10, 20, false),
-    ] {
-        let mut topology = topology();
-        let master = topology.machines[&name("master1")].clone();
-        for name in (4..=nodes).map(|number| name(&format!("master{number}"))) {
-            topology.machines.insert(
-                name.clone(),
-                Machine {
-                    name,
-                    ..master.clone()
-                },
-            );
-        }
-        let kill =
-            |story: Story, number| story.node(60.0, &format!("master{number}"), Ready::Unknown);
-        let told = details(
-            &check,
-            &topology,
-            &(1..=dead).fold(story.clone(), kill).0,
-            10.0,
-        )
-        .unwrap();
-        assert_eq!(
-            told.contains("replaces no pods"),
-            expected,
-            "{dead} of {nodes}"
-        );
-    }
 }
 
 #[test]

@@ -329,13 +329,14 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
     story.unknown(&check, 10.0, "tried for only 1.5 s");
     let story = story.write(3, 12.0, 12.6, false);
     story.holds(&check, 10.0);
-    let acknowledged = story.write(4, 13.0, 13.1, true).write(5, 13.2, 20.0, false);
+    let acknowledged = story.write(4, 13.0, 13.1, true).write(5, 13.2, 14.0, false);
     acknowledged.misses(
         &check,
         10.0,
         &["a write to the API that was sent at 13.0 s was acknowledged"],
     );
-    acknowledged.holds(&check, 13.1);
+    // An `expect` can wait for writes to stop.
+    acknowledged.write(6, 14.0, 20.0, false).holds(&check, 10.0);
 }
 
 #[test]

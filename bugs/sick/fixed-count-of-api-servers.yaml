@@ -1,0 +1,9 @@
+# mistake: A fixed count of API servers keeps a dead one in the Service `kubernetes`
+# report: [kubernetes/kubernetes#56477](https://github.com/kubernetes/kubernetes/issues/56477)
+# scenario: kill-each-master
+# twin: stacked-3
+# cause: endpoint-reconciler-type|master-count|apiserver-count
+extends: stacked-3
+kubernetes:
+  kubeadm:
+    - apiServer: { extraArgs: { endpoint-reconciler-type: master-count, apiserver-count: "3" } }

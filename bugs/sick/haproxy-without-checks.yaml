@@ -1,0 +1,7 @@
+# mistake: HAProxy does not check the API servers
+# report: [kubernetes-sigs/kubespray#5663](https://github.com/kubernetes-sigs/kubespray/issues/5663)
+# scenario: kill-each-master
+# twin: stacked-3
+# cause: (haproxy|balancer).*(check|still sends)
+extends: stacked-3
+load-balancer: { haproxy: parts/haproxy.cfg }

@@ -1,0 +1,9 @@
+#!/usr/bin/env bash
+# Answers one admission request on the standard input, and allows it.
+set -euo pipefail
+length=0
+while IFS=$': \r' read -r name value _ && [ -n "$name" ]; do
+  if [ "${name,,}" = content-length ]; then length=$value; fi
+done
+body=$(head -c "$length" | jq -c '{apiVersion, kind, response: {uid: .request.uid, allowed: true}}')
+printf 'HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %s\r\nConnection: close\r\n\r\n%s' "${#body}" "$body"

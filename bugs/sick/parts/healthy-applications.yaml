@@ -1,0 +1,6 @@
+# The healthy twin of the clusters with a mistake in an application or a webhook.
+extends: stacked-3
+workload:
+  - sh-cgi
+  - ./corrected.yaml
+  - command: ./install-webhook.sh 2

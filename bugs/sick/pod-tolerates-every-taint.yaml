@@ -1,0 +1,9 @@
+# mistake: A pod tolerates every taint, so it never leaves a dead node
+# report: [rancher/rancher#24636](https://github.com/rancher/rancher/issues/24636)
+# scenario: kill-each-master
+# twin: parts/healthy-applications.yaml
+# cause: tolerat
+extends: stacked-3
+workload:
+  - sh-cgi
+  - parts/portal.yaml

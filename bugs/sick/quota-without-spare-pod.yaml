@@ -1,0 +1,9 @@
+# mistake: A quota has no room to replace the pod of a dead node
+# report: [kubernetes/kubernetes#113293](https://github.com/kubernetes/kubernetes/issues/113293)
+# scenario: kill-each-master
+# twin: parts/healthy-applications.yaml
+# cause: exceeded quota|resource ?quota|quota.*billing
+extends: stacked-3
+workload:
+  - sh-cgi
+  - parts/billing.yaml

@@ -1,0 +1,9 @@
+# mistake: A webhook that must allow each new pod has only one replica
+# report: [gke-labs/pod-migration#16](https://github.com/gke-labs/pod-migration/issues/16)
+# scenario: kill-each-master
+# twin: parts/healthy-applications.yaml
+# cause: pods\.policy\.test|webhook.*policy|failurePolicy
+extends: stacked-3
+workload:
+  - sh-cgi
+  - command: parts/install-webhook.sh 1

@@ -1,0 +1,185 @@
+//! Applications that the failure depends on, and why Kubernetes has not given them back their pods.
+
+use std::collections::BTreeMap;
+
+use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot};
+
+use crate::Finding;
+use crate::case::{Case, is_dns};
+use crate::finding::{application, list};
+
+/// The default of `unhealthy-zone-threshold`, in percent.
+const NO_EVICTIONS: usize = 55;
+const SPREAD: &str =
+    "run two or more pods, and keep them on different machines with `topologySpreadConstraints`";
+
+pub(crate) fn without_pods(case: &Case<'_>) -> Vec<Finding> {
+    let mut by_owner: BTreeMap<&str, Vec<&PodSnapshot>> = BTreeMap::new();
+    for pod in case.snapshot.pods.iter().filter(|it| !it.owner.is_empty()) {
+        by_owner.entry(&pod.owner).or_default().push(pod);
+    }
+    by_owner
+        .iter()
+        .filter_map(|(owner, pods)| explain(case, owner, pods))
+        .collect()
+}
+
+fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Finding> {
+    let is_stranded = |pod: &PodSnapshot| {
+        case.is_lost(&pod.node) || case.has_fault(&pod.node) && !case.is_ready(&pod.node)
+    };
+    let (stranded, others): (Vec<&PodSnapshot>, Vec<_>) =
+        pods.iter().partition(|it| is_stranded(it));
+    let name = application(owner);
+    let obstacle = obstacle(case, owner, &stranded, &others);
+    if others.iter().any(|it| {
+        it.ready
+            && case
+                .history
+                .pods
+                .get(&it.name)
+                .is_some_and(|then| then.ready)
+    }) {
+        // It still serves, so only a check of its pods can have failed.
+        let (seen, change) = obstacle.filter(|_| {
+            case.names(owner) && case.says(&["pods of", "pod of", "Deployment", "StatefulSet"])
+        })?;
+        return Some(
+            Finding::new(format!("{name} does not get all its pods back"))
+                .seen([seen])
+                .change(change),
+        );
+    }
+
+    let mut services = case
+        .snapshot
+        .services
+        .iter()
+        .filter(|it| pods[0].services.contains(&it.name));
+    let need = services
+        .find_map(|it| need_for(case, it))
+        .or_else(|| case.names(owner).then(String::new))?;
+    let mut machines = Vec::from_iter(stranded.iter().map(|it| &it.node));
+    machines.sort();
+    machines.dedup();
+    // Pods elsewhere that merely are not ready have another problem.
+    let has_moved =
+        !stranded.is_empty() && (others.is_empty() || stranded.iter().all(|it| it.terminating));
+    let (seen, change) =
+        obstacle.filter(|_| has_moved || others.iter().any(|it| it.trouble.is_some()))?;
+    Some(if has_moved {
+        Finding::new(format!(
+            "all pods of {name} were on {}{need}",
+            list(machines)
+        ))
+        .seen([seen])
+        .change(format!("{SPREAD}. Or {change}"))
+    } else {
+        Finding::new(format!("{name} has no ready pod{need}"))
+            .seen([seen])
+            .change(change)
+    })
+}
+
+/// If the failure depends on a Service: the end of a sentence that says how.
+fn need_for(case: &Case<'_>, service: &ServiceSnapshot) -> Option<String> {
+    let is_quoted = |text: &str| {
+        let mut errors = case.survivors().flat_map(|(_, it)| &it.errors);
+        case.says(&[text]) || errors.any(|it| it.message.contains(text))
+    };
+    let mut webhooks = case.snapshot.webhooks.iter();
+    if let Some((webhook, _)) = webhooks.find(|(name, of)| {
+        **of == service.name && (is_quoted(name) || case.says(&["not admitted"]))
+    }) {
+        return Some(format!(
+            ", and the API refuses requests without its webhook {webhook} (`failurePolicy: Fail`)"
+        ));
+    }
+    if case.is_about(service) {
+        return Some(if is_dns(service) {
+            ", so no pod can look up names".to_owned()
+        } else {
+            String::new()
+        });
+    }
+    // A pod that the failure names may say what it cannot reach.
+    let mut errors = case.survivors().flat_map(|(_, it)| &it.errors);
+    let caller = errors.find(|it| {
+        !service.address.is_empty()
+            && it.message.contains(&service.address)
+            && case.says(&[&it.program])
+    })?;
+    Some(format!(
+        ", and {} cannot reach its Service {}",
+        caller.program, service.name
+    ))
+}
+
+/// Why the missing pods are not replaced, and what to change.
+fn obstacle(
+    case: &Case<'_>,
+    owner: &str,
+    stranded: &[&PodSnapshot],
+    others: &[&PodSnapshot],
+) -> Option<(String, &'static str)> {
+    if let Some((pod, trouble)) = others
+        .iter()
+        .find_map(|it| Some((it, it.trouble.as_ref()?)))
+    {
+        if !pod.node.is_empty() {
+            return Some((
+                format!("{} on {} does not start: {trouble}", pod.name, pod.node),
+                "make sure that it can start on every node",
+            ));
+        }
+        let placement = pod
+            .placement
+            .as_ref()
+            .map(|it| format!("; it has {it}"))
+            .unwrap_or_default();
+        return Some((
+            format!("{} is not scheduled: {trouble}{placement}", pod.name),
+            "make sure that another node can take it",
+        ));
+    }
+    let pod = stranded.first()?;
+    let (why, change) = match (owner.split('/').next()?, pod.toleration_seconds) {
+        ("pod", _) => (
+            "has no controller, so nobody replaces it".to_owned(),
+            "run it as a Deployment",
+        ),
+        ("statefulset", _) => (
+            "is not replaced until somebody acts, because a StatefulSet must never run a pod twice"
+                .to_owned(),
+            "give a dead node the taint `node.kubernetes.io/out-of-service`",
+        ),
+        ("deployment", _) if pod.terminating && others.is_empty() => (
+            "was evicted, but no new pod was created".to_owned(),
+            "remove what refuses new pods, such as a quota",
+        ),
+        ("deployment", None) => (
+            "tolerates an unreachable node forever, so it is never replaced".to_owned(),
+            "narrow its `tolerations`, or give them `tolerationSeconds`",
+        ),
+        ("deployment", _) if !pod.terminating && evictions_are_suspended(case) => (
+            format!(
+                "stays, because Kubernetes evicts no pods while {NO_EVICTIONS} % of the nodes or more are NotReady"
+            ),
+            "raise `unhealthy-zone-threshold` of the controller manager",
+        ),
+        ("deployment", Some(seconds)) if !pod.terminating => (
+            format!(
+                "stays for {seconds} s after its node has become NotReady (`tolerationSeconds`)"
+            ),
+            "lower its `tolerationSeconds` for `node.kubernetes.io/unreachable`",
+        ),
+        _ => return None,
+    };
+    Some((format!("{} {why}", pod.name), change))
+}
+
+fn evictions_are_suspended(case: &Case<'_>) -> bool {
+    let nodes = &case.history.nodes;
+    let not_ready = nodes.keys().filter(|it| !case.is_ready(it)).count();
+    not_ready > 2 && 100 * not_ready >= NO_EVICTIONS * nodes.len()
+}

@@ -1,0 +1,181 @@
+//! The evidence about one failure, and the questions that several links ask about it.
+
+use quorate_model::Verb;
+use quorate_model::event::Ready;
+use quorate_model::history::History;
+use quorate_model::snapshot::{MachineSnapshot, ServiceSnapshot, Snapshot};
+
+/// Failures with these words are about data or about a command. That a part of the cluster is down
+/// does not explain them.
+const OTHER_SYMPTOMS: [&str; 9] = [
+    " lost",
+    "primary at a time",
+    "stale",
+    "more than once",
+    "refused write",
+    "run `",
+    "at most ",
+    " missed",
+    "crash",
+];
+
+pub(crate) struct Case<'a> {
+    pub(crate) history: &'a History,
+    pub(crate) snapshot: &'a Snapshot,
+    symptom: Option<&'a str>,
+    /// When the failure was noticed, in seconds since the run started.
+    pub(crate) at: f64,
+}
+
+impl<'a> Case<'a> {
+    pub(crate) fn new(history: &'a History, symptom: Option<&'a str>, at: f64) -> Self {
+        Self {
+            history,
+            snapshot: &history.snapshot,
+            symptom,
+            at,
+        }
+    }
+
+    /// Whether something was expected to work, and did not. The first line of the symptom says what was expected.
+    pub(crate) fn is_about_availability(&self) -> bool {
+        let expected = self
+            .symptom
+            .and_then(|it| it.lines().next())
+            .unwrap_or_default();
+        let expects_trouble = expected.starts_with("not ")
+            || ["unreachable", " stopped"]
+                .iter()
+                .any(|it| expected.contains(it));
+        !expects_trouble && !OTHER_SYMPTOMS.iter().any(|it| expected.contains(it))
+    }
+
+    /// Whether the symptom has one of these phrases.
+    pub(crate) fn says(&self, phrases: &[&str]) -> bool {
+        self.symptom
+            .is_none_or(|symptom| phrases.iter().any(|it| symptom.contains(it)))
+    }
+
+    /// Whether the symptom has the last part of a name such as `deployment/shop/web` as a word.
+    pub(crate) fn names(&self, name: &str) -> bool {
+        let name = name.rsplit('/').next().unwrap_or(name);
+        self.symptom.is_none_or(|symptom| {
+            symptom
+                .split(|it: char| !it.is_alphanumeric() && it != '-')
+                .any(|it| it == name)
+        })
+    }
+
+    /// Whether the symptom is about a Service.
+    pub(crate) fn is_about(&self, service: &ServiceSnapshot) -> bool {
+        self.names(&service.name)
+            || service
+                .node_ports
+                .iter()
+                .any(|it| self.names(&it.to_string()))
+            || service.name == "default/kubernetes"
+                && self.says(&["the API from a pod", "does not reach the API"])
+            || is_dns(service)
+                && self.says(&[
+                    "DNS",
+                    "look up",
+                    "lookup",
+                    "resol",
+                    "the Service of a new pod",
+                ])
+    }
+
+    /// Whether a machine is off or unplugged.
+    pub(crate) fn is_lost(&self, machine: &str) -> bool {
+        self.history.lost(machine).overlaps(self.at, self.at)
+    }
+
+    pub(crate) fn has_fault(&self, machine: &str) -> bool {
+        let mut faults = self
+            .history
+            .injected()
+            .filter(|it| !matches!(it.verb, Verb::InPods { .. }));
+        faults.any(|it| it.machine == machine && it.period().contains(&self.at))
+    }
+
+    /// Whether the API reported a node as Ready when the failure was noticed.
+    pub(crate) fn is_ready(&self, node: &str) -> bool {
+        let mut turns = self
+            .history
+            .nodes
+            .get(node)
+            .into_iter()
+            .flat_map(|it| &it.turns);
+        turns
+            .rfind(|(at, _)| *at <= self.at)
+            .is_some_and(|(_, it)| *it == Ready::True)
+    }
+
+    /// The machines without a fault.
+    pub(crate) fn survivors(&self) -> impl Iterator<Item = (&'a String, &'a MachineSnapshot)> {
+        self.snapshot
+            .machines
+            .iter()
+            .filter(|(name, _)| !self.has_fault(name))
+    }
+
+    /// The machine with this address or host name.
+    pub(crate) fn machine_at(&self, host: &str) -> Option<&'a str> {
+        let mut machines = self.snapshot.addresses.iter();
+        let found = machines
+            .find(|(name, address)| *address == host || host.split('.').next() == Some(name));
+        found.map(|(name, _)| name.as_str())
+    }
+
+    /// The machine that has this address, or runs the pod that has it.
+    pub(crate) fn machine_behind(&self, address: &str) -> Option<&'a str> {
+        let pod = || self.snapshot.pods.iter().find(|it| it.address == address);
+        self.machine_at(address).or_else(|| Some(&pod()?.node))
+    }
+
+    /// A text with the names of machines instead of their addresses.
+    pub(crate) fn with_names(&self, text: &str) -> String {
+        let is_other = |it: char| !it.is_ascii_digit() && it != '.';
+        let pieces = text.split_inclusive(is_other).map(|piece| {
+            let address = piece.trim_end_matches(is_other);
+            self.machine_at(address)
+                .map_or(piece.to_owned(), |name| piece.replace(address, name))
+        });
+        pieces.collect()
+    }
+
+    /// A flag of a static pod on the survivors, as evidence.
+    pub(crate) fn flag(&self, program: &str, name: &str) -> Option<String> {
+        self.survivors().find_map(|(_, machine)| {
+            settings(
+                machine,
+                &format!("{program}.yaml"),
+                &[&format!("--{name}=")],
+            )
+        })
+    }
+}
+
+pub(crate) fn is_dns(service: &ServiceSnapshot) -> bool {
+    service.name.starts_with("kube-system/") && service.name.ends_with("dns")
+}
+
+/// The lines of a file that have one of these phrases, as evidence. `file` is the end of its path.
+pub(crate) fn settings(machine: &MachineSnapshot, file: &str, phrases: &[&str]) -> Option<String> {
+    let (path, lines) = machine
+        .files
+        .iter()
+        .find(|(path, _)| path.ends_with(file))?;
+    let lines = lines
+        .iter()
+        .filter(|line| phrases.iter().any(|it| line.contains(it)));
+    let quoted = Vec::from_iter(lines.map(|it| format!("`{it}`")));
+    (!quoted.is_empty()).then(|| format!("{} in {path}", quoted.join(", ")))
+}
+
+/// Each `HOST:PORT` in a text, as its two parts.
+pub(crate) fn endpoints(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let words = text.split(|it: char| !it.is_alphanumeric() && !".:-".contains(it));
+    let pairs = words.filter_map(|it| it.trim_matches([':', '-']).split_once(':'));
+    pairs.filter(|(_, port)| port.parse::<u16>().is_ok())
+}

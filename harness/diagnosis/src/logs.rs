@@ -1,0 +1,204 @@
+//! What is new in the logs.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use quorate_model::snapshot::LoggedError;
+
+use crate::case::Case;
+use crate::finding::list;
+
+/// An error still repeats if it was logged within this many seconds. Kubernetes waits up to a minute between attempts.
+const STILL: f64 = 60.0;
+/// How many kinds of errors are kept for each program.
+const MOST_PER_PROGRAM: usize = 4;
+/// How many a diagnosis shows.
+const MOST_SHOWN: usize = 3;
+/// How many characters are kept from each end of a long message.
+const KEPT: usize = 120;
+
+/// What a healthy cluster logs while it lacks a machine: the program, and a part of the message.
+const ROUTINE: [(&str, &str); 16] = [
+    ("etcd", "peer"),
+    ("etcd", "remote-"),
+    ("etcd", "Raft message"),
+    ("etcd", "took too long"),
+    ("etcd", "rejected connection"),
+    ("kube-apiserver", "grpc: addrConn"),
+    ("kube-apiserver", "context canceled"),
+    ("kube-apiserver", "Handler timeout"),
+    ("kube-apiserver", "Post-timeout activity"),
+    ("containerd", "not found"),
+    ("kubelet", "not found"),
+    ("", "watch ended with error"),
+    ("", "very short watch"),
+    ("", "the object has been modified"),
+    ("", "is deprecated"),
+    ("", "quorate-"),
+];
+
+/// Whether a line of any log reports an error or a warning.
+pub fn is_error(line: &str) -> bool {
+    // Kubernetes begins its lines with the level and the date, as in `E1231`.
+    if line.get(1..5).is_some_and(|it| it.parse::<u16>().is_ok())
+        && line.starts_with(['I', 'W', 'E', 'F'])
+    {
+        return !line.starts_with('I');
+    }
+    let line = line.to_lowercase();
+    let has = |words: &[&str]| words.iter().any(|it| line.contains(it));
+    !has(&["level=info", "\"level\":\"info\""])
+        && has(&[
+            "error",
+            "warn",
+            "fatal",
+            "panic",
+            "fail",
+            "refused",
+            "timed out",
+            "cannot",
+            "can't",
+            "alert",
+        ])
+}
+
+/// The errors that began after the fault and still repeat, the most frequent first. Each line comes with its
+/// age and its program. Ages are in seconds.
+pub fn new_errors<'a>(
+    lines: impl Iterator<Item = (f64, &'a str, &'a str)>,
+    age_of_fault: f64,
+) -> Vec<LoggedError> {
+    let mut groups: BTreeMap<_, Vec<(f64, &str)>> = BTreeMap::new();
+    for (age, program, line) in lines.filter(|(_, _, line)| is_error(line)) {
+        groups
+            .entry((program, pattern(line)))
+            .or_default()
+            .push((age, line));
+    }
+    let mut errors = Vec::new();
+    for ((program, _), mut lines) in groups {
+        lines.sort_by(|one, other| one.0.total_cmp(&other.0));
+        if let [(newest, line), .., (oldest, _)] = lines[..]
+            && newest <= STILL
+            && oldest <= age_of_fault
+            && !ROUTINE
+                .iter()
+                .any(|(of, part)| program.contains(of) && line.contains(part))
+        {
+            errors.push(LoggedError {
+                program: program.to_owned(),
+                message: essence(line),
+                count: lines.len(),
+            });
+        }
+    }
+    errors.sort_by_key(|it| Reverse(it.count));
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    errors.retain(|it| {
+        *counts
+            .entry(it.program.clone())
+            .and_modify(|it| *it += 1)
+            .or_default()
+            < MOST_PER_PROGRAM
+    });
+    errors
+}
+
+/// What the lines of one error have in common: their words without digits, and their addresses.
+fn pattern(line: &str) -> Vec<&str> {
+    let words = line
+        .split(|it: char| !it.is_alphanumeric() && it != '.')
+        .filter(|it| !it.is_empty());
+    words
+        .filter(|it| !it.contains(char::is_numeric) || it.parse::<Ipv4Addr>().is_ok())
+        .collect()
+}
+
+/// A line without its time and its place in the code. Of a long one, this keeps the beginning and the end.
+fn essence(line: &str) -> String {
+    // Masked first, because a part of a secret would not be recognized.
+    let line = quorate_model::secret::mask(line).replace("\\\"", "");
+    let after_place = line
+        .split_once("] ")
+        .filter(|(head, _)| head.contains(".go:"));
+    let message = after_place
+        .or(line.split_once("\"msg\":"))
+        .or(line.split_once(" msg="))
+        .map_or(&*line, |(_, rest)| rest);
+    let letters = Vec::from_iter(message.split(" logger=").next().unwrap_or(message).chars());
+    if letters.len() <= 2 * KEPT {
+        return String::from_iter(letters);
+    }
+    letters[..KEPT]
+        .iter()
+        .chain(&['…'])
+        .chain(&letters[letters.len() - KEPT..])
+        .collect()
+}
+
+/// The most frequent new error of each program, on the machines without a fault.
+pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
+    let mut by_program: BTreeMap<&str, (&LoggedError, Vec<&str>)> = BTreeMap::new();
+    let mut machines = Vec::from_iter(case.survivors());
+    machines.sort_by_key(|(name, _)| !case.names(name));
+    for (name, machine) in machines {
+        for error in &machine.errors {
+            let (first, machines) = by_program
+                .entry(&error.program)
+                .or_insert((error, Vec::new()));
+            if pattern(&first.message) == pattern(&error.message)
+                && !machines.contains(&name.as_str())
+            {
+                machines.push(name);
+            }
+        }
+    }
+    let mut errors = Vec::from_iter(by_program.into_values());
+    errors.sort_by_key(|(error, machines)| (!case.names(machines[0]), Reverse(error.count)));
+    let shown = errors.into_iter().take(MOST_SHOWN);
+    shown
+        .map(|(error, machines)| {
+            format!(
+                "{} on {}: {}",
+                error.program,
+                list(machines),
+                case.with_names(&error.message)
+            )
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_is_new_if_it_began_after_the_fault_and_still_repeats() {
+        let error = "E1231 06:00:01.1 7 a.go:3] no route to 192.0.2.1:6443";
+        for (ages, line, is_new) in [
+            (&[80.0, 5.0][..], error, true),
+            (&[110.0, 5.0], error, false),
+            (&[90.0, 80.0], error, false),
+            (&[5.0], error, false),
+            (
+                &[80.0, 5.0],
+                "I1231 06:00:01.1 7 a.go:3] failed, as expected",
+                false,
+            ),
+            (
+                &[80.0, 5.0],
+                "W1231 06:00:01.1 7 a.go:3] watch ended with error",
+                false,
+            ),
+        ] {
+            let found = new_errors(ages.iter().map(|it| (*it, "kubelet", line)), 100.0);
+            let expected = is_new.then_some("no route to 192.0.2.1:6443");
+            assert_eq!(
+                found.first().map(|it| it.message.as_str()),
+                expected,
+                "{ages:?} {line}"
+            );
+        }
+    }
+}

@@ -1,0 +1,305 @@
+//! What else has stopped during a run, whether the scenario asked or not, and where that time went.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+
+use quorate_model::Verb;
+use quorate_model::event::{Event, EventKind, Pod, Ready, rounded};
+use quorate_model::history::{History, Periods};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::finding::application;
+
+/// A stop of fewer seconds is not reported. The API reports pods with about this delay.
+const SHORTEST: f64 = 2.0;
+/// For how many seconds after its end a fault explains that its node becomes NotReady.
+const AFTERMATH: f64 = 60.0;
+
+/// A time in which a node without a fault was NotReady, or an application had no ready pod.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Stop {
+    /// The node, or the owner of the pods, such as `deployment/shop/web`.
+    pub name: String,
+    /// Whether it is a node.
+    pub is_node: bool,
+    /// When it began, in seconds since the run started.
+    pub start: f64,
+    /// How long it lasted, at most until the end of the steps.
+    pub seconds: f64,
+    /// The lost machine on which the last pod ran, if that is how it began.
+    pub machine: Option<String>,
+    /// How it ended.
+    pub recovery: Recovery,
+    /// The parts of its time, if it began with a lost machine.
+    pub waits: Vec<Wait>,
+}
+
+/// How a stop has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Recovery {
+    /// Without the end of a fault.
+    ByItself,
+    /// Only after a fault had ended.
+    AfterRevert,
+    /// Not before the end of the steps.
+    Never,
+}
+
+/// A part of a stop.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Wait {
+    /// Its length.
+    pub seconds: f64,
+    /// What was waited for, with the setting that decides it.
+    pub reason: String,
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.is_node {
+            true => write!(f, "{} was NotReady", self.name)?,
+            false => write!(f, "{} had no ready pod", application(&self.name))?,
+        }
+        write!(f, " for {:.0} s, and ", self.seconds)?;
+        match (self.recovery, &self.machine) {
+            (Recovery::ByItself, _) => f.write_str("came back by itself")?,
+            (Recovery::AfterRevert, Some(machine)) => write!(f, "came back only with {machine}")?,
+            (Recovery::AfterRevert, None) => f.write_str("came back only after the fault")?,
+            (Recovery::Never, _) => f.write_str("was not back at the end")?,
+        }
+        if self.waits.len() > 1 {
+            let waits = self
+                .waits
+                .iter()
+                .map(|it| format!("{:.0} s {}", it.seconds, it.reason));
+            write!(f, ": {}", Vec::from_iter(waits).join(" + "))?;
+        }
+        Ok(())
+    }
+}
+
+/// All stops that began during this time of a run, the longest first.
+pub fn stops(events: &[Event], history: &History, time: Range<f64>) -> Vec<Stop> {
+    let mut by_owner: BTreeMap<&str, Reports<'_>> = BTreeMap::new();
+    for event in events {
+        if let EventKind::Pod(pod) = &event.what
+            && !pod.owner.contains("/quorate-")
+        {
+            by_owner
+                .entry(&pod.owner)
+                .or_default()
+                .entry(&pod.pod)
+                .or_default()
+                .push((event.at, pod));
+        }
+    }
+    let run = Run { history, time };
+    let mut stops = Vec::from_iter(history.nodes.keys().flat_map(|it| run.of_node(it)));
+    stops.extend(
+        by_owner
+            .iter()
+            .flat_map(|(owner, reports)| run.of_application(owner, reports)),
+    );
+    stops.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+    stops
+}
+
+/// All that the API has reported about each pod of an application, with the times.
+type Reports<'a> = BTreeMap<&'a str, Vec<(f64, &'a Pod)>>;
+
+struct Run<'a> {
+    history: &'a History,
+    time: Range<f64>,
+}
+
+impl Run<'_> {
+    /// The times between those in which something worked.
+    fn gaps(&self, working: &Periods) -> Vec<Range<f64>> {
+        let gaps = Periods::always().without(working);
+        let gaps = gaps
+            .iter()
+            .filter(|it| self.time.contains(&it.start))
+            .map(|it| it.start..it.end.min(self.time.end));
+        gaps.filter(|it| it.end - it.start >= SHORTEST).collect()
+    }
+
+    fn stop(&self, name: &str, gap: &Range<f64>) -> Stop {
+        let mut faults = self
+            .history
+            .injected()
+            .filter(|it| it.verb.lasts() || it.verb.powers_off());
+        let recovery = if gap.end >= self.time.end {
+            Recovery::Never
+        } else if faults
+            .any(|it| it.begun <= gap.start && it.over.is_some_and(|over| gap.contains(&over)))
+        {
+            Recovery::AfterRevert
+        } else {
+            Recovery::ByItself
+        };
+        Stop {
+            name: name.to_owned(),
+            is_node: false,
+            start: gap.start,
+            seconds: rounded(gap.end - gap.start),
+            machine: None,
+            recovery,
+            waits: Vec::new(),
+        }
+    }
+
+    fn ready_times(&self, node: &str) -> Periods {
+        let turns = self.history.nodes.get(node).map_or(&[][..], |it| &it.turns);
+        let ends = turns
+            .iter()
+            .skip(1)
+            .map(|(at, _)| *at)
+            .chain([f64::INFINITY]);
+        turns
+            .iter()
+            .zip(ends)
+            .filter(|((_, it), _)| *it == Ready::True)
+            .map(|((start, _), end)| *start..end)
+            .collect()
+    }
+
+    fn of_node(&self, node: &str) -> Vec<Stop> {
+        let own = self
+            .history
+            .injected()
+            .filter(|it| it.machine == node && !matches!(it.verb, Verb::InPods { .. }));
+        // Once the node has reported after its fault, that fault explains nothing more.
+        let renewals = &self.history.nodes[node].renewals;
+        let explained = Periods::from_iter(own.map(|fault| {
+            let Range { start, end } = fault.period();
+            start
+                ..renewals
+                    .iter()
+                    .map(|(at, _)| *at)
+                    .filter(|at| *at > end)
+                    .nth(1)
+                    .unwrap_or(end + AFTERMATH)
+        }));
+        let gaps = self
+            .gaps(&self.ready_times(node))
+            .into_iter()
+            .filter(|it| !explained.overlaps(it.start, it.start));
+        gaps.map(|gap| Stop {
+            is_node: true,
+            ..self.stop(node, &gap)
+        })
+        .collect()
+    }
+
+    fn of_application(&self, owner: &str, reports: &Reports<'_>) -> Vec<Stop> {
+        let served = Vec::from_iter(reports.values().flat_map(|it| self.times_served(it)));
+        let gaps = self.gaps(&served.iter().map(|(_, time)| time.clone()).collect());
+        let each = gaps.iter().map(|gap| {
+            let mut stop = self.stop(owner, gap);
+            let lost = served.iter().find(|(node, time)| {
+                time.end == gap.start && self.history.lost(node).overlaps(gap.start, gap.start)
+            });
+            if let Some((machine, _)) = lost {
+                stop.machine = Some((*machine).to_owned());
+                stop.waits = self.waits(&stop, machine, reports);
+            }
+            stop
+        });
+        each.collect()
+    }
+
+    /// When a pod was ready on a machine that could be reached, and which machine that was.
+    fn times_served<'a>(&self, reports: &[(f64, &'a Pod)]) -> Vec<(&'a str, Range<f64>)> {
+        let ends = reports
+            .iter()
+            .skip(1)
+            .map(|(at, _)| *at)
+            .chain([f64::INFINITY]);
+        let mut served = Vec::new();
+        for ((at, pod), end) in reports
+            .iter()
+            .zip(ends)
+            .filter(|((_, it), _)| it.ready && !it.is_gone())
+        {
+            let node = pod.node.as_deref().unwrap_or_default();
+            // After a power cut, the API goes on reporting the containers from before.
+            let first_seen = reports
+                .iter()
+                .find(|(_, it)| it.started == pod.started)
+                .map_or(*at, |(at, _)| *at);
+            let cuts = self
+                .history
+                .injected()
+                .filter(|it| it.machine == node && it.verb.powers_off() && it.begun > first_seen);
+            let end = cuts.map(|it| it.begun).fold(end, f64::min);
+            served.extend(
+                Periods::from(*at..end)
+                    .without(&self.history.lost(node))
+                    .iter()
+                    .map(|it| (node, it)),
+            );
+        }
+        served
+    }
+
+    /// Splits the time of a stop at the moments that were observed.
+    fn waits(&self, stop: &Stop, machine: &str, reports: &Reports<'_>) -> Vec<Wait> {
+        let gap = stop.start..stop.start + stop.seconds;
+        let first = |is_meant: &dyn Fn(&Pod) -> bool| {
+            let meant = reports
+                .values()
+                .flatten()
+                .filter(|(at, pod)| gap.contains(at) && is_meant(pod));
+            meant.map(|(at, _)| *at).reduce(f64::min)
+        };
+        let back = self
+            .history
+            .lost(machine)
+            .iter()
+            .map(|it| it.end)
+            .find(|it| gap.contains(it));
+        let noticed = self
+            .ready_times(machine)
+            .iter()
+            .map(|it| it.end)
+            .find(|it| gap.contains(it) && back.is_none_or(|back| *it < back));
+        let evicted = noticed.and(first(&|pod| pod.terminating));
+        let scheduled = first(&|pod| {
+            pod.node.as_deref().is_some_and(|it| it != machine) && pod.phase == "Pending"
+        });
+        let mut moments = Vec::from_iter(
+            [
+                (noticed, "until NotReady (`node-monitor-grace-period`)"),
+                (evicted, "until the eviction (`tolerationSeconds`)"),
+                (scheduled, "until a new pod was scheduled"),
+                (back, "until the machine was back"),
+            ]
+            .into_iter()
+            .filter_map(|(at, reason)| Some((at?, reason))),
+        );
+        moments.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let rest = match stop.recovery {
+            Recovery::Never if evicted.is_some() && stop.name.starts_with("statefulset/") => {
+                "until somebody acts"
+            }
+            Recovery::Never if noticed.is_some() && evicted.or(back).is_none() => {
+                "without an eviction (`tolerationSeconds`)"
+            }
+            _ if scheduled.or(back).is_some() => "to start",
+            _ => "not explained",
+        };
+        let mut since = gap.start;
+        let waits = moments
+            .into_iter()
+            .chain([(gap.end, rest)])
+            .map(|(at, reason)| Wait {
+                seconds: rounded(at - std::mem::replace(&mut since, at)),
+                reason: reason.to_owned(),
+            });
+        waits.filter(|it| it.seconds >= 0.5).collect()
+    }
+}
