@@ -4,4 +4,6 @@
 # twin: stacked-3
 # cause: (haproxy|balancer).*(check|still sends)
 extends: stacked-3
-load-balancer: { haproxy: parts/haproxy.cfg }
+workload:
+  - sh-cgi
+  - command: parts/on.sh parts/remove-checks.sh balancer

@@ -15,7 +15,8 @@ steps:
         sysctl -w vm.swappiness=7
         iptables --version
         iptables-save | grep -c KUBE-SVC
-  - block: { on: master1, ports: [10250] }
+  - block: { on: master1, ports: [6443] }
+  - hold: 5s
   - restore: master1
   - slow-disk: { on: master1, rate: 1MiB }
   - restore: master1

@@ -28,10 +28,15 @@ pub(crate) struct Case<'a> {
 }
 
 impl<'a> Case<'a> {
-    pub(crate) fn new(history: &'a History, symptom: Option<&'a str>, at: f64) -> Self {
+    pub(crate) fn new(
+        history: &'a History,
+        snapshot: &'a Snapshot,
+        symptom: Option<&'a str>,
+        at: f64,
+    ) -> Self {
         Self {
             history,
-            snapshot: &history.snapshot,
+            snapshot,
             symptom,
             at,
         }

@@ -18,6 +18,7 @@ mod services;
 mod stops;
 
 use quorate_model::history::History;
+use quorate_model::snapshot::{MachineSnapshot, Snapshot};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +47,9 @@ pub struct Diagnosis {
     pub findings: Vec<Finding>,
     /// Without a finding: errors that began after the fault, and that a healthy failover does not log.
     pub new_errors: Vec<String>,
+    /// The running machines whose state could not be read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<String>,
 }
 
 impl Diagnosis {
@@ -55,6 +59,10 @@ impl Diagnosis {
         if lines.is_empty() {
             lines.push(("because", "no cause found".to_owned()));
         }
+        if !self.unread.is_empty() {
+            let machines = finding::list(&self.unread);
+            lines.push(("not seen", format!("{machines} did not answer in time, so only the settings from before the first fault are known")));
+        }
         lines.extend(self.new_errors.iter().map(|it| ("new in logs", it.clone())));
         lines
     }
@@ -63,7 +71,20 @@ impl Diagnosis {
 /// Looks for the cause of a failure that was noticed `at` this time of the run. `symptom` says what was
 /// expected and what happened instead. Without one, all that is broken counts.
 pub fn diagnose(history: &History, symptom: Option<&str>, at: f64) -> Diagnosis {
-    let case = Case::new(history, symptom, at);
+    // A machine that has not answered in time probably has the files that it had before the first fault.
+    let mut snapshot = Snapshot::clone(&history.snapshot);
+    let mut unread = Vec::new();
+    for (name, before) in &history.first_snapshot.machines {
+        if !snapshot.machines.contains_key(name) && history.halted(name).is_none() {
+            let machine = MachineSnapshot {
+                files: before.files.clone(),
+                ..MachineSnapshot::default()
+            };
+            snapshot.machines.insert(name.clone(), machine);
+            unread.push(name.clone());
+        }
+    }
+    let case = Case::new(history, &snapshot, symptom, at);
     let mut findings = Vec::new();
     if case.is_about_availability() {
         let mut links = PLATFORM.iter().map(|link| link(&case));
@@ -85,5 +106,6 @@ pub fn diagnose(history: &History, symptom: Option<&str>, at: f64) -> Diagnosis 
     Diagnosis {
         findings,
         new_errors,
+        unread,
     }
 }

@@ -19,11 +19,16 @@ const MOST_SHOWN: usize = 3;
 const KEPT: usize = 120;
 
 /// What a healthy cluster logs while it lacks a machine: the program, and a part of the message.
-const ROUTINE: [(&str, &str); 16] = [
+const ROUTINE: &[(&str, &str)] = &[
+    ("containerd", "shim disconnected"),
+    ("etcd", "read index"),
+    ("etcd", "transport is closing"),
+    ("kube-apiserver", "Timeout or abort"),
     ("etcd", "peer"),
     ("etcd", "remote-"),
     ("etcd", "Raft message"),
     ("etcd", "took too long"),
+    ("etcd", "request stats"),
     ("etcd", "rejected connection"),
     ("kube-apiserver", "grpc: addrConn"),
     ("kube-apiserver", "context canceled"),

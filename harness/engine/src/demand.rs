@@ -48,7 +48,7 @@ impl Engine<'_> {
                 .filter_map(|it| it.as_str())
             {
                 if self.untried.borrow_mut().insert(part.to_owned()) {
-                    let message = format!("Quorate could not try {part}");
+                    let message = format!("Quorate could not test {part}");
                     self.recorder.record(EventKind::Caveat { message });
                 }
             }

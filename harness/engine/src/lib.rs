@@ -3,7 +3,7 @@
 //!
 //! [`scenario`] reads the steps, and [`plan`] refuses those that cannot work.
 //!
-//! `monitor` follows the events, and a `tracker` says what they mean for one check. `gate` proves
+//! `monitor` follows the events, and a `tracker` says what they mean for one check. `health` proves
 //! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
 //! `demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
 //! for with a `request`, and [`console`] those that a person types.
@@ -20,7 +20,7 @@ mod choice;
 pub mod console;
 mod demand;
 pub mod failure;
-mod gate;
+mod health;
 mod invariants;
 mod monitor;
 pub mod plan;
@@ -207,9 +207,9 @@ impl<'a> Engine<'a> {
     }
 
     /// Waits until the cluster is healthy, before the first step.
-    pub async fn prove(&self) -> Result<()> {
+    pub async fn check_health(&self) -> Result<()> {
         self.monitor
-            .follow(gate::pass(self, Phase::BringUp))
+            .follow(health::check(self, Phase::BringUp))
             .await?;
         let servers = &self.monitor.history().servers;
         let masters = self.scenario.topology.masters().map(|it| it.name.clone());
@@ -218,7 +218,7 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
-    /// Runs the steps, repeats the gate, and judges the invariants.
+    /// Runs the steps, repeats the health check, and judges the invariants.
     pub async fn run(&self, steps: impl Future<Output = Result<()>>) -> Result<()> {
         let checks: Vec<&Check> = self
             .scenario
@@ -231,7 +231,7 @@ impl<'a> Engine<'a> {
             self.watch_invariants().await?;
             self.steps_began.set(Some(self.recorder.now()));
             steps.await?;
-            self.gate_again().await?;
+            self.check_health_again().await?;
             self.await_start_up().await
         };
         let watched = async {
@@ -351,8 +351,8 @@ impl<'a> Engine<'a> {
         quorate_diagnosis::diagnose(&self.monitor.history(), None, at)
     }
 
-    /// Repeats the gate after the last step, unless a fault is active.
-    async fn gate_again(&self) -> Result<()> {
+    /// Repeats the health check after the last step, unless a fault is active.
+    async fn check_health_again(&self) -> Result<()> {
         let active: Vec<String> = {
             let history = self.monitor.history();
             let active = history.faults.iter().filter(|fault| fault.over.is_none());
@@ -374,7 +374,7 @@ impl<'a> Engine<'a> {
             };
             return tokio::select! {
                 biased;
-                checked = gate::pass(self, Phase::Scenario) => checked,
+                checked = health::check(self, Phase::Scenario) => checked,
                 never = explain => never,
             };
         }

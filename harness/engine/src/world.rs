@@ -75,7 +75,7 @@ pub trait World {
     /// Who holds a Lease.
     async fn holder(&self, lease: &str) -> Result<Holder, Doubt>;
 
-    /// The parts of the gate that apply to this cluster, besides its checks.
+    /// The parts of the health check that apply to this cluster, besides its checks.
     async fn inspections(&self) -> Vec<Inspection>;
 
     /// Gives every node the pod from which observers send requests.
@@ -92,7 +92,7 @@ pub trait World {
     async fn audit(&self, of: Option<&str>) -> Result<(), Doubt>;
 }
 
-/// A part of the gate that the observers do not see.
+/// A part of the health check that the observers do not see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inspection {
     /// The clocks of the machines agree with the host's.

@@ -123,7 +123,7 @@ struct Run<'a> {
     log: &'a Log,
     faults: &'a Faults<'a>,
     steps: Vec<Span>,
-    /// The other spans of the scenario, such as those of the gate.
+    /// The other spans of the scenario, such as those of the health check.
     tasks: Vec<Span>,
 }
 

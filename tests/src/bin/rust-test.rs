@@ -4,6 +4,7 @@
 #![allow(clippy::print_stderr)]
 
 use std::cell::Cell;
+use std::net::TcpStream;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -29,6 +30,14 @@ async fn main() -> ExitCode {
             "passes" => {
                 // This blocks the test's runtime, but not the observers.
                 std::thread::sleep(Duration::from_secs(3));
+                // The fault must drop a packet.
+                let master = cluster
+                    .address("master1")
+                    .ok_or("the master has no address")?;
+                assert!(
+                    TcpStream::connect_timeout(&(master, 10250).into(), Duration::from_millis(200))
+                        .is_err()
+                );
                 fault.revert().await?;
                 succeed_at_the_second_attempt(&cluster).await?;
                 cluster.expect(Check::etcd_healthy(), MINUTE).await

@@ -100,7 +100,7 @@ impl Desk {
         );
 
         let other = self.0.quorate(&["up", "stacked-5"]);
-        assert_eq!(other.stdout, b"false\n", "`eval` must fail too");
+        assert!(other.stdout.ends_with(b"false\n"), "`eval` must fail too");
         assert!(
             String::from_utf8_lossy(&other.stderr).contains("run `quorate down` first"),
             "{other:?}"

@@ -155,7 +155,7 @@ fn a_bridge_without_a_filter_breaks_a_partition(bench: Bench) {
     bench
         .run(&fixture("clients/unfiltered-bridge.yaml"), &[])
         .assert(Verdict::Broken)
-        .assert_reason(&["step 4", "still reaches"]);
+        .assert_reason(&["step 5", "still reaches"]);
 }
 
 fn pods_behind_the_address_of_their_node_break_a_partition(bench: Bench) {

@@ -13,7 +13,7 @@ use crate::provisioner::{Provisioner, Result};
 const DEADLINE: Duration = Duration::from_secs(90);
 const COREFILE: &str = "/etc/kubernetes/Corefile";
 
-/// Starts the DNS. The gate waits until it answers.
+/// Starts the DNS. The health check waits until it answers.
 pub(crate) async fn start(provisioner: &Provisioner) -> Result {
     if provisioner.image.software.coredns.is_none() {
         return Ok(());

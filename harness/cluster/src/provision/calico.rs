@@ -1,4 +1,4 @@
-//! Installs Calico. The gate waits until it is ready on every node.
+//! Installs Calico. The health check waits until it is ready on every node.
 
 use std::time::Duration;
 

@@ -178,7 +178,7 @@ impl Scenario {
         in_steps.chain(in_invariants)
     }
 
-    /// Whether a check of the steps, the invariants or the gate is about an object outside the
+    /// Whether a check of the steps, the invariants or the health check is about an object outside the
     /// `default` namespace, such as the pods of the DNS.
     pub(crate) fn needs_all_namespaces(&self) -> bool {
         let checks = self.checks().map(|(_, check)| check);

@@ -6,7 +6,7 @@ use super::world::Trouble::*;
 use super::{assert_verdict, play, scenario};
 
 const EVER: f64 = f64::MAX;
-/// A time before the gate.
+/// A time before the health check.
 const BEFORE: f64 = -1.0;
 
 #[test]

@@ -91,8 +91,8 @@ fn events_of(
             Engine::new(scenario, &world, &monitor, &recorder, &cancel, 1).with_console(console);
         record_plan(scenario, &recorder);
         let run = async {
-            engine.prove().await?;
-            // What the gate has seen must be older than the first step.
+            engine.check_health().await?;
+            // What the health check has seen must be older than the first step.
             tokio::time::sleep(Duration::from_millis(1)).await;
             world.begun.set(Some(recorder.now()));
             engine.run(steps(&engine)).await

@@ -24,7 +24,7 @@ const PLACES: [(&str, &str); 3] = [
         "always: [{ CHECK }]\nsteps: [FAULT, { hold: TIME }]",
     ),
 ];
-/// It stays active, so that the gate is not repeated: the gate would notice what the check has
+/// It stays active, so that the health check is not repeated: the health check would notice what the check has
 /// missed.
 const FAULT: &str = "{ stop-service: { on: master1, service: cron } }";
 

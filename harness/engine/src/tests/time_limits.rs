@@ -11,7 +11,7 @@ use super::{assert_verdict, events, play, scenario};
 use crate::Inspection;
 
 const EVER: f64 = f64::MAX;
-/// A fault that stays active, so that the gate is not repeated.
+/// A fault that stays active, so that the health check is not repeated.
 const FAULT: &str = "{ stop-service: { on: master1, service: cron } }";
 
 #[test]

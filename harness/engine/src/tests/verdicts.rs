@@ -7,7 +7,7 @@ use super::{assert_verdict, play, scenario};
 use crate::Inspection;
 
 const EVER: f64 = f64::MAX;
-/// A time before the gate.
+/// A time before the health check.
 const BEFORE: f64 = -1.0;
 
 #[test]

@@ -79,7 +79,7 @@ pub(super) enum Trouble {
     Undeployed,
     /// Checks with a test of their own are false.
     TestsFail,
-    /// This part of the gate is not well.
+    /// This part of the health check is not well.
     Unwell(Inspection),
     /// Quorate cannot reach etcd, not even over ssh.
     EtcdUnreached,
@@ -101,7 +101,7 @@ pub(super) enum Trouble {
     Interrupt,
 }
 
-/// Troubles with their times, in seconds since the cluster passed the gate. One that begins before
+/// Troubles with their times, in seconds since the cluster passed the health check. One that begins before
 /// that is there from the start.
 pub(super) type Timeline = [(Range<f64>, Trouble)];
 

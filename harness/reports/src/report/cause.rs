@@ -157,7 +157,7 @@ impl<'a> Symptom<'a> {
             .and_then(|step| step.start)
             .unwrap_or_default();
         let keeps_crashing = |crashed: &Crashed<'_>| {
-            // Before the first step, the gate has seen the control plane run.
+            // Before the first step, the health check has seen the control plane run.
             let has_recovered = crashed.crash.pod.is_none() && crashed.ended < first_step;
             !has_recovered
                 && crashed.crash.restarts != Some(0)

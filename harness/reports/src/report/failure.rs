@@ -12,7 +12,7 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::{Adaptation, paths};
 
-use super::cause::{Cause, Symptom, machines_in};
+use super::cause::{Cause, Crashed, Symptom, machines_in};
 use super::describe::shorten;
 use super::span::{Fault, Outcome, Span, Step};
 use super::summary::{Always, Failure, Run, Summary, Violation};
@@ -75,7 +75,14 @@ impl Failure {
             ),
             _ => Diagnosis::default(),
         };
-        if let Some(crashed) = crashed {
+        let is_named = |crashed: &Crashed<'_>| {
+            let subject = format!("{} on {}", crashed.crash.name, crashed.crash.machine);
+            diagnosis
+                .findings
+                .iter()
+                .any(|it| it.because.starts_with(&subject) && it.seen.len() > 1)
+        };
+        if let Some(crashed) = crashed.filter(|it| !is_named(it)) {
             diagnosis
                 .findings
                 .insert(0, Finding::new(crashed.crash.to_string()));
@@ -189,10 +196,12 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
         add(expected, slice::from_ref(&failure.expected));
         add(instead, slice::from_ref(&failure.instead));
         add("after", failure.after.as_slice());
-        if summary.verdict == Verdict::Failed || failure.has_cause() {
+        if summary.verdict == Verdict::Failed {
             for (label, text) in failure.diagnosis.lines() {
                 add(label, &[text]);
             }
+        } else if let Some(crash) = failure.diagnosis.findings.first() {
+            add("crashing", slice::from_ref(&crash.because));
         }
         // Beside a remedy, these would only be its consequences.
         if failure

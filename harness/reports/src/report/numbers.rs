@@ -28,7 +28,7 @@ named! {
     pub enum Name {
         /// From the start of the run until the first fault was injected.
         CommandToFirstFault = "command-to-first-fault",
-        /// From the start of the bring-up until the cluster passed the gate.
+        /// From the start of the bring-up until the cluster passed the health check.
         BringUp = "bring-up",
         /// From a fault until the API server reported the node as not Ready.
         FaultToNotReady = "fault-to-not-ready",
@@ -40,7 +40,7 @@ named! {
         FaultToNewHolder = "fault-to-new-holder",
         /// The median time between two renewals of a node's lease.
         LeaseRenewal = "lease-renewal",
-        /// From the end of the last step until the cluster passed the gate again.
+        /// From the end of the last step until the cluster passed the health check again.
         AllWellAgain = "all-well-again",
         /// From the end of the last step to the end of the run.
         LastCheckToExit = "last-check-to-exit",
@@ -132,7 +132,7 @@ fn brought_up(spans: &[Span]) -> Option<(f64, f64)> {
     is_new.then_some((start, end))
 }
 
-/// Seconds from the end of the last step until the cluster passed the gate, if it did.
+/// Seconds from the end of the last step until the cluster passed the health check, if it did.
 fn recovery(spans: &[Span]) -> Option<f64> {
     let (steps, rest): (Vec<&Span>, Vec<&Span>) = spans
         .iter()

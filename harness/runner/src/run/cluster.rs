@@ -2,7 +2,7 @@
 //! another run has taken it.
 //!
 //! A run leaves its cluster if it has reverted all faults and has not changed the cluster for good.
-//! The next run reuses it if it would build an identical one, and if it passes the gate.
+//! The next run reuses it if it would build an identical one, and if it passes the health check.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;

@@ -46,7 +46,7 @@ pub struct Ready {
     pub topology: Topology,
 }
 
-/// Runs a test on a cluster that has passed the gate.
+/// Runs a test on a cluster that has passed the health check.
 pub(super) async fn run(
     testbed: &Testbed,
     engine: &Engine<'_>,
@@ -167,7 +167,7 @@ async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
 pub(super) async fn clean_up(testbed: &Testbed) -> Result<()> {
     if testbed.scenario.steps_from != StepSource::Test
         || testbed.fleet.is_built()
-        || !testbed.proven.get()
+        || !testbed.was_healthy.get()
     {
         return Ok(());
     }

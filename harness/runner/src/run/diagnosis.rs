@@ -20,7 +20,7 @@ use super::testbed::Testbed;
 /// The time limit for asking the API. It is short, because the faults are still active.
 const API_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time limit for looking at a machine.
-const MACHINE_TIMEOUT: Duration = Duration::from_secs(15);
+const MACHINE_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Records the warnings of Kubernetes, and crashes if the run has failed or is broken. What cannot
 /// be found out does not fail the run.
@@ -67,8 +67,9 @@ async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Err
         .filter_map(|paragraph| crash(name.as_str(), paragraph))
     {
         // A scenario restarts static pods, so one may be missing for a moment without any error.
-        let is_starting =
-            testbed.proven.get() && crash.restarts.is_none() && crash.message.lines().count() == 1;
+        let is_starting = testbed.was_healthy.get()
+            && crash.restarts.is_none()
+            && crash.message.lines().count() == 1;
         if !is_starting {
             testbed.recorder.record(EventKind::Crash(crash));
         }
@@ -103,7 +104,7 @@ async fn record_warnings(testbed: &Testbed) {
                 testbed.recorder.record(warning);
             }
         }
-        Err(error) if testbed.proven.get() => {
+        Err(error) if testbed.was_healthy.get() => {
             testbed
                 .recorder
                 .notice(format!("the events of Kubernetes are missing: {error}"));

@@ -1,4 +1,4 @@
-//! The parts of the gate that look at the machines and the DNS. Each function looks once.
+//! The parts of the health check that look at the machines and the DNS. Each function looks once.
 
 use std::time::Duration;
 
@@ -119,7 +119,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
         .unwrap_or_default();
     if ready != wanted {
         if testbed.fleet.is_built()
-            && !testbed.proven.get()
+            && !testbed.was_healthy.get()
             && let Err(error) = hurry_dns(api).await
         {
             tracing::debug!(%error, "the DNS will take longer to become ready");

@@ -29,6 +29,7 @@ mod secrets;
 mod session;
 mod settings;
 mod snapshot;
+mod source;
 mod stages;
 pub mod standing;
 pub mod store;

@@ -48,7 +48,7 @@ pub struct Session {
     pub(super) link: RefCell<Option<Link>>,
     /// What the run installs, once that is rendered.
     pub(super) workloads: Workloads,
-    /// Whether the cluster is as it was built, as far as this run knows. The gate of the next one
+    /// Whether the cluster is as it was built, as far as this run knows. The health check of the next one
     /// decides whether it is healthy.
     pub(super) is_intact: Cell<bool>,
 }

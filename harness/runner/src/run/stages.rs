@@ -27,15 +27,16 @@ use super::cluster::{Cluster, fingerprint};
 use super::lock::Lock;
 use super::render::Workloads;
 use super::session::Session;
-use super::standing::{Record, Standing};
+use super::source::{Attempt, ClusterSource};
+use super::standing::Standing;
 use super::store::Folder;
-use super::testbed::{StandingCluster, Testbed};
+use super::testbed::Testbed;
 use super::volumes::Volumes;
 use super::workload::{Inventory, names, versions};
 use super::world::{RealWorld, wind_down};
 use super::{
     Ending, admission, attach, balancer, build, clients, code, evidence, finally, images, refused,
-    reuse, secrets, settings, standing, watchdog, workload,
+    secrets, settings, watchdog, workload,
 };
 use crate::support::unsupported;
 
@@ -57,11 +58,11 @@ impl Session {
         self.render(None).await?;
         let span = self.recorder.span(Phase::Prepare, "check the machines");
         let (fleet, lock) = end(&span, self.check(&attachment).await)?;
-        let get = async |testbed: &Testbed| attach::attach(testbed, &attachment).await;
-        lock.keep_during(self.run_on(fleet, &self.own.folder, Some("attached"), get))
+        let attempt = self.run_on(fleet, ClusterSource::Attached(&attachment));
+        lock.keep_during(attempt)
             .await
             .map_err(broken)?
-            .1
+            .into_result()
     }
 
     /// Checks the machines of a cluster that somebody else built, and locks them for this run.
@@ -147,20 +148,13 @@ impl Session {
                 let written = self.scenario.topology.clone();
                 self.scenario.topology.move_to(*network);
                 let fleet = self.fleet(provider.name(), &folder, vm_box.clone())?;
-                let get = async |testbed: &Testbed| {
-                    reuse::reuse(testbed).await?;
-                    workload::prepare_reuse(testbed).await
-                };
-                match self
-                    .run_on(fleet, &folder, Some("left by an earlier run"), get)
-                    .await
-                {
-                    (false, Err(Failure::Failed(reason) | Failure::Broken(reason))) => {
+                match self.run_on(fleet, ClusterSource::Left(&folder)).await {
+                    Attempt::Rejected(reason) => {
                         self.recorder.notice(format!(
                             "building a new cluster, because the old one is unhealthy or changed: {reason}"
                         ));
                     }
-                    (_, ended) => return ended,
+                    Attempt::Ended(ended) => return ended,
                 }
                 self.scenario.topology = written;
             }
@@ -180,19 +174,12 @@ impl Session {
             ));
         }
         let fleet = self.fleet(provider.name(), &self.own.folder, vm_box)?;
-        let get = async |testbed: &Testbed| {
-            build::build(testbed, recipe.clone(), image.clone())
-                .boxed_local()
-                .await?;
-            if self.options.ending != Ending::Stand {
-                return workload::install_shared(testbed, &recipe, &[]).await;
-            }
-            let record = Record::new(testbed, &self.options, provider.name(), &image);
-            standing::apply(testbed, &recipe, record, &self.own.folder)
-                .boxed_local()
-                .await
+        let source = ClusterSource::New {
+            recipe: &recipe,
+            image: &image,
+            provider: provider.name(),
         };
-        self.run_on(fleet, &self.own.folder, None, get).await.1
+        self.run_on(fleet, source).await.into_result()
     }
 
     /// Gets the software and the images, and renders the workloads.
@@ -295,22 +282,9 @@ impl Session {
             .as_ref()
             .ok_or_else(|| broken("bug: the cluster was not taken"))?;
         let fleet = self.fleet(provider, taken.folder(), VmBox::default())?;
-        let get = async |testbed: &Testbed| {
-            reuse::reuse(testbed).await?;
-            standing::renew_images(testbed, &self.images, taken.folder())
-                .boxed_local()
-                .await?;
-            if self.options.ending != Ending::Stand {
-                return Ok(());
-            }
-            let record = taken.record.clone().with_command(&self.options);
-            standing::apply(testbed, recipe, record, taken.folder())
-                .boxed_local()
-                .await
-        };
-        self.run_on(fleet, taken.folder(), Some("of `quorate up`"), get)
+        self.run_on(fleet, ClusterSource::Standing { recipe, taken })
             .await
-            .1
+            .into_result()
     }
 
     /// The provider of a cluster that runs already needs no checks, which take seconds.
@@ -437,46 +411,28 @@ impl Session {
         ))
     }
 
-    /// Runs the scenario on the cluster that `get` gets. Reverts faults and collects logs
-    /// afterwards, even if the scenario failed.
-    ///
-    /// `folder` is that of the run which builds or built the cluster. `setting` describes the
-    /// cluster in the run's settings: a baseline never mixes runs with different ones. Also
-    /// returns whether the cluster was healthy before the first step.
-    async fn run_on(
-        &self,
-        fleet: Fleet,
-        folder: &Folder,
-        setting: Option<&str>,
-        get: impl AsyncFnOnce(&Testbed) -> Result<()>,
-    ) -> (bool, Result<()>) {
-        let scenario = &self.scenario;
-        let recorder = &self.recorder;
-        let own = &self.own.folder;
-        let mut settings = settings::of(scenario);
-        settings.extend(self.workloads.settings());
-        settings.extend(setting.map(|cluster| ("cluster".to_owned(), cluster.to_owned())));
-        recorder.record(EventKind::Settings { settings });
+    /// The state of this run on a cluster.
+    fn testbed(&self, fleet: Fleet, source: ClusterSource<'_>) -> Testbed {
+        let Self {
+            scenario, recorder, ..
+        } = self;
         let topology = &scenario.topology;
-        let objects = self
-            .standing
-            .as_ref()
-            .map(|it| it.record.owned.objects.clone());
-        let is_standing = objects.is_some() || self.options.ending == Ending::Stand;
-        let testbed = Testbed {
-            standing: is_standing.then(|| StandingCluster {
-                folder: folder.clone(),
-                objects: objects.unwrap_or_default(),
-            }),
+        let folder = source.folder(self);
+        let standing = source.standing(self);
+        // Faults end with the machines, unless those outlive the run.
+        let active = match (source, &standing) {
+            (ClusterSource::Attached(_), _) | (_, Some(_)) => {
+                attach::active(folder.clone(), Vec::new())
+            }
+            _ => Active::default(),
+        };
+        Testbed {
+            standing,
             has_dns: Cell::default(),
             scenario: scenario.clone(),
-            folder: own.clone(),
+            folder: self.own.folder.clone(),
             access: Access::new(folder.credentials(), topology.api_port()),
-            active: if fleet.is_built() && !is_standing {
-                Active::default()
-            } else {
-                attach::active(folder.clone(), Vec::new())
-            },
+            active,
             fleet: Arc::new(fleet),
             recorder: recorder.clone(),
             monitor: Monitor::new(recorder, topology),
@@ -485,25 +441,42 @@ impl Session {
             workloads: self.workloads.clone(),
             late_steps: RefCell::default(),
             owned: RefCell::default(),
-            proven: Cell::default(),
+            was_healthy: Cell::default(),
             is_blameless: Cell::default(),
             reverted: OnceCell::new(),
             has_run_command: Cell::default(),
-        };
+        }
+    }
+
+    /// Gets a cluster, runs the scenario on it, and gives it back. Reverts faults and collects logs even
+    /// if the scenario failed.
+    async fn run_on(&self, fleet: Fleet, source: ClusterSource<'_>) -> Attempt {
+        let scenario = &self.scenario;
+        let mut settings = settings::of(scenario);
+        settings.extend(self.workloads.settings());
+        settings.extend(
+            source
+                .description()
+                .map(|it| ("cluster".to_owned(), it.to_owned())),
+        );
+        self.recorder.record(EventKind::Settings { settings });
+
+        let testbed = self.testbed(fleet, source);
+        let folder = source.folder(self);
         let registry = images::serve(&self.images, &testbed, folder);
         let applications = Applications::new();
-        let masters = topology.masters().map(|it| it.ip).collect();
+        let masters = scenario.topology.masters().map(|it| it.ip).collect();
         let volumes = Volumes::new(folder, &testbed.access, masters);
-        let needs_volumes =
-            testbed.fleet.is_built() && (is_standing || scenario.may_claim_volumes());
+        let needs_volumes = testbed.fleet.is_built()
+            && (testbed.standing.is_some() || scenario.may_claim_volumes());
         let ended = tokio::select! {
-            ended = on_cluster(&testbed, self, &applications, get).boxed_local() => ended,
+            ended = on_cluster(&testbed, self, &applications, source).boxed_local() => ended,
             never = Box::pin(volumes.provide()), if needs_volumes => match never {},
         };
         let ended = images::blame(ended, registry.problem().or(volumes.problem()));
         // The troubles of a cluster that is replaced now would not explain the verdict of the run.
-        let is_rejected = !is_standing && folder.run() != own.run() && !testbed.proven.get();
-        let reverted = if is_rejected {
+        let rejection = source.rejection(&testbed, &ended);
+        let reverted = if rejection.is_some() {
             Ok(())
         } else {
             wind_down(&testbed, &ended).await
@@ -519,36 +492,22 @@ impl Session {
         let cleaned_up = reverted
             .and(finished)
             .and(balancer::use_first_master(&testbed));
-        let stays =
-            is_standing || self.options.ending == Ending::Leave && is_as_built(&testbed, &ended);
-        let is_intact = stays && cleaned_up.is_ok() && workload::remove_own(&testbed).await;
+        let is_intact =
+            cleaned_up.is_ok() && source.release(&testbed, self.options.ending, &ended).await;
         self.is_intact.set(is_intact);
         testbed.fleet.close().await;
-        (testbed.proven.get(), ended.and(cleaned_up))
+        rejection.map_or_else(|| Attempt::Ended(ended.and(cleaned_up)), Attempt::Rejected)
     }
 }
 
-/// Whether a run that has reverted its faults leaves the cluster as it found it. After a failure,
-/// later steps have not undone what a command did.
-fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
-    match ended {
-        Ok(()) => true,
-        Err(_) if testbed.is_blameless.get() => true,
-        Err(Failure::Failed(_) | Failure::Violated(_)) => {
-            testbed.proven.get() && !testbed.has_run_command.get()
-        }
-        Err(Failure::Broken(_) | Failure::Interrupted) => false,
-    }
-}
-
-/// Prepares a cluster that has passed the gate for the first step.
+/// Prepares a cluster that has passed the health check for the first step.
 async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
-    // A reused cluster was compared before the gate too, but pods can move while it recovers.
+    // A reused cluster was compared before the health check too, but pods can move while it recovers.
     versions::save_or_compare(testbed, api).await?;
     testbed
         .has_dns
         .set(!admission::lacks_dns(testbed, api).await);
-    testbed.proven.set(true);
+    testbed.was_healthy.set(true);
     let inventory = workload::complete(testbed, api).await;
     secrets::learn(testbed).await;
     inventory
@@ -559,9 +518,9 @@ async fn on_cluster(
     testbed: &Testbed,
     session: &Session,
     applications: &Applications,
-    get: impl AsyncFnOnce(&Testbed) -> Result<()>,
+    source: ClusterSource<'_>,
 ) -> Result<()> {
-    let got = get(testbed).await;
+    let got = source.acquire(testbed, session).boxed_local().await;
     secrets::learn(testbed).await;
     got?;
     balancer::revive(testbed).await?;
@@ -593,7 +552,7 @@ async fn on_cluster(
     .with_console(session.console.as_deref());
     // Without optimization, futures of this size would overflow the stack as they are passed on.
     let work = Box::pin(async {
-        engine.prove().await?;
+        engine.check_health().await?;
         let set_up = Box::pin(set_up(testbed, observers.balancer()));
         let inventory = testbed.monitor.follow(set_up).await?;
         world.inventory.get_or_init(|| inventory);

@@ -51,8 +51,8 @@ pub(super) struct Testbed {
     pub(super) owned: RefCell<Owned>,
     /// Whether the cluster has a DNS.
     pub(super) has_dns: Cell<bool>,
-    /// Whether the cluster has passed the gate before the first step.
-    pub(super) proven: Cell<bool>,
+    /// Whether the cluster has passed the health check before the first step.
+    pub(super) was_healthy: Cell<bool>,
     /// Whether the run has failed only because of the code of a Rust test.
     pub(super) is_blameless: Cell<bool>,
     /// Whether the faults could be reverted, once the steps are over.
@@ -138,8 +138,9 @@ impl Testbed {
         }
     }
 
-    /// Reverts all active faults, even if the run was interrupted.
-    pub(super) async fn revert_faults(&self) -> Result<()> {
+    /// Reverts all active faults, even if the run was interrupted. If it `has_passed` so far, each must
+    /// have had an effect.
+    pub(super) async fn revert_faults(&self, has_passed: bool) -> Result<()> {
         let span = self.recorder.span(Phase::CleanUp, "revert active faults");
         let cancel = CancellationToken::new();
         let faults = self.faults(None, &cancel);
@@ -151,6 +152,8 @@ impl Testbed {
         // step may have ended it.
         let problems = if self.cancel.is_cancelled() {
             ended.failed
+        } else if has_passed {
+            [ended.failed, ended.gone, ended.missed].concat()
         } else {
             [ended.failed, ended.gone].concat()
         };

@@ -52,7 +52,7 @@ pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<(
         return reverted.clone();
     }
     diagnosis::record(testbed, ended).await;
-    let reverted = testbed.revert_faults().await;
+    let reverted = testbed.revert_faults(ended.is_ok()).await;
     testbed.reverted.get_or_init(|| reverted).clone()
 }
 

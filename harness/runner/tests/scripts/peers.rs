@@ -1,4 +1,4 @@
-//! Tests the script with which the gate waits for connections between etcd members, with a fake
+//! Tests the script with which the health check waits for connections between etcd members, with a fake
 //! `ss`.
 
 use std::os::unix::fs::PermissionsExt;

@@ -76,7 +76,7 @@ pub struct PodAddress {
     pub address: String,
 }
 
-/// What the gate checks to see that the network plugin works.
+/// What the health check checks to see that the network plugin works.
 pub fn network_checks(topology: &Topology) -> Vec<Check> {
     let on_every_node = |name: &str| {
         Check::new(DaemonSet {

@@ -17,6 +17,9 @@ pub enum FaultError {
     /// is as it was.
     #[error("{0}")]
     Gone(String),
+    /// It was reverted, but has had no effect.
+    #[error("{0}")]
+    Missed(String),
     /// The fault has begun, but the cluster does not let it finish: pods do not leave. The run has
     /// failed.
     #[error("{reason}")]

@@ -66,6 +66,8 @@ pub struct FaultContext<'a> {
 pub struct Ended {
     /// Quorate reverted these.
     pub reverted: Vec<String>,
+    /// Why some of those have tested nothing.
+    pub missed: Vec<String>,
     /// Something else had ended these.
     pub gone: Vec<String>,
     /// These may still be active.
@@ -165,7 +167,11 @@ impl FaultContext<'_> {
             }
         }
         // A fault that may still be active matters more than one that had ended too early.
-        results.sort_by_key(|result| matches!(result, Err(FaultError::Gone(_))));
+        results.sort_by_key(|result| match result {
+            Err(FaultError::Missed(_)) => 2,
+            Err(FaultError::Gone(_)) => 1,
+            _ => 0,
+        });
         results.into_iter().collect()
     }
 
@@ -181,14 +187,20 @@ impl FaultContext<'_> {
             .has_missed_everywhere(fault, done.proof.contains(DROPPED_NOTHING));
         self.record(machine, &Verb::Restore, vec![fault.clone()], done);
         self.active.touch([machine].into_iter(), false);
+        gone?;
         if has_missed {
-            return Err(FaultError::Gone(format!(
-                "`{}` dropped no packet, so it has tested nothing. Let it last longer, or check its ports: \
-                 a pod receives at the `targetPort` of a Service, and sends to its `port`",
-                fault.as_str()
+            let name = fault.as_str();
+            let fix = match name {
+                "block" => {
+                    "Check its ports: a pod receives at the `targetPort` of a Service, and sends to its `port`"
+                }
+                _ => "Let it last longer, or send traffic while it is active",
+            };
+            return Err(FaultError::Missed(format!(
+                "`{name}` dropped no packet, so it has tested nothing. {fix}"
             )));
         }
-        gone
+        Ok(())
     }
 
     /// Injects a fault into a machine, or reverts it as a part of `restore`.
@@ -300,6 +312,10 @@ impl FaultContext<'_> {
                 let fault = format!("`{}`", describe(&fault, &machine));
                 match reverted {
                     Ok(Ok(())) => ended.reverted.push(fault),
+                    Ok(Err(FaultError::Missed(why))) => {
+                        ended.reverted.push(fault);
+                        ended.missed.push(why);
+                    }
                     Ok(Err(FaultError::Gone(why))) => ended.gone.push(format!("{fault}: {why}")),
                     Ok(Err(error)) => ended.failed.push(format!("{fault}: {error}")),
                     Err(_) => ended.failed.push(format!(

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Limits how fast some pods can write to their volumes, or else etcd to its disk, and prints the proof:
 # slow-disk.sh MANIFESTS add BYTES_PER_SECOND [POD_UID...] | remove
-# The limit is set on the control groups of the containers. If kubelet starts a new container, the limit is gone.
+# The limit is set on the control groups of the containers. A unit gives it to new containers of the same pods, because cgroup v1 does not inherit it.
 verb=$2
 state=/run/quorate/slow-disk
 
@@ -51,6 +51,21 @@ targets_of_pods() { # UID...
   done | sort --unique
 }
 
+# Limits all containers in the pods of the targets: set_limits BYTES_PER_SECOND|0 STATE
+set_limits() {
+  local device path file
+  while read -r device path _; do
+    for file in "${path%/*/*}"/*/"${path##*/}"; do
+      # Setting a limit again would make the writes that wait for it start over.
+      if [[ $1 != 0 && $'\n'$(< "$file") == *$'\n'"$device "* ]]; then continue; fi
+      case $file in
+      */io.max) echo "$device wbps=${1/#0/max}" ;;
+      *) echo "$device $1" ;;
+      esac 2> /dev/null > "$file" || true
+    done
+  done < "$2"
+}
+
 shopt -s inherit_errexit
 case $verb in
 add)
@@ -67,11 +82,10 @@ add)
   changing
   mkdir -p "$(dirname "$state")"
   echo "$targets" > "$state"
+  set_limits "$rate" "$state"
+  { declare -f set_limits && echo "while sleep 0.1; do set_limits $rate $state; done"; } > "$state.sh"
+  systemd-run --quiet --collect --unit quorate-slow-disk bash "$state.sh"
   while read -r device path data; do
-    case $path in
-    */io.max) echo "$device wbps=$rate" > "$path" ;;
-    *) echo "$device $rate" > "$path" ;;
-    esac
     [ -n "$(limit "$path")" ] || fail "the disk of $data has not taken the limit"
   done <<< "$targets"
   read -r device path data <<< "$targets"
@@ -82,19 +96,14 @@ add)
 remove)
   [ -e "$state" ] || gone "the machine was rebooted, or the disk never had a limit"
   lasted=yes
+  systemctl stop quorate-slow-disk 2> /dev/null || lasted=no
+  set_limits 0 "$state"
   while read -r device path data; do
-    if [ -z "$(limit "$path")" ]; then
-      lasted=no
-      continue
-    fi
-    case $path in
-    */io.max) echo "$device wbps=max" > "$path" ;;
-    *) echo "$device 0" > "$path" ;;
-    esac
+    [ -d "${path%/*/*}" ] || lasted=no
     [ -z "$(limit "$path")" ] || fail "the limit is still active: $(limit "$path")"
     echo "removed the limit from the disk of $data"
   done < "$state"
-  rm "$state"
-  [ "$lasted" = yes ] || gone "a container was replaced, or its limit was removed"
+  rm -f "$state" "$state.sh"
+  [ "$lasted" = yes ] || gone "a pod was replaced, or its limit was removed"
   ;;
 esac

@@ -91,6 +91,7 @@ fn the_rust_on_the_page_equals_its_yaml() {
         Check::at_most(1, "default", "pods app=job", "condition=Ready"),
         Check::lease_moved("kube-scheduler"),
         Check::pods_connected("sh-cgi"),
+        Check::cluster_working(),
         Check::controllers_working(),
         Check::dns_resolves(),
         Check::certificates_valid(),

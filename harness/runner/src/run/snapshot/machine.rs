@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::future::join3;
+use futures::future::join;
 use jiff::Timestamp;
 use quorate_diagnosis::logs::new_errors;
 use quorate_model::MachineName;
@@ -64,13 +64,14 @@ pub(super) async fn all(testbed: &Testbed, name: &MachineName) -> Option<Machine
     let seconds = (age_of_fault + BEFORE_FAULT).ceil().to_string();
     let mut args = vec![seconds.as_str(), if is_any_lost { SAMPLES } else { "1" }];
     args.extend(visible_namespaces(testbed));
-    let (machine, targets, activity) = join3(
-        settings(testbed, name),
+    // First, because they say the most and cost the least.
+    let mut machine = settings(testbed, name).await?;
+    let (targets, activity) = join(
         run(testbed, name, SERVICE_TARGETS, &[]),
         run(testbed, name, include_str!("activity.sh"), &args),
     )
     .await;
-    let mut machine = machine?;
+
     let targets = targets
         .iter()
         .flat_map(|it| it.lines())

@@ -86,8 +86,8 @@ impl Footprint<'_> {
         let fields = metadata.managed_fields.iter().flatten();
         let mut managers = fields.filter_map(|it| Some(it.manager.as_ref()?.to_lowercase()));
         let is_by_hand = if metadata.managed_fields.is_none() {
-            // An object without content does not say who has created it.
-            true
+            // An object without content does not say who has created it. Quorate writes some itself.
+            !object.namespace.starts_with("quorate-")
         } else if object.kind == "PersistentVolumeClaim" {
             // It holds data, so it stays unless Kubernetes itself has created it.
             managers.any(|it| !it.starts_with("kube-") && it != "kubelet")

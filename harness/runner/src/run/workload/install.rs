@@ -312,9 +312,9 @@ impl<'a> Installer<'a> {
     }
 
     async fn await_ready(&self, rendered: &Rendered, span: &Span) -> Result<()> {
-        // The gate waits for these pods while it checks the rest of the cluster.
+        // The health check waits for these pods while it checks the rest of the cluster.
         let recipe = self.testbed.scenario.topology.recipe();
-        if !self.testbed.proven.get() && recipe.is_some_and(|it| it.workload.is_default()) {
+        if !self.testbed.was_healthy.get() && recipe.is_some_and(|it| it.workload.is_default()) {
             return Ok(());
         }
         let pods = Pods::of(self.testbed, rendered);

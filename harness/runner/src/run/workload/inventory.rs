@@ -1,4 +1,4 @@
-//! What the workloads consist of before the first step. The gate needs this to miss an object or a
+//! What the workloads consist of before the first step. The health check needs this to miss an object or a
 //! pod of an operator: one that no longer exists cannot report that it is not ready.
 
 use k8s_openapi::api::core::v1::Pod;

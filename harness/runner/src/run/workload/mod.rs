@@ -31,7 +31,7 @@ use super::testbed::Testbed;
 
 /// The pause before the cluster is asked again.
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
-/// How long a part waits for all nodes. Afterwards, the gate names a node that is not ready.
+/// How long a part waits for all nodes. Afterwards, the health check names a node that is not ready.
 const NODES_TIMEOUT: Duration = Duration::from_secs(40);
 /// The time limit for a small change, such as adding the storage class.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
@@ -76,7 +76,7 @@ pub(super) async fn prepare_reuse(testbed: &Testbed) -> Result<()> {
     storage::provide(&installer).await
 }
 
-/// Installs the workload of the scenario on a healthy cluster, and returns what the gate must find
+/// Installs the workload of the scenario on a healthy cluster, and returns what the health check must find
 /// after the last step.
 pub(super) async fn complete(testbed: &Testbed, client: &Client) -> Result<Inventory> {
     install_own(testbed).await?;
@@ -118,7 +118,7 @@ pub(super) async fn remove_own(testbed: &Testbed) -> bool {
             return Ok(());
         }
         Err(broken(
-            "its steps have added to it, so the next run gets a new cluster",
+            "it now holds objects that Quorate did not create, so the next run gets a new cluster",
         ))
     };
     let limit = testbed.fleet.timeout(owned::LIMIT);
@@ -128,7 +128,7 @@ pub(super) async fn remove_own(testbed: &Testbed) -> bool {
     failure.is_none()
 }
 
-/// The part of the gate that fails unless the workloads have all their pods.
+/// The part of the health check that fails unless the workloads have all their pods.
 pub(super) async fn inspect(
     testbed: &Testbed,
     client: &Client,

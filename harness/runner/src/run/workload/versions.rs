@@ -46,7 +46,7 @@ const KINDS: [(&str, &str); 11] = [
     ),
 ];
 
-/// Remembers the state of a new cluster that has passed the gate, or compares a reused one with it.
+/// Remembers the state of a new cluster that has passed the health check, or compares a reused one with it.
 /// People work with the cluster of `quorate up`, so a change there is only a note under the verdict.
 pub(in crate::run) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Result<()> {
     if !testbed.fleet.is_built() {
@@ -84,7 +84,7 @@ pub(in crate::run) async fn save_or_compare(testbed: &Testbed, client: &Client) 
     Ok(())
 }
 
-/// What changes from now until the cluster has passed the gate counts as built.
+/// What changes from now until the cluster has passed the health check counts as built.
 pub(in crate::run) async fn expect_changes(testbed: &Testbed, client: &Client) -> Result<()> {
     if file_before(testbed).exists() || !file(testbed).exists() {
         return Ok(());
@@ -263,7 +263,7 @@ impl Versions {
     fn add_node(&mut self, mut node: Node) {
         let spec = node.spec.take().unwrap_or_default();
         let mut taints = spec.taints.unwrap_or_default();
-        // These follow the health of the node, which the gate checks.
+        // These follow the health of the node, which the health check checks.
         taints.retain(|it| {
             it.key != "node.kubernetes.io/not-ready" && it.key != "node.kubernetes.io/unreachable"
         });

@@ -1,4 +1,4 @@
-//! The gate: proves that the cluster is healthy, before the first step and again after the last
+//! The health check: proves that the cluster is healthy, before the first step and again after the last
 //! one.
 
 use std::time::Duration;
@@ -17,7 +17,7 @@ use quorate_steps::check::{
 use crate::failure::{Failure, Result, broken, end};
 use crate::{Engine, Inspection};
 
-/// The time limit for each part of the gate.
+/// The time limit for each part of the health check.
 const LIMIT: Duration = Duration::from_secs(180);
 /// The same for a cluster that somebody else built: it should be healthy already.
 const LIMIT_ATTACHED: Duration = Duration::from_secs(60);
@@ -31,16 +31,16 @@ const PAUSE: Duration = Duration::from_millis(500);
 ///
 /// If the cluster is unhealthy before the first step, the run is broken, because the scenario has
 /// not done anything yet. After the last step ([`Phase::Scenario`]), the run has failed.
-pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
-    let gate = Gate { engine, phase };
+pub(super) async fn check(engine: &Engine<'_>, phase: Phase) -> Result<()> {
+    let health = HealthCheck { engine, phase };
     let (clocks, inspections) = engine
         .world
         .inspections()
         .await
         .into_iter()
         .partition(|inspection| *inspection == Inspection::Clocks);
-    let basics = gate.basics(clocks);
-    let details = gate.details(inspections);
+    let basics = health.basics(clocks);
+    let details = health.details(inspections);
     if phase == Phase::Scenario {
         basics.await?;
         details.await?;
@@ -50,16 +50,17 @@ pub(super) async fn pass(engine: &Engine<'_>, phase: Phase) -> Result<()> {
         details?;
         engine.world.start_observer_pods().await?;
     }
-    gate.expect("check that the cluster works", &Check::new(ClusterWorking))
+    health
+        .expect("check that the cluster works", &Check::new(ClusterWorking))
         .await
 }
 
-struct Gate<'a> {
+struct HealthCheck<'a> {
     engine: &'a Engine<'a>,
     phase: Phase,
 }
 
-impl Gate<'_> {
+impl HealthCheck<'_> {
     async fn basics(&self, clocks: Vec<Inspection>) -> Result<()> {
         let members = self.engine.scenario.topology.members().count();
         let checks = [

@@ -1,0 +1,165 @@
+//! Where a run gets its cluster, and what it owes the cluster at its end.
+
+use futures::FutureExt;
+use quorate_engine::failure::{Failure, Result};
+use quorate_machines::artifact::NodeImage;
+use quorate_model::{Attachment, Recipe};
+
+use super::session::Session;
+use super::standing::{self, Record, Taken};
+use super::store::Folder;
+use super::testbed::{StandingCluster, Testbed};
+use super::{Ending, attach, build, reuse, workload};
+
+/// Where a run gets its cluster.
+#[derive(Clone, Copy)]
+pub(super) enum ClusterSource<'a> {
+    /// It builds one.
+    New {
+        recipe: &'a Recipe,
+        image: &'a NodeImage,
+        provider: &'a str,
+    },
+    /// The run in this folder has left one.
+    Left(&'a Folder),
+    /// `quorate up` has built one.
+    Standing {
+        recipe: &'a Recipe,
+        taken: &'a Taken,
+    },
+    /// Somebody else has built one.
+    Attached(&'a Attachment),
+}
+
+/// What has come of running a scenario on a cluster.
+pub(super) enum Attempt {
+    /// The cluster is of no use for this reason, and the run can build another.
+    Rejected(String),
+    Ended(Result<()>),
+}
+
+impl Attempt {
+    /// The result, if there is no other cluster to try.
+    pub(super) fn into_result(self) -> Result<()> {
+        match self {
+            Self::Rejected(reason) => Err(Failure::Broken(reason)),
+            Self::Ended(result) => result,
+        }
+    }
+}
+
+impl<'a> ClusterSource<'a> {
+    /// The folder with the credentials and the ledger of the cluster.
+    pub(super) fn folder(self, session: &'a Session) -> &'a Folder {
+        match self {
+            Self::New { .. } | Self::Attached(_) => &session.own.folder,
+            Self::Left(folder) => folder,
+            Self::Standing { taken, .. } => taken.folder(),
+        }
+    }
+
+    /// How the settings of the run describe it. A baseline never mixes runs that differ in this.
+    pub(super) fn description(self) -> Option<&'static str> {
+        match self {
+            Self::New { .. } => None,
+            Self::Left(_) => Some("left by an earlier run"),
+            Self::Standing { .. } => Some("of `quorate up`"),
+            Self::Attached(_) => Some("attached"),
+        }
+    }
+
+    /// Present if the cluster stays until `quorate down`.
+    pub(super) fn standing(self, session: &'a Session) -> Option<StandingCluster> {
+        let objects = match self {
+            Self::Standing { taken, .. } => taken.record.owned.objects.clone(),
+            Self::New { .. } if session.options.ending == Ending::Stand => Vec::new(),
+            _ => return None,
+        };
+        Some(StandingCluster {
+            folder: self.folder(session).clone(),
+            objects,
+        })
+    }
+
+    /// Builds the cluster or connects to it, with the workload of its topology.
+    pub(super) async fn acquire(self, testbed: &Testbed, session: &'a Session) -> Result<()> {
+        let options = &session.options;
+        let is_up = options.ending == Ending::Stand;
+        let update = |recipe, record| {
+            standing::apply(testbed, recipe, record, self.folder(session)).boxed_local()
+        };
+        match self {
+            Self::New {
+                recipe,
+                image,
+                provider,
+            } => {
+                build::build(testbed, recipe.clone(), image.clone())
+                    .boxed_local()
+                    .await?;
+                if is_up {
+                    return update(recipe, Record::new(testbed, options, provider, image)).await;
+                }
+                workload::install_shared(testbed, recipe, &[])
+                    .boxed_local()
+                    .await
+            }
+            Self::Left(_) => {
+                reuse::reuse(testbed).await?;
+                workload::prepare_reuse(testbed).boxed_local().await
+            }
+            Self::Standing { recipe, taken } => {
+                reuse::reuse(testbed).await?;
+                standing::renew_images(testbed, &session.images, taken.folder())
+                    .boxed_local()
+                    .await?;
+                if is_up {
+                    update(recipe, taken.record.clone().with_command(options)).await?;
+                }
+                Ok(())
+            }
+            Self::Attached(attachment) => attach::attach(testbed, attachment).boxed_local().await,
+        }
+    }
+
+    /// Why the run should build another cluster: one that was left may be unhealthy or changed.
+    pub(super) fn rejection(self, testbed: &Testbed, ended: &Result<()>) -> Option<String> {
+        match (self, ended) {
+            (Self::Left(_), Err(Failure::Failed(reason) | Failure::Broken(reason)))
+                if !testbed.was_healthy.get() =>
+            {
+                Some(reason.clone())
+            }
+            _ => None,
+        }
+    }
+
+    /// Removes the workload of the scenario from a cluster that later runs will use. Returns whether
+    /// they can. The faults must have been reverted.
+    pub(super) async fn release(
+        self,
+        testbed: &Testbed,
+        ending: Ending,
+        ended: &Result<()>,
+    ) -> bool {
+        let stays = match (self, ending) {
+            (Self::Standing { .. }, _) | (_, Ending::Stand) => true,
+            (_, Ending::Leave) => is_as_built(testbed, ended),
+            (_, Ending::Remove | Ending::Restore) => false,
+        };
+        stays && workload::remove_own(testbed).await
+    }
+}
+
+/// Whether a run that has reverted its faults leaves the cluster as it found it. After a failure,
+/// later steps have not undone what a command did.
+fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
+    match ended {
+        Ok(()) => true,
+        Err(_) if testbed.is_blameless.get() => true,
+        Err(Failure::Failed(_) | Failure::Violated(_)) => {
+            testbed.was_healthy.get() && !testbed.has_run_command.get()
+        }
+        Err(Failure::Broken(_) | Failure::Interrupted) => false,
+    }
+}
