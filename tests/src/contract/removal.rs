@@ -127,11 +127,11 @@ async fn half_created(rig: &Rig, findings: &mut Findings) -> Result<(), String> 
 async fn kill_vagrant(rig: &Rig, resources: &Resources) -> Result<Vec<String>, String> {
     let started = Instant::now();
     let timeout = rig.fleet.timeout(CREATION_TIMEOUT);
-    while !resources
-        .list()
-        .iter()
-        .any(|name| name.contains(&format!("{}-", rig.site.prefix())))
-    {
+    while !resources.list().iter().any(|name| {
+        rig.fleet
+            .machines()
+            .any(|it| name.contains(&rig.site.name(&it.name)))
+    }) {
         if started.elapsed() > timeout || rig.cancel.is_cancelled() {
             return Err(format!(
                 "Vagrant created nothing within {timeout:?}:\n{}",
