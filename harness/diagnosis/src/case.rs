@@ -90,9 +90,17 @@ impl<'a> Case<'a> {
                 ])
     }
 
-    /// Whether a machine is off or unplugged.
+    /// Whether a machine is off or unplugged, or NotReady behind a partition.
     pub(crate) fn is_lost(&self, machine: &str) -> bool {
-        self.history.lost(machine).overlaps(self.at, self.at)
+        let mut partitions = self
+            .history
+            .injected()
+            .filter(|it| matches!(it.verb, Verb::Partition { .. }));
+        let is_cut_off = partitions
+            .any(|it| it.machine == machine && it.period().contains(&self.at))
+            && self.history.nodes.contains_key(machine)
+            && !self.is_ready(machine);
+        is_cut_off || self.history.lost(machine).overlaps(self.at, self.at)
     }
 
     pub(crate) fn has_fault(&self, machine: &str) -> bool {
