@@ -51,7 +51,7 @@ pub(crate) struct Args {
     /// Names from `quorate scenarios`, or files
     #[arg(value_name = "SCENARIO", conflicts_with = "suite")]
     scenarios: Vec<PathBuf>,
-    /// Run the suite: one scenario for each common failure, in about half an hour
+    /// Run the suite: one scenario for each common failure
     #[arg(long)]
     suite: bool,
     /// If the run fails, open the console while its faults are still active

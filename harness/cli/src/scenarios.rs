@@ -49,7 +49,7 @@ fn list() -> Exit {
         out,
         "\
 quorate run NAME                    run a scenario
-quorate run --suite                 run those with a *, in about half an hour
+quorate run --suite                 run those with a *
 quorate scenarios NAME > FILE.yaml  copy a scenario, to change it
 "
     )?;

@@ -47,11 +47,8 @@ pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
             None if timeout.is_some() => finding
                 .seen(timeout)
                 .change("lower the election timeout. Its default is 1000 ms"),
-            None => {
-                finding.seen(left.iter().find_map(|it| {
-                    Some(format!("{it} answers `{}`", members[*it].error.as_ref()?))
-                }))
-            }
+            // On a starved host, the members may only be slow to answer.
+            None => return Vec::new(),
         }];
     }
     let finding = Finding::new(format!(

@@ -35,8 +35,7 @@ macro_rules! scenario {
     };
 }
 
-/// All scenarios, in groups with titles. The suite has one for each kind of failure, and takes
-/// about half an hour.
+/// All scenarios, in groups with titles. The suite has one for each kind of failure.
 pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
     (
         "A machine dies",

@@ -11,10 +11,10 @@ const SAMPLES: usize = 3;
 
 /// The note for a run whose host was starved in the time that led to its failure.
 pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
-    let failure = summary
-        .failure
-        .as_ref()
-        .filter(|it| summary.verdict != Verdict::Interrupted && !it.has_cause())?;
+    let failure = summary.failure.as_ref().filter(|it| {
+        summary.verdict != Verdict::Interrupted
+            && it.diagnosis.findings.iter().all(|it| it.change.is_none())
+    })?;
     let step = summary
         .steps
         .iter()
