@@ -8,7 +8,7 @@ description: |
   that they could not hear, two members believed that they were the leader, or the member disturbed the cluster when
   it came back. Firewalls, broken optics and asymmetric routes cause such failures, and health checks often miss
   them.
-# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
+# The default topology, stacked-3, can fail this: its balancer only checks the port, so it keeps sending requests to the
 # master without etcd. To see that, add `--topology stacked-3`.
 topology: stacked-3-readyz
 always:

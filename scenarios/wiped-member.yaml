@@ -6,7 +6,7 @@ description: |
 
   A failure means that losing a disk takes down more than one member, or that the cluster did not accept the
   replacement. Do not rebuild masters in place until this passes.
-# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
+# The default topology, stacked-3, can fail this: its balancer only checks the port, so it keeps sending requests to the
 # master without etcd. To see that, add `--topology stacked-3`.
 topology: stacked-3-readyz
 always:

@@ -1,8 +1,8 @@
 //! Says why a run has failed, and what else has stopped. This reads only stored evidence, and never
 //! changes a verdict.
 //!
-//! [`diagnose`] follows what a cluster needs from the bottom up. Each module looks at one link, and has
-//! a finding only if it can show that this link is broken.
+//! [`diagnose`] follows what a cluster needs from the bottom up. Each module looks at one link, and
+//! reports a finding only if it can show that this link is broken.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 

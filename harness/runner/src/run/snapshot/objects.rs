@@ -101,7 +101,8 @@ fn remove_free_text(value: &mut Value) {
 }
 
 fn pod(pod: &Pod, services: &[Service]) -> PodSnapshot {
-    let (spec, status) = (json!(pod.spec), json!(pod.status));
+    let spec = json!(pod.spec);
+    let status = json!(pod.status);
     let condition = |name: &str| {
         items(&status["conditions"])
             .find(|it| it["type"] == name)
