@@ -14,7 +14,7 @@ inputs:
     description: Options of `quorate run`, separated by spaces, such as `--suite` or `-n 3`
     default: ""
   provider:
-    description: docker for containers, or libvirt for virtual machines
+    description: docker for containers, or libvirt or virtualbox for virtual machines
     default: docker
   from:
     description: The folder or address of a release of Quorate, or a checkout to build

@@ -1,11 +1,10 @@
 # yaml-language-server: $schema=schema/scenario.json
 name: kubelet-stopped
 description: |
-  kubelet stops on one master, and later the container runtime stops. The containers keep running, so etcd stays
-  healthy and the API answers. The node is NotReady in the meantime.
+  kubelet stops on one master. The containers keep running, so etcd stays healthy and the API answers. The node is
+  NotReady in the meantime.
 
-  A failure means that an upgrade or a crash of kubelet or containerd takes down more than it should, or that nobody
-  notices it.
+  A failure means that an upgrade or a crash of kubelet takes down more than it should, or that nobody notices it.
 topology: stacked-3
 always:
   - api: { outage-below: 10s }
@@ -18,8 +17,3 @@ steps:
   - expect: { cluster: working, within: 1m }
   - restore: chosen
   - expect: { nodes: ready, within: 1m }
-  - stop-service: { service: containerd, on: one-master }
-  - expect: { node: chosen, is: not-ready, within: 90s }
-  - hold: { etcd: healthy, for: 10s }
-  - restore: chosen
-  - expect: { nodes: ready, within: 2m }

@@ -9,7 +9,7 @@ description: |
 topology: stacked-3-workers
 workload: web
 always:
-  - http: { url: "http://master1:30081/", outage-below: 10s }
+  - http: { url: "http://one-master:30081/", outage-below: 10s }
   - api: { outage-below: 5s }
   - writes: { none-lost: true }
 steps:

@@ -20,6 +20,8 @@ env:
   # The folder or address of a release of Quorate, or a checkout to build.
   QUORATE_FROM: "."
   QUORATE_SCENARIOS: kill-master2
+  # Options of `quorate run` at night, such as `--baseline baselines`.
+  NIGHTLY_OPTIONS: ""
 
 jobs:
   containers:
@@ -48,4 +50,5 @@ jobs:
         with:
           from: ${{ env.QUORATE_FROM }}
           scenarios: ${{ env.QUORATE_SCENARIOS }}
+          options: ${{ env.NIGHTLY_OPTIONS }}
           provider: libvirt

@@ -74,11 +74,7 @@ fn assert_passes(file: &Path, provider: &str) {
     };
     let bench = Bench::new(QUORATE);
     let name = file.file_stem().unwrap().to_str().unwrap();
-    // ci/nightly keeps the runs. Each scenario needs its own state folder, because scenarios run in
-    // parallel.
-    if let Some(state) = std::env::var_os("QUORATE_TEST_STATE").filter(|state| !state.is_empty()) {
-        test(bench.state_in(Path::new(&state).join(provider).join(name)));
-    } else if provider == "docker" && SHARING.contains(&name) {
+    if provider == "docker" && SHARING.contains(&name) {
         Cluster::ThreeMasters.run(bench, test);
     } else {
         test(bench);

@@ -28,7 +28,8 @@ pub(crate) struct Args {
     after: Vec<String>,
     /// Save the numbers of the runs in the file BASELINE, instead of comparing them
     ///
-    /// If the file exists, its samples are replaced and its limits are kept.
+    /// If the file exists, its samples are replaced and its limits are kept. If BASELINE ends with `/`, it is a
+    /// folder, and gets a file for each scenario.
     #[arg(long, conflicts_with = "format")]
     save: bool,
     /// Print the result in this format

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use quorate_model::clock::StepClock;
 use quorate_model::history::log;
 use quorate_model::output;
 use quorate_model::problem::Problem;
@@ -31,9 +32,9 @@ pub(crate) struct Args {
     /// events.jsonl
     #[arg(long, value_name = "RUN", default_value = "last")]
     run: String,
-    /// Moment to show: a step number from `quorate report`, or a time since the start of the run,
+    /// Moment to show: a step number from `quorate report`, or a time since the first step began,
     /// such as 81.2s [default: where the failure probably began]
-    #[arg(long, value_name = "STEP")]
+    #[arg(long, value_name = "STEP", allow_hyphen_values = true)]
     around: Option<Around>,
     /// Show this much time before and after it [default: 2s, or 10s with a filter]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
@@ -43,13 +44,14 @@ pub(crate) struct Args {
 pub(crate) fn run(args: &Args) -> Exit {
     let folder = which::find(&args.run)?;
     let log = log::read(&folder.join(EVENTS))?;
+    let clock = StepClock::of(&log.events);
     let failure = || {
         Summary::of(&log.events).failure.map(|failure| {
-            Around::At(if args.machine.is_some() {
+            Around::At(clock.seconds(if args.machine.is_some() {
                 failure.logs_from
             } else {
                 failure.at
-            })
+            }))
         })
     };
     let around = args.around.or_else(failure).ok_or_else(|| {
@@ -83,9 +85,9 @@ pub(crate) fn run(args: &Args) -> Exit {
     if lines.is_empty() {
         writeln!(
             out,
-            "no logs from {:.1} s to {:.1} s",
-            window.start(),
-            window.end()
+            "no logs from {} to {}",
+            clock.show(*window.start()),
+            clock.show(*window.end())
         )?;
     }
     let width = lines
@@ -98,7 +100,9 @@ pub(crate) fn run(args: &Args) -> Exit {
         writeln!(
             out,
             "{:>9.3} s  {:<width$}  {}",
-            line.at, line.source, line.text
+            clock.seconds(line.at),
+            line.source,
+            line.text
         )?;
     }
     Ok(ExitCode::SUCCESS)

@@ -10,12 +10,13 @@ use std::time::Duration;
 use quorate_cluster::topology::{LoadOptions, Override};
 use quorate_engine::plan;
 use quorate_engine::scenario::{Scenario, Shipped, StepSource};
+use quorate_machines::artifact;
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
 use quorate_model::{KubernetesVersion, output};
 use quorate_reports::series::{Goal, Plan, Task, Variants};
 use quorate_runner::run::{Ending, Options, can_share_cluster};
-use quorate_runner::series::Reference;
+use quorate_runner::series::Baselines;
 use quorate_runner::support::unsupported;
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
@@ -70,7 +71,9 @@ pub(crate) struct Args {
     #[arg(short = 'n', long, value_name = "N", alias = "repeat", value_parser = count, help_heading = SERIES)]
     count: Option<usize>,
     /// Compare the runs with this baseline, which `quorate compare --save` creates
-    #[arg(long, value_name = "FILE", conflicts_with = "partition", help_heading = SERIES)]
+    ///
+    /// For several scenarios, name a folder with a file SCENARIO.yaml for each.
+    #[arg(long, value_name = "PATH", conflicts_with = "partition", help_heading = SERIES)]
     baseline: Option<PathBuf>,
     /// Compare variants that differ in one value of the topology or workload, such as load-balancer.fall=3,1
     #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = SERIES)]
@@ -110,6 +113,10 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     pub(super) common: driver::Args,
+
+    /// Whether it may download software to find out what can run. `quorate plan` must not.
+    #[arg(skip)]
+    may_download: bool,
 }
 
 /// What `quorate run` does, and what `quorate plan` shows.
@@ -119,7 +126,7 @@ pub(super) struct Work {
     pub(super) runs: Vec<(Rc<Scenario>, Options)>,
     /// No run begins after this time.
     pub(super) limit: Option<Duration>,
-    reference: Reference,
+    baselines: Baselines,
 }
 
 /// A cluster that scenarios run on.
@@ -240,13 +247,14 @@ fn count(text: &str) -> Result<usize, &'static str> {
 }
 
 pub(crate) async fn run(mut args: Args) -> Exit {
+    args.may_download = true;
     args.common.clean_up().await?;
     let Some(work) = args.work().await? else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
     work.runs[0].0.may_break_cluster()?;
     let mut series = args.common.open(work.plan, None)?;
-    series.reference = work.reference;
+    series.baselines = work.baselines;
     series.limit = work.limit;
     let prepare = |task: &Task| {
         let (Task::Listed(index) | Task::Variant(index)) = task else {
@@ -268,9 +276,9 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
     let Some(mut scenarios) = load_all(files.iter().map(|file| (file, options))) else {
         return Ok(None);
     };
-    if scenarios.len() > 1 && (args.console || args.baseline.is_some()) {
+    if scenarios.len() > 1 && args.console {
         return Err(Problem::new(
-            "`--console` and `--baseline` work with one scenario only",
+            "`--console` works with one scenario only",
             "name one scenario",
         )
         .into());
@@ -278,19 +286,20 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
     if args.console {
         scenarios[0].steps_from = StepSource::FileThenConsole;
     }
-    let reference = Reference::read(&scenarios[0], args.baseline.as_deref())?;
-    let count = match args.count {
-        Some(count) => count,
-
-        None => reference.default_count()?,
-    };
+    let baselines = Baselines::read(&scenarios, args.baseline.as_deref())?;
     let partition = args.common.partition.unwrap_or_default();
     let scenarios: Vec<_> = group_by_cluster(scenarios)
         .into_iter()
         .map(Rc::new)
         .collect();
-    let all = scenarios.iter().flat_map(|it| vec![it; count]).enumerate();
-    let own = all.filter(|(index, _)| partition.includes(*index));
+    let mut all = Vec::new();
+    for scenario in &scenarios {
+        all.extend(vec![scenario; baselines.count(scenario, args.count)?]);
+    }
+    let own = all
+        .into_iter()
+        .enumerate()
+        .filter(|(index, _)| partition.includes(*index));
     let own: Vec<_> = own.map(|(_, scenario)| scenario).collect();
     if own.is_empty() {
         let problem = format!("part {partition} has no runs");
@@ -303,7 +312,9 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
         fingerprint: Plan::fingerprint(scenarios.iter().map(Rc::as_ref)),
         skipped,
     };
-    let share = scenarios.len() > 1 && !args.fresh;
+    // A baseline is about new clusters.
+    let uses_standing = !args.fresh && args.baseline.is_none();
+    let share = scenarios.len() > 1 && uses_standing;
     let mut runs = Vec::new();
     for (index, scenario) in own.iter().enumerate() {
         let next = own.get(index + 1);
@@ -312,8 +323,6 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
         } else {
             Ending::Remove
         };
-        // A baseline is about new clusters.
-        let uses_standing = !args.fresh && args.baseline.is_none();
         runs.push((
             Rc::clone(scenario),
             Options {
@@ -326,7 +335,7 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
         plan,
         runs,
         limit: None,
-        reference,
+        baselines,
     }))
 }
 
@@ -368,7 +377,7 @@ fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Work>, Box<dyn
         plan,
         runs,
         limit: args.limit.or(args.count.is_none().then_some(COMPARISON)),
-        reference: Reference::default(),
+        baselines: Baselines::default(),
     }))
 }
 
@@ -404,17 +413,16 @@ fn prepare(file: &Path, options: &LoadOptions) -> (Option<Scenario>, Problems) {
     }
 }
 
-/// The scenarios to run, and why those of the suite that do not fit the user's cluster or topology
-/// are skipped.
+/// The scenarios to run, and why those of the suite that cannot run here are skipped.
 async fn fitting(
     args: &Args,
     options: &LoadOptions,
 ) -> Result<(Vec<PathBuf>, Vec<String>), Box<dyn Error>> {
     let mut fitting = Vec::new();
     let mut skipped = Vec::new();
-    if args.suite && (options.cluster.is_some() || options.topology.is_some()) {
+    if args.suite {
         for file in &args.scenarios {
-            match obstacle(file, options).await? {
+            match obstacle(args, file, options).await? {
                 None => fitting.push(file.clone()),
                 Some(reason) => {
                     let name = file.file_stem().unwrap_or_default().display();
@@ -431,8 +439,38 @@ async fn fitting(
     Ok((fitting, skipped))
 }
 
-/// Why a scenario cannot run on the user's cluster or topology, if it cannot.
-async fn obstacle(file: &Path, options: &LoadOptions) -> Result<Option<String>, Box<dyn Error>> {
+/// Why a scenario of the suite cannot run on this host, or on the user's cluster or topology.
+async fn obstacle(
+    args: &Args,
+    file: &Path,
+    options: &LoadOptions,
+) -> Result<Option<String>, Box<dyn Error>> {
+    let is_users = options.cluster.is_some() || options.topology.is_some();
+    let shipped = prepare(file, &LoadOptions::default()).0;
+    let calico = shipped.and_then(|it| {
+        it.topology
+            .recipe()?
+            .kubernetes
+            .network_plugin
+            .clone()
+            .into_calico()
+    });
+    match calico {
+        Some(_) if is_users || options.network_plugin.is_some() => {
+            return Ok(Some(
+                "it is about a cluster of its own, with Calico".to_owned(),
+            ));
+        }
+        Some(calico) if args.may_download => {
+            let _ = writeln!(output::stderr(), "getting Calico {}", calico.version);
+            let is_there =
+                artifact::try_to_get_calico(&calico, &args.common.build.software.sources()?)
+                    .await?;
+            return Ok((!is_there).then(|| "Calico cannot be downloaded".to_owned()));
+        }
+        _ if !is_users => return Ok(None),
+        _ => {}
+    }
     let (loaded, mut problems) = prepare(file, options);
     if let Some(scenario) = &loaded {
         let unsupported = unsupported(scenario, None, &CancellationToken::new()).await;

@@ -33,7 +33,9 @@ pub(crate) struct Args {
     /// Do not ask
     #[arg(long, short)]
     yes: bool,
-    /// Prepare for this provider: docker or libvirt
+    /// Prepare for this provider: docker, libvirt or virtualbox
+    ///
+    /// For virtualbox, this installs all but VirtualBox itself, and says where to get that.
     #[arg(long, value_name = "NAME", default_value = "docker", value_parser = engine)]
     provider: Engine,
     /// Stop the Docker daemon if this command has started it, and install nothing
@@ -53,10 +55,10 @@ enum Extra {
 
 /// Reads `--provider`.
 fn engine(name: &str) -> Result<Engine, &'static str> {
-    let mut engines = [Engine::Docker, Engine::Libvirt].into_iter();
+    let mut engines = [Engine::Docker, Engine::Libvirt, Engine::VirtualBox].into_iter();
     engines
         .find(|engine| engine.name() == name)
-        .ok_or("write docker or libvirt. For VirtualBox, `quorate doctor` says what to install")
+        .ok_or("write docker, libvirt or virtualbox")
 }
 
 pub(crate) fn run(args: Args) -> Exit {

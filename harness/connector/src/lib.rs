@@ -7,6 +7,7 @@
 //! This is a separate crate so that even development builds optimize it: a run spends most of its
 //! CPU time here.
 
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -20,8 +21,9 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::client::Resumption;
-use rustls::pki_types::ServerName;
-use rustls::{CertificateError, ClientConfig};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{CertificateError, ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
@@ -186,6 +188,32 @@ impl Connector {
             tls: Some(tls),
             tunnel: None,
         })
+    }
+
+    /// A connector without client credentials, which trusts the certificates in a PEM file.
+    ///
+    /// # Errors
+    /// If the address has no valid host name.
+    pub fn trusting(uri: &Uri, authorities: &[u8]) -> Result<Self, InvalidAddress> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities).flatten());
+        Self::new(
+            uri,
+            None,
+            ClientConfig::builder()
+                .with_root_certificates(roots)
+                .with_no_client_auth(),
+        )
+    }
+
+    /// The same connector for another address of its server.
+    #[must_use]
+    pub fn at(&self, address: SocketAddr) -> Self {
+        Self {
+            host: address.ip().to_string(),
+            port: address.port(),
+            ..self.clone()
+        }
     }
 
     /// A connector for plain HTTP/1.1.

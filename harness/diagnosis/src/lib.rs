@@ -16,6 +16,7 @@ pub mod logs;
 mod machines;
 mod services;
 mod stops;
+mod waits;
 
 use quorate_model::history::History;
 use quorate_model::snapshot::{MachineSnapshot, Snapshot};
@@ -24,7 +25,8 @@ use serde::{Deserialize, Serialize};
 
 use self::case::Case;
 pub use self::finding::Finding;
-pub use self::stops::{Recovery, Stop, Wait, stops};
+pub use self::stops::{Recovery, Stop, stops};
+pub use self::waits::{ApiOutage, Wait, api_outages};
 
 /// The most findings in a diagnosis.
 pub const MOST_FINDINGS: usize = 3;

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::application;
+use crate::waits::{self, Wait};
 
 /// A stop of fewer seconds is not reported. The API reports pods with about this delay.
 const SHORTEST: f64 = 2.0;
@@ -49,15 +50,6 @@ pub enum Recovery {
     Never,
 }
 
-/// A part of a stop.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Wait {
-    /// Its length.
-    pub seconds: f64,
-    /// What was waited for, with the setting that decides it.
-    pub reason: String,
-}
-
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.is_node {
@@ -72,11 +64,7 @@ impl fmt::Display for Stop {
             (Recovery::Never, _) => f.write_str("was not back at the end")?,
         }
         if self.waits.len() > 1 {
-            let waits = self
-                .waits
-                .iter()
-                .map(|it| format!("{:.0} s {}", it.seconds, it.reason));
-            write!(f, ": {}", Vec::from_iter(waits).join(" + "))?;
+            write!(f, ": {}", waits::sum(&self.waits))?;
         }
         Ok(())
     }
@@ -271,17 +259,12 @@ impl Run<'_> {
         let scheduled = first(&|pod| {
             pod.node.as_deref().is_some_and(|it| it != machine) && pod.phase == "Pending"
         });
-        let mut moments = Vec::from_iter(
-            [
-                (noticed, "until NotReady (`node-monitor-grace-period`)"),
-                (evicted, "until the eviction (`tolerationSeconds`)"),
-                (scheduled, "until a new pod was scheduled"),
-                (back, "until the machine was back"),
-            ]
-            .into_iter()
-            .filter_map(|(at, reason)| Some((at?, reason))),
-        );
-        moments.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let moments = [
+            (noticed, "until NotReady (`node-monitor-grace-period`)"),
+            (evicted, "until the eviction (`tolerationSeconds`)"),
+            (scheduled, "until a new pod was scheduled"),
+            (back, "until the machine was back"),
+        ];
         let rest = match stop.recovery {
             Recovery::Never if evicted.is_some() && stop.name.starts_with("statefulset/") => {
                 "until somebody acts"
@@ -292,14 +275,6 @@ impl Run<'_> {
             _ if scheduled.or(back).is_some() => "to start",
             _ => "not explained",
         };
-        let mut since = gap.start;
-        let waits = moments
-            .into_iter()
-            .chain([(gap.end, rest)])
-            .map(|(at, reason)| Wait {
-                seconds: rounded(at - std::mem::replace(&mut since, at)),
-                reason: reason.to_owned(),
-            });
-        waits.filter(|it| it.seconds >= 0.5).collect()
+        waits::split(&gap, moments, rest)
     }
 }

@@ -4,14 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::Verb;
 use quorate_model::event::EventKind;
 use quorate_model::history::{History, Liveness};
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    Doubt, Except, MachineName, Obstacle, Of, Part, Selector, Service, Target, Topology,
+    Doubt, Except, MachineName, Obstacle, Of, Part, Selector, Service, Target, Topology, Verb,
 };
 use quorate_steps::fault::VerbExt;
 use sha2::{Digest, Sha256};
@@ -225,7 +224,8 @@ async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Chosen, Do
     } else {
         "all pods with these labels are on nodes that are down or NotReady"
     };
-    pods.retain(|pod| !is_lost(engine, &pod.machine));
+    let history = engine.monitor.history();
+    pods.retain(|pod| history.liveness(&pod.machine, pod.started) == Liveness::Running);
     if pods.is_empty() {
         return Err(Doubt::new(Obstacle::Cluster, none));
     }
@@ -388,7 +388,8 @@ async fn most_pods(
     };
     let topology = &engine.scenario.topology;
     let is_master = |name: &MachineName| topology.masters().any(|it| it.name == *name);
-    let healthy = candidates(engine, part).filter(|name| !engine.has_fault(name));
+    let healthy = candidates(engine, part)
+        .filter(|name| !engine.has_fault(name) && !is_lost(engine, name.as_str()));
     match healthy
         .map(|machine| (count(machine), machine))
         .max_by_key(|(count, machine)| (*count, is_master(machine)))

@@ -542,7 +542,7 @@ impl<'a> Engine<'a> {
 
     /// The failure of a check that was not seen to be true in time.
     fn unmet(&self, check: &Check, tracker: &Tracker) -> Failure {
-        let since = tracker.latest_since;
+        let since = self.monitor.judged().clock.show(tracker.latest_since);
         match &tracker.latest {
             Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::TooEarly => {
                 let fix = format!("give this check at least {}", format_duration(TOLERANCE));
@@ -552,8 +552,8 @@ impl<'a> Engine<'a> {
                 ))
             }
             Judgement::Unknown(doubt) => unseen("nobody could tell", doubt.clone()),
-            Judgement::False(reason) => Failure::Failed(format!("{reason} (since {since:.1} s)")),
-            Judgement::True => Failure::Failed(format!("it became true too late, at {since:.1} s")),
+            Judgement::False(reason) => Failure::Failed(format!("{reason} (since {since})")),
+            Judgement::True => Failure::Failed(format!("it became true too late, at {since}")),
         }
         .with_details(self.details(check, tracker))
     }

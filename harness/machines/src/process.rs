@@ -147,18 +147,13 @@ impl Command {
         self
     }
 
-    /// Connects its standard input and output to a socket.
-    pub fn talk_over(mut self, socket: OwnedFd) -> Self {
-        self.stdin = Some(Input::Socket(Arc::new(socket)));
-        self
-    }
-
     /// Connects its input and output to a new socket, and returns the other end too.
-    pub fn connected(self) -> std::io::Result<(Self, tokio::net::UnixStream)> {
+    pub fn connected(mut self) -> std::io::Result<(Self, tokio::net::UnixStream)> {
         let (ours, theirs) = tokio::net::UnixStream::pair()?;
         let theirs = theirs.into_std()?;
         theirs.set_nonblocking(false)?;
-        Ok((self.talk_over(theirs.into()), ours))
+        self.stdin = Some(Input::Socket(Arc::new(theirs.into())));
+        Ok((self, ours))
     }
 
     /// Sets the time limit.

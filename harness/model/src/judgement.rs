@@ -8,10 +8,8 @@ use serde::{Deserialize, Serialize};
 #[serde(tag = "result", content = "reason", rename_all = "kebab-case")]
 pub enum Judgement {
     /// Quorate has seen that it is true.
-    #[serde(alias = "holds")]
     True,
     /// Quorate has seen that it is false, for this reason.
-    #[serde(alias = "not-yet")]
     False(String),
     /// Nobody could look.
     Unknown(Doubt),
@@ -19,7 +17,6 @@ pub enum Judgement {
 
 /// Why nobody could look.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(from = "StoredDoubt")]
 pub struct Doubt {
     /// What keeps Quorate from looking.
     pub obstacle: Obstacle,
@@ -42,35 +39,6 @@ pub enum Obstacle {
     Cluster,
     /// Quorate or its host has a problem. The run is broken.
     Quorate,
-}
-
-/// A doubt in an event log. Earlier versions wrote only the reason.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum StoredDoubt {
-    Whole {
-        obstacle: Obstacle,
-        reason: String,
-        since: Option<f64>,
-    },
-    Reason(String),
-}
-
-impl From<StoredDoubt> for Doubt {
-    fn from(stored: StoredDoubt) -> Self {
-        match stored {
-            StoredDoubt::Whole {
-                obstacle,
-                reason,
-                since,
-            } => Self {
-                obstacle,
-                reason,
-                since,
-            },
-            StoredDoubt::Reason(reason) => Self::new(Obstacle::TooEarly, reason),
-        }
-    }
 }
 
 impl Doubt {

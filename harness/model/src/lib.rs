@@ -10,6 +10,7 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
+pub mod clock;
 pub mod comparison;
 pub mod event;
 pub mod fence;

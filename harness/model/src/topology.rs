@@ -190,11 +190,17 @@ impl Topology {
         let Some(attachment) = self.attachment() else {
             return self.recipe()?.virtual_address;
         };
-        let address = address_in(attachment.api.as_ref()?)?;
+        let address = address_in(attachment.api.as_ref()?).or(attachment.resolved_api)?;
         self.machines
             .values()
             .all(|machine| machine.ip != address)
             .then_some(address)
+    }
+
+    /// The machine that the host in the address of an application stands for. `one-master` is the first master.
+    pub fn machine_at(&self, host: &str) -> Option<&Machine> {
+        let named = self.machines.values().find(|it| it.name.as_str() == host);
+        named.or_else(|| self.masters().next().filter(|_| host == "one-master"))
     }
 
     /// The machines in front of the API servers, which share the virtual address if there is one.

@@ -1,12 +1,11 @@
 //! What a step does to a machine, as events record it. How it is done is up to the engine.
 
-use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::SignedDuration;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
 
 use crate::named::named;
 use crate::{MachineName, Role, Selector, Service, Target};
@@ -42,8 +41,18 @@ pub enum Verb {
     StopUnit { unit: String },
     /// Starts a stopped unit.
     StartUnit { unit: String },
+    /// Kills the processes of a systemd unit.
+    KillUnit { unit: String },
+    /// Stops a systemd unit and starts it again.
+    RestartUnit { unit: String },
     /// Kills all processes of the program with this file name.
     KillProcess { name: String },
+    /// Deletes some pods, and waits until they are gone.
+    DeletePod { pods: Selector },
+    /// Kills the processes of some pods.
+    KillPod { pods: Selector },
+    /// Cordons the node, and evicts its pods within a time limit.
+    Drain { within: Duration },
     /// Unplugs the cable of the private network.
     Isolate,
     /// Gives the machine another address on the private network.
@@ -93,54 +102,43 @@ pub enum Verb {
         #[serde(serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
         by: SignedDuration,
     },
+    /// Runs commands of the user's.
+    #[serde(rename = "fault")]
+    Own(OwnFault),
     /// As a step, ends any fault. As an event, it has ended one that no other verb reverts.
     Restore,
-    /// Any other fault. Only its module in the engine understands it.
-    #[serde(untagged)]
-    Other(OtherVerb),
 }
 
-/// A fault without a variant of its own in [`Verb`]. Its event has all that reports need.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OtherVerb {
-    /// Its name in scenario files.
-    #[serde(rename = "verb")]
-    pub name: Cow<'static, str>,
-    /// Its parameters, for the module that injects and reverts it.
-    pub parameters: Json,
-    /// What it acts on within the machine, such as a service.
-    pub subject: Option<String>,
-    /// Its other parameters in words, to be read after the machine's name.
-    pub details: String,
-    /// Whether it stays active until `restore`.
-    pub lasts: bool,
-    /// What is only needed to inject it, and may be secret. No event or ledger has it.
+/// A fault of the user's. Its commands may be secret, so events and ledgers have only its name. Its machine
+/// knows how to revert it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnFault {
+    /// Its name in reports.
+    pub name: String,
+    /// Bash that injects it.
     #[serde(skip)]
-    pub unrecorded: Json,
+    pub inject: String,
+    /// Bash that says whether it is active.
+    #[serde(skip)]
+    pub verify: String,
+    /// Bash that reverts it.
+    #[serde(skip)]
+    pub revert: String,
+    /// The files beside the scenario that the commands name, by their relative paths.
+    #[serde(skip)]
+    pub files: BTreeMap<PathBuf, String>,
+}
+
+impl OwnFault {
+    /// Its commands and the texts of its files.
+    pub fn texts(&self) -> impl Iterator<Item = &String> {
+        [&self.inject, &self.verify, &self.revert]
+            .into_iter()
+            .chain(self.files.values())
+    }
 }
 
 impl Verb {
-    /// A fault without a variant of its own. Without parameters, pass `Json::Null`. The engine adds
-    /// the words when it reads the step.
-    pub const fn other(name: &'static str, parameters: Json) -> Self {
-        Self::Other(OtherVerb {
-            unrecorded: Json::Null,
-            name: Cow::Borrowed(name),
-            parameters,
-            subject: None,
-            details: String::new(),
-            lasts: false,
-        })
-    }
-
-    /// The parameters of a fault from [`Self::other`], if it has this name.
-    pub fn parameters<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
-        match self {
-            Self::Other(other) if other.name == name => T::deserialize(&other.parameters).ok(),
-            _ => None,
-        }
-    }
-
     /// The other side, if it is a partition.
     pub fn peers_mut(&mut self) -> Option<&mut Peers> {
         match self {
@@ -185,16 +183,17 @@ impl Verb {
 
     /// Whether it stays active until another step reverts it.
     pub fn lasts(&self) -> bool {
-        if let Self::Other(other) = self {
-            return other.lasts;
-        }
         let is_brief = matches!(
             self,
             Self::Reboot
                 | Self::Crash
                 | Self::KillService { .. }
                 | Self::RestartService { .. }
+                | Self::KillUnit { .. }
+                | Self::RestartUnit { .. }
                 | Self::KillProcess { .. }
+                | Self::DeletePod { .. }
+                | Self::KillPod { .. }
         );
         !is_brief && !self.reverts()
     }

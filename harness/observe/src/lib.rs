@@ -12,3 +12,6 @@
 
 pub mod client;
 pub mod probe;
+mod relay;
+
+pub use relay::Relay;

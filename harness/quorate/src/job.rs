@@ -16,7 +16,7 @@ use quorate_reports::series::{Conclusion, Goal, Plan};
 use quorate_runner::run::store::{Folder, Owner};
 use quorate_runner::run::{Ending, Link, Session};
 use quorate_runner::series;
-use quorate_runner::series::{Reference, Series};
+use quorate_runner::series::{Baselines, Series};
 use quorate_syntax::{Problems, Rendering};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -156,12 +156,17 @@ impl Job {
 
     /// Runs the scenario once, or as often as its baseline needs.
     async fn run_series(&mut self, cancel: &CancellationToken) -> Result {
-        let reference =
-            Reference::read(&self.scenario, self.baseline.as_deref()).map_err(Error::broken)?;
-        let count = reference.default_count().map_err(Error::broken)?;
+        let baselines = Baselines::read(
+            std::slice::from_ref(&self.scenario),
+            self.baseline.as_deref(),
+        )
+        .map_err(Error::broken)?;
+        let count = baselines
+            .count(&self.scenario, None)
+            .map_err(Error::broken)?;
         let plan = Plan::new(Goal::List(vec![self.scenario.name.clone(); count]));
         let mut series = Series::start(plan, None).map_err(Error::broken)?;
-        series.reference = reference;
+        series.baselines = baselines;
         let mut cluster = None;
         let ran = series
             .run(|_| self.open(cancel), &mut cluster, Mode::Normal, cancel)

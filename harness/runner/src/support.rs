@@ -54,8 +54,10 @@ pub async fn unsupported(
         };
         let spec = verb.spec();
         let mut needed = spec.programs.to_vec();
-        let balancer = spec.acts_on.filter(|service| service.is_balancer());
-        needed.extend(balancer.map(Service::as_str));
+        let optional = spec
+            .acts_on
+            .filter(|it| it.is_balancer() || *it == Service::Containerd);
+        needed.extend(optional.map(Service::as_str));
         needed.extend(kindness_of_containers(verb).map(|_| OWN_KERNEL));
         let (who, lacks) = match (&attached, provider, spec.requires) {
             (_, _, None) | (None, None, _) => ("", None),

@@ -119,11 +119,18 @@ impl Question<'_> {
                     .for_each(|it| it.value = it.value.map(|value| !value));
                 return Some(answers);
             }
-            ("api", "balanced") | ("writes", "present") | ("cluster", _) => return None,
+            ("api", "balanced") | ("writes", "present") => return None,
+            ("cluster", _) => {
+                // The trial is only one of its parts.
+                let mut trials = self.tests(|test| (test["result"] == "false").then_some(false))?;
+                trials.iter_mut().for_each(|it| it.is_binding = false);
+                (trials, false)
+            }
+            ("object", _) => (self.tests(|test| self.objects_have(check, test))?, true),
             ("api", _) if !check["on"].is_null() => (self.states(key, check)?, false),
             ("api" | "writes" | "http" | "tcp" | "lookup", _) => (self.requests(key, check)?, true),
-            ("certificates" | "controllers" | "dns" | "object" | "command" | "pods", _) => {
-                (self.tests()?, true)
+            ("certificates" | "controllers" | "dns" | "command" | "pods", _) => {
+                (self.tests(|test| Some(test["result"] == "true"))?, true)
             }
             _ => (self.states(key, check)?, false),
         };
@@ -140,7 +147,41 @@ impl Question<'_> {
         })
     }
 
-    fn tests(&self) -> Option<Vec<Answer>> {
+    /// The answer of `object`, from the objects that a test has read.
+    fn objects_have(&self, check: &Json, test: &Json) -> Option<bool> {
+        let Some(objects) = test["found"]["objects"].as_array() else {
+            return Some(test["result"] == "true");
+        };
+        let earlier = self
+            .faults
+            .all
+            .iter()
+            .filter(|it| it.time.start <= at(test));
+        let needs_life =
+            ["condition=Ready", "jsonpath={.status.phase}=Running"].contains(&text(&check["has"]));
+        let each = Vec::from_iter(objects.iter().map(|object| {
+            let mut faults = earlier.clone().filter(|it| object["machine"] == it.machine);
+            match (faults.next_back(), text(&object["has"]["result"])) {
+                (Some(last), _) => (needs_life
+                    && last.verb == "kill"
+                    && last.time.widened(-5.0).contains(at(test)))
+                .then_some(false),
+                (None, "unknown") => None,
+                (None, result) => Some(result == "true"),
+            }
+        }));
+        let certain = each.iter().filter(|it| **it == Some(true)).count();
+        match check["at-most"].as_u64() {
+            Some(most) if certain as u64 > most => Some(false),
+            // After a fault, a pod that was deleted may still run.
+            Some(_) => (earlier.count() == 0 && !each.contains(&None)).then_some(true),
+            None if each.is_empty() => Some(check["has"] == "delete"),
+            None if each.contains(&Some(false)) => Some(false),
+            None => (certain == each.len()).then_some(true),
+        }
+    }
+
+    fn tests(&self, value: impl Fn(&Json) -> Option<bool>) -> Option<Vec<Answer>> {
         let tests = self.log.all("test").iter();
         let tests: Vec<_> = tests
             .filter(|it| self.title.contains(text(&it["check"])))
@@ -157,7 +198,7 @@ impl Question<'_> {
                 let time = Period::new(float(&test["began"]), at(test));
                 Answer {
                     at: time.end,
-                    value: Some(test["result"] == "true"),
+                    value: value(test),
                     is_binding: time.start >= self.time.start && !stalls.touch(time),
                 }
             });

@@ -7,11 +7,13 @@ use crate::log::{Client, Log, at, wall_time};
 use crate::time::{FOREVER, Period, Periods};
 
 const REVERTS: [&str; 5] = ["start", "resume", "start-service", "start-unit", "restore"];
-const WITHOUT_REVERT: [&str; 7] = [
+const WITHOUT_REVERT: [&str; 9] = [
     "reboot",
     "crash",
     "kill-service",
     "restart-service",
+    "kill-unit",
+    "restart-unit",
     "kill-process",
     "kill-pod",
     "delete-pod",
@@ -156,7 +158,7 @@ impl<'a> Faults<'a> {
 }
 
 fn reverts(event: &Json, fault: &Json) -> bool {
-    let keys = ["verb", "service", "unit", "subject"];
+    let keys = ["verb", "service", "unit", "name", "pods", "fault"];
     event["machine"] == fault["machine"]
         && list(&event["reverted"])
             .iter()

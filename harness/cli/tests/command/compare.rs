@@ -235,3 +235,59 @@ fn a_run_with_a_bad_baseline_does_not_start() {
         runs.len()
     );
 }
+
+#[test]
+fn a_night_does_not_start_unless_each_scenario_can_be_compared() {
+    let state = State::new();
+    let runs = [
+        state.runs("01", "single", &BEFORE),
+        state.runs("02", "stop-etcd", &BEFORE),
+    ]
+    .concat();
+    state.output(&["compare", "--save", "all/", &runs.join(",")], 0);
+    for (more, exit_code, message) in [
+        ("stop-etcd", 0, "stop-etcd"),
+        ("kill-master2", 2, "all/kill-master2.yaml"),
+        ("-n1", 2, "too small to detect a regression"),
+    ] {
+        let text = state.output(&["plan", "--baseline", "all", "single", more], exit_code);
+        assert!(text.contains(message), "{text}");
+    }
+}
+
+#[test]
+fn the_logs_of_all_machines_are_searched_by_program_and_level() {
+    let state = State::new();
+    let run = &state.runs("01", "single", &[30.0])[0];
+    for machine in ["master1", "master2"] {
+        let folder = state
+            .0
+            .path()
+            .join(format!("runs/{run}/machines/{machine}"));
+        let lines = [
+            "kubelet[1]: E0101 00:00:05.0 1 a.go:1] no lease",
+            "kubelet[1]: I0101 00:00:05.0 1 a.go:1] fine",
+            "sshd[2]: error: no key",
+        ];
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(
+            folder.join("journal.txt"),
+            lines
+                .map(|it| format!("2026-01-01T00:00:05+0000 {machine} {it}\n"))
+                .concat(),
+        )
+        .unwrap();
+    }
+    for (options, lines) in [
+        (&[][..], 6),
+        (&["--program=kubelet"], 4),
+        (&["--program=kubelet", "--errors"], 2),
+    ] {
+        let text = state.output(&[&["logs", "--around=5s"], options].concat(), 0);
+        assert_eq!(
+            (text.lines().count(), text.matches("no lease").count()),
+            (lines, 2),
+            "{text}"
+        );
+    }
+}

@@ -177,13 +177,23 @@ fn a_name_never_hides_a_file_of_the_user() {
 }
 
 #[test]
-fn the_suite_ignores_files_of_the_user() {
+fn the_suite_ignores_files_of_the_user_and_says_what_it_skips() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("kill-one-master.yaml"), "mine").unwrap();
     // `--baseline` stops the command after it has read all scenarios.
-    let printed = error(&folder, &["run", "--suite", "--baseline", "none"]);
+    let printed = error(
+        &folder,
+        &[
+            "run",
+            "--suite",
+            "--baseline",
+            "none",
+            "--source",
+            "calico=folder:none",
+        ],
+    );
     assert!(
-        printed.starts_with("error: `--console` and `--baseline` work with one scenario only"),
+        printed.contains("skipped original-recipe: Calico cannot be downloaded\nerror: several scenarios need a folder"),
         "{printed}"
     );
 }

@@ -1,5 +1,6 @@
 //! Cluster files, which describe clusters that somebody else built. `quorate attach` writes them.
 
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
 
 use indexmap::IndexMap;
@@ -102,6 +103,24 @@ pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> O
     decode(&node, scope, problems)
 }
 
+/// Looks up the host name of the API, which may stand for a virtual address.
+pub fn resolve_api(mut topology: Topology) -> Topology {
+    if let Origin::Attached(attachment) = &mut topology.origin {
+        attachment.resolved_api = attachment.api.as_deref().and_then(only_address);
+    }
+    topology
+}
+
+fn only_address(url: &str) -> Option<Ipv4Addr> {
+    let host = url.strip_prefix("https://")?.split([':', '/']).next()?;
+    let mut addresses = (host, 0).to_socket_addrs().ok()?.filter_map(|it| match it {
+        SocketAddr::V4(it) => Some(*it.ip()),
+        SocketAddr::V6(_) => None,
+    });
+    let first = addresses.next()?;
+    addresses.all(|it| it == first).then_some(first)
+}
+
 /// Whether a file is a cluster file.
 pub fn is_cluster(node: &Node) -> bool {
     ["may-be-broken", "distribution"]
@@ -149,6 +168,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         file,
         text: node.place.source.text.clone(),
         may_be_broken: may_be_broken?,
+        resolved_api: None,
         api: Some(api?).filter(|api| api != MASTERS),
         api_port,
         kubeconfig,
@@ -233,4 +253,17 @@ fn decode_power(node: &Node, problems: &mut Problems) -> Option<PowerCommands> {
         on: on?,
         state: state?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_host_name_of_the_api_is_looked_up() {
+        assert_eq!(
+            only_address("https://localhost:6443"),
+            Some(Ipv4Addr::LOCALHOST)
+        );
+    }
 }

@@ -10,10 +10,7 @@ use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_model::{Except, MachineName, Of, Part, Peers, Role, Service, Target, Topology, Verb};
-use quorate_steps::check::{
-    Always, ApiIs, Check, CheckSpec, HolderChanged, LeaseMoved, NodesAre, PodsConnected,
-    VirtualAddressHeld,
-};
+use quorate_steps::check::{Always, Check, CheckSpec, NodesAre, Requirement};
 use quorate_steps::fault;
 use quorate_steps::fault::active::ActiveFaults;
 use quorate_steps::fault::{Fault, VerbExt};
@@ -307,7 +304,7 @@ impl<'a> Walk<'a> {
             };
             let names = faults.iter().map(name).collect::<Vec<_>>().join(" and ");
             let are = if faults.len() == 1 { "is" } else { "are" };
-            let others = if check.downcast() == Some(&NodesAre::ALL_READY) {
+            let others = if *check == Check::new(NodesAre::ALL_READY) {
                 ", or check the other nodes with `node`"
             } else {
                 ""
@@ -315,9 +312,11 @@ impl<'a> Walk<'a> {
             let problem = format!("this check will fail: {names} {are} still active");
             return invalid(problem, self.revert_first(&faults) + others);
         }
-        if let Some(ApiIs::Balanced {
-            on: Target::Machines(on),
-        }) = check.downcast()
+        if let CheckSpec {
+            requires: Some(Requirement::Balancing),
+            on: Some(Target::Machines(on)),
+            ..
+        } = check.spec()
             && on.len() > 1
             && let Some(balance) = self.balance()
             && (["source", "stick on src", "kube-vip", "keepalived"].contains(&balance)
@@ -366,38 +365,24 @@ impl<'a> Walk<'a> {
         if let Some(Target::Except(except)) = check.spec().on {
             self.rest(except)?;
         }
-        let of_component = check
-            .downcast()
-            .map(|it: &LeaseMoved| it.component.as_str());
-        let other = check.downcast().map(|it: &HolderChanged| it.lease.as_str());
-        if let Some(component) = of_component.or(other)
-            && self.injected.is_empty()
-        {
-            return invalid(
+        match check.spec().requires {
+            Some(Requirement::EarlierFault(lease)) if self.injected.is_empty() => invalid(
                 format!(
-                    "the lease of {component} cannot have moved: there is no fault before this step"
+                    "the lease of {lease} cannot have moved: there is no fault before this step"
                 ),
                 "add a fault before this step, for example `stop-service`",
-            );
-        }
-        if check.is::<PodsConnected>() && self.topology.nodes().count() < 2 {
-            return invalid(
+            ),
+            Some(Requirement::TwoNodes) if self.topology.nodes().count() < 2 => invalid(
                 "this check needs pods on two nodes, but the cluster has only one",
                 "add a worker to the topology",
-            );
-        }
-        if self.topology.has_local_balancers()
-            && let Some(ApiIs::Balanced { .. }) = check.downcast()
-        {
-            return invalid(
+            ),
+            Some(Requirement::Balancing) if self.topology.has_local_balancers() => invalid(
                 "Quorate cannot see which masters the balancers on the workers use",
                 "check the masters with `api: reachable` and `on`",
-            );
+            ),
+            Some(Requirement::VirtualAddress) => self.has_virtual_address(),
+            _ => Ok(()),
         }
-        if check.is::<VirtualAddressHeld>() {
-            return self.has_virtual_address();
-        }
-        Ok(())
     }
 
     /// How the balancer chooses a master, if Quorate builds it.

@@ -316,7 +316,7 @@ fn replacement(
     problems: &mut Problems,
 ) -> Option<Topology> {
     if let Some(cluster) = &options.cluster {
-        return attached::decode_file(cluster, scope, problems);
+        return attached::decode_file(cluster, scope, problems).map(attached::resolve_api);
     }
     let path = options.topology.as_ref()?;
     let written = path.display().to_string();

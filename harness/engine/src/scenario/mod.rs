@@ -23,13 +23,14 @@ pub use code::{Declaration, Written, WrittenClients};
 pub use file::{Loaded, SCENARIO, load, load_text, load_topology, validate};
 use quorate_cluster::topology::LoadOptions;
 use quorate_machines::machine::capability::Capability;
+use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, Origin, Part, Target, Topology, Workload};
+use quorate_model::{App, Origin, OwnFault, Part, Target, Topology, Verb, Workload};
 use quorate_observe::client::ClientSpec;
 use quorate_observe::probe::Subjects;
-use quorate_steps::check::{Always, Check, DnsResolves, HolderChanged, Invariant};
-use quorate_steps::fault::{Fault, OwnFault, VerbExt};
+use quorate_steps::check::{Always, Check, Invariant, Requirement};
+use quorate_steps::fault::{Fault, VerbExt};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
 use quorate_syntax::{Node, Scope};
@@ -218,13 +219,9 @@ impl Scenario {
 
     /// Whether it makes no sense on a cluster without DNS.
     pub fn needs_dns(&self) -> bool {
-        let is_machine = |host: &str| {
-            self.topology
-                .machines
-                .keys()
-                .any(|machine| machine.as_str() == host)
+        let is_name = |host: &str| {
+            host.parse::<IpAddr>().is_err() && self.topology.machine_at(host).is_none()
         };
-        let is_name = |host: &str| host.parse::<IpAddr>().is_err() && !is_machine(host);
         let is_chosen = |step: &Step| {
             matches!(
                 step.fault(),
@@ -237,7 +234,8 @@ impl Scenario {
                 })
             )
         };
-        self.checks().any(|(_, check)| check.is::<DnsResolves>())
+        self.checks()
+            .any(|(_, check)| check.spec().requires == Some(Requirement::Dns))
             || self.steps.iter().any(is_chosen)
             || self.clients.iter().any(ClientSpec::needs_dns)
             || self
@@ -273,7 +271,9 @@ impl Scenario {
             apps: self.limited_apps().collect(),
             all_namespaces: self.needs_all_namespaces(),
             leases: self.has_unknown_steps()
-                || self.checks().any(|(_, check)| check.is::<HolderChanged>()),
+                || self
+                    .checks()
+                    .any(|(_, check)| check.spec().watches.contains(&OTHER_LEASES)),
             restarts: self.has_procedure(),
             exits: self.invariants().contains(&Invariant::NoneCrashed),
             writes: self.load.writes,
@@ -351,7 +351,10 @@ impl Step {
 
     /// The fault of the user's that it injects.
     fn own_fault(&self) -> Option<OwnFault> {
-        OwnFault::of(&self.fault()?.verb)
+        match &self.fault()?.verb {
+            Verb::Own(fault) => Some(fault.clone()),
+            _ => None,
+        }
     }
 
     /// The fault that it injects or reverts.

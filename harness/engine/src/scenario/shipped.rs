@@ -49,6 +49,12 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
             scenario!(3, "kill-one-master", "The same for one random master"),
             scenario!(3, "kill-master2", "The same, but it is always master2"),
             scenario!(
+                7,
+                "original-recipe",
+                "Does a cluster with Calico survive a dead master, and then a stopped etcd?"
+            )
+            .in_suite(),
+            scenario!(
                 2,
                 "crashed-master",
                 "Does a master that crashes come back by itself?"
@@ -168,11 +174,12 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
             )
             .in_suite(),
             scenario!(
-                4,
+                3,
                 "kubelet-stopped",
-                "Does the API survive when kubelet or containerd stops?"
+                "Does the API survive when kubelet stops?"
             )
             .in_suite(),
+            scenario!(3, "containerd-stopped", "The same for containerd"),
             scenario!(
                 2,
                 "stop-etcd",

@@ -174,3 +174,18 @@ fn a_silent_kubelet_does_not_prove_that_nothing_has_crashed() {
         steps: [{ stop-service: { service: kubelet, on: worker1 } }]";
     assert_verdict(text, &[], Failed, "nobody has heard from worker1");
 }
+
+#[test]
+fn all_times_in_a_verdict_count_from_the_first_step() {
+    let text = "steps: [{ hold: { nodes: ready, for: 1m } }]";
+    let summary = assert_verdict(
+        text,
+        &[(20.0..EVER, NotReady("worker1"))],
+        Failed,
+        "NotReady since 20.",
+    );
+    assert_eq!(
+        summary.clock().seconds(summary.failure.unwrap().at).round(),
+        20.0
+    );
+}

@@ -228,3 +228,19 @@ fn the_writes_of_added_clients_must_not_be_lost() {
     let summary = Typist::new(&[add]).works_on(&scenario, &[(0.0..999.0, WriteLost)]);
     assert_eq!(summary.reason, "db has lost 1 acknowledged writes");
 }
+
+#[test]
+fn why_names_what_is_broken_now() {
+    for (fault, answer) in [
+        ("hold: 1s", "no cause found"),
+        ("kill: [master1, master2]", "etcd has lost its quorum"),
+    ] {
+        let typist = Typist::new(&[(1, fault), (10, "why")]);
+        typist.works_on(&cluster(), &[]);
+        assert!(
+            typist.heard.borrow().contains(answer),
+            "{}",
+            typist.heard.borrow()
+        );
+    }
+}

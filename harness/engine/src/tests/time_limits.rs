@@ -83,6 +83,7 @@ fn a_cluster_that_somebody_else_built_gets_less_time_only_before_the_first_step(
         file: "cluster.yaml".into(),
         text: String::new(),
         may_be_broken: true,
+        resolved_api: None,
         api: None,
         api_port: 6443,
         kubeconfig: None,

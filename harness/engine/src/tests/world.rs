@@ -1053,6 +1053,7 @@ impl World for Script<'_> {
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
             host_network: false,
             is_terminating: false,
+            started: None,
             address: None,
             namespace: "default".to_owned(),
             name: format!("pod-{index}"),

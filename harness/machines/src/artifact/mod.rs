@@ -177,12 +177,8 @@ impl SoftwareRequest {
         let coredns =
             programs::coredns(&kubernetes, &self.sources.coredns, self.dns, context).await?;
         let crictl = programs::crictl(&kubernetes, &self.sources.crictl, context).await?;
-        let sources = or_default(
-            &self.sources.calico,
-            &[SoftwareSource::Cache, SoftwareSource::Upstream],
-        );
         let calico = match &self.calico {
-            Some(release) => Some(obtain(release, sources, context).await?),
+            Some(release) => Some(obtain_calico(release, &self.sources, context).await?),
             None => None,
         };
         Ok(Software {
@@ -193,6 +189,28 @@ impl SoftwareRequest {
             crictl,
             calico,
         })
+    }
+}
+
+async fn obtain_calico(
+    release: &CalicoRelease,
+    sources: &Sources,
+    context: &Context,
+) -> Result<Calico> {
+    let default = [SoftwareSource::Cache, SoftwareSource::Upstream];
+    obtain(release, or_default(&sources.calico, &default), context).await
+}
+
+/// Downloads Calico unless this host has it. Returns false if no source can deliver it.
+pub async fn try_to_get_calico(release: &CalicoRelease, sources: &Sources) -> Result<bool> {
+    let context = Context::new(
+        Cache::of_user()?.create()?,
+        &Recorder::unwritten(),
+        &CancellationToken::new(),
+    );
+    match obtain_calico(release, sources, &context).await {
+        Err(ArtifactError::Unavailable(_) | ArtifactError::Temporary(_)) => Ok(false),
+        result => result.map(|_| true),
     }
 }
 

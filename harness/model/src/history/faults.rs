@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use jiff::Timestamp;
+
 use super::{History, Periods};
 use crate::event::{Event, EventKind};
 use crate::{Machine, State, Topology, Verb};
@@ -19,6 +21,8 @@ pub struct ActiveFault {
     pub begun: f64,
     /// When its effect was confirmed.
     pub confirmed: f64,
+    /// The same by the host's clock.
+    pub confirmed_wall: Timestamp,
     /// The output that confirms it.
     pub proof: String,
     /// When it ended. `None` while it is active.
@@ -167,6 +171,7 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
         pods: Vec::new(),
         begun: event.began(),
         confirmed: event.at,
+        confirmed_wall: event.wall,
         proof,
         over,
         restored: over,

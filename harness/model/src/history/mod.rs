@@ -24,6 +24,7 @@ pub use pods::Liveness;
 pub use primaries::SplitBrain;
 use serde::Deserialize;
 
+use crate::clock::StepClock;
 use crate::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StaleRead, StreamState,
     Test, WritesAudit,
@@ -39,6 +40,8 @@ const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
 pub struct History {
     /// The time of the latest event, in seconds since the run started.
     pub now: f64,
+    /// How messages show times.
+    pub clock: StepClock,
     /// The state of each machine, by name.
     pub machines: BTreeMap<String, State>,
     /// Nodes by name.
@@ -407,6 +410,7 @@ impl History {
     /// Adds an event.
     pub fn apply(&mut self, event: &Event) {
         self.now = self.now.max(event.at);
+        self.clock.apply(event);
         match &event.what {
             EventKind::Node {
                 node,

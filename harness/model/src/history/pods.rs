@@ -4,6 +4,7 @@
 use jiff::Timestamp;
 
 use super::History;
+use crate::Verb;
 use crate::event::{Pod, Ready};
 use crate::machine::State;
 
@@ -12,7 +13,7 @@ use crate::machine::State;
 pub enum Liveness {
     /// Its machine runs, and its node is Ready.
     Running,
-    /// Its machine is paused.
+    /// It is paused, alone or with its machine.
     Frozen,
     /// Its machine is off, or has booted since the pod started.
     Dead,
@@ -39,6 +40,20 @@ impl History {
             Some(_) => Liveness::Dead,
             None if is_not_ready => Liveness::Unconfirmed,
             None => Liveness::Running,
+        }
+    }
+
+    /// The same for the pod with this name, which a fault may have paused alone.
+    pub fn pod_liveness(&self, pod: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
+        let is_paused = self.active_faults(machine).any(|it| {
+            matches!(&it.verb, Verb::InPods { fault, .. } if **fault == Verb::Pause)
+&& it.pods.iter().any(|hit| hit == pod)
+// kubelet restarts a container whose liveness probe fails.
+&& started.is_none_or(|started| started <= it.confirmed_wall)
+        });
+        match self.liveness(machine, started) {
+            Liveness::Running | Liveness::Unconfirmed if is_paused => Liveness::Frozen,
+            liveness => liveness,
         }
     }
 

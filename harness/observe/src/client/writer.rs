@@ -18,7 +18,7 @@ use quorate_model::text::format_duration;
 use quorate_model::{App, Doubt, MachineName, Obstacle};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use super::{AnyClient, ClientSpec, Endpoint, Factory, Outcome, Stop, Tunnel};
+use super::{AnyClient, ClientSpec, Endpoint, Factory, Outcome, Stop};
 use crate::probe::chain;
 
 /// Acknowledged writes that follow an event within this many seconds get none.
@@ -107,6 +107,9 @@ impl Writer {
 
     /// Writes the numbers that `next` hands out. Returns only if the client crashes.
     pub(super) async fn run(&self, next: &AtomicU64, log: File) -> Result<Infallible, String> {
+        if let Some(tunnel) = &self.endpoint.tunnel {
+            tunnel.relay.start().await;
+        }
         let mut log = BufWriter::new(log);
         let mut ticks = interval(self.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -222,10 +225,14 @@ impl Writer {
         limit: Duration,
         call: impl Future<Output = T>,
     ) -> (Option<T>, Option<String>) {
-        let problems = self.endpoint.tunnel.as_deref().map(Tunnel::problems);
+        let started = std::time::Instant::now();
         let answer = timeout(limit, call).await.ok();
-        let problems = problems.filter(|it| it.has_changed().unwrap_or_default());
-        (answer, problems.map(|it| it.borrow().clone()))
+        let doubt = self
+            .endpoint
+            .tunnel
+            .as_ref()
+            .and_then(|it| it.relay.doubt_since(started));
+        (answer, doubt.map(|it| it.reason))
     }
 
     fn crash(&self, why: &str) -> String {

@@ -25,23 +25,15 @@ pub struct NoAnswer {
 pub(super) enum NoAnswerCause {
     /// The connection was refused.
     Refused,
-    /// The server took too long, reported an error of its own, or has an expired certificate.
+    /// The server has reported an error of its own, or has an expired certificate.
     Server,
     /// This host could not send the request, for example because it has too many open files. That
     /// says nothing about the server.
     Host,
-    /// The pod that should send the request does not run.
-    NoPod,
+    /// There was no answer in time.
+    Timeout,
     Other,
 }
-
-/// A script on a machine has ended before it tried to connect. This is its last error.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(super) struct RelayFailed(pub(super) String);
-
-/// The error of a script starts with this if the pod that it needs does not run.
-pub(super) const NO_POD: &str = "no pod";
 
 impl NoAnswer {
     /// An error of Quorate, before it sent the request.
@@ -62,7 +54,17 @@ impl NoAnswer {
 
     /// Whether the request never left, so that it says nothing about the server.
     pub(super) fn was_not_sent(&self) -> bool {
-        matches!(self.cause, NoAnswerCause::Host | NoAnswerCause::NoPod)
+        self.cause == NoAnswerCause::Host
+    }
+
+    /// Whether the connection was refused.
+    pub fn is_refusal(&self) -> bool {
+        self.cause == NoAnswerCause::Refused
+    }
+
+    /// Whether nothing at all came back in time.
+    pub fn is_timeout(&self) -> bool {
+        self.cause == NoAnswerCause::Timeout
     }
 
     /// What kept Quorate from looking, if it needed the answer for that.
@@ -90,7 +92,7 @@ pub async fn within<T, E: Error + 'static>(
         Ok(result) => result.map_err(|error| NoAnswer::of(&error)),
         Err(_) => Err(NoAnswer {
             reason: format!("no {awaited} within {timeout:?}"),
-            cause: NoAnswerCause::Server,
+            cause: NoAnswerCause::Timeout,
         }),
     }
 }
@@ -133,14 +135,6 @@ fn cause(error: &(dyn Error + 'static)) -> NoAnswerCause {
     }
     let mut causes = std::iter::successors(Some(error), |error| (*error).source());
     let io = causes.find_map(|cause| cause.downcast_ref::<io::Error>());
-    match io
-        .and_then(io::Error::get_ref)
-        .and_then(|it| it.downcast_ref())
-    {
-        Some(RelayFailed(why)) if why.starts_with(NO_POD) => return NoAnswerCause::NoPod,
-        Some(RelayFailed(_)) => return NoAnswerCause::Host,
-        None => {}
-    }
     match io {
         Some(error) if error.kind() == ErrorKind::ConnectionRefused => NoAnswerCause::Refused,
         Some(error)

@@ -1,38 +1,38 @@
 //! The clients of applications. A Rust test can ask for another one at any time.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use kube::Client;
 use quorate_connector::{Connector, ReusedConnection};
 use quorate_machines::access::AccessError;
 use quorate_machines::machine::Fleet;
-use quorate_model::{App, Destination, MachineName, Probe, Topology};
+use quorate_model::{App, Destination, Probe, Topology};
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::certificates::ServerCertificates;
 use super::http_client::HttpClient;
-use super::requests::{Endpoint, Sampler};
+use super::request::Request;
+use super::sampler::Sampler;
 use super::{ObserverContext, pod};
+use crate::Relay;
 
 /// One client for each application. They end when the observers are cancelled.
 pub(super) struct AppClients {
     tasks: Mutex<BTreeMap<App, AbortOnDropHandle<()>>>,
-    /// Both lead to the API through the balancer.
+    /// Leads to the API through the balancer.
     connector: Connector,
-    balancer: Client,
+
     context: ObserverContext,
 }
 
 impl AppClients {
-    pub(super) fn new(connector: Connector, balancer: Client, context: ObserverContext) -> Self {
+    pub(super) fn new(connector: Connector, context: ObserverContext) -> Self {
         Self {
             tasks: Mutex::default(),
             connector,
-            balancer,
             context,
         }
     }
@@ -47,12 +47,29 @@ impl AppClients {
         if self.tasks().contains_key(app) {
             return Ok(());
         }
-        let fleet = Arc::clone(fleet);
+        let sampler = |probe, relay| Sampler {
+            name: app.to_string(),
+            probe,
+            relay,
+            context: self.context.clone(),
+        };
         let client = match app {
-            App::Probe(probe) => self.probe(probe, address(app, topology), fleet)?,
-            App::ApiFromWorker(_) => {
-                let address = format!("kubernetes:127.0.0.1:{}", topology.api_port());
-                self.script(app.clone(), address, fleet)
+            App::Probe(probe) => {
+                let relay = probe
+                    .from
+                    .as_ref()
+                    .map(|node| Relay::in_observer_pod(fleet, node));
+                self.probe(sampler(with_addresses(probe, &app.host(), topology), relay))?
+            }
+            App::ApiFromWorker(worker) => {
+                let relay = Relay::on_machine(fleet, worker, "");
+                let own_balancer = self
+                    .connector
+                    .at((Ipv4Addr::LOCALHOST, topology.api_port()).into());
+                let request = Request::to_api(relay.carry(&own_balancer));
+                sampler(Probe::to(Destination::Api), Some(relay))
+                    .sample(request)
+                    .boxed()
             }
             // They start when the workload is ready.
             App::Client(..) | App::Reader(..) => return Ok(()),
@@ -62,54 +79,27 @@ impl AppClients {
         Ok(())
     }
 
-    /// The work of a probe. A pod has its own script open new connections, because carrying each
-    /// of them over ssh would take longer than the request.
-    fn probe(
-        &self,
-        probe: &Probe,
-        address: String,
-        fleet: Arc<Fleet>,
-    ) -> Result<BoxFuture<'static, ()>, AccessError> {
-        let sampler = Sampler {
-            probe: probe.clone(),
-            context: self.context.clone(),
-        };
-        let connector = self.connector.clone();
-        let endpoint = match (&probe.to, probe.from.clone(), probe.is_reused) {
-            (Destination::Api, Some(node), _) => {
-                return Ok(
-                    api_from_pod(sampler, node, connector, self.balancer.clone(), fleet).boxed(),
-                );
+    /// The work of a probe.
+    fn probe(&self, mut sampler: Sampler) -> Result<BoxFuture<'static, ()>, AccessError> {
+        let Sampler { probe, relay, .. } = &sampler;
+        let api = self.connector.clone();
+        let request = match (probe.to.clone(), relay.clone(), probe.is_reused) {
+            (Destination::Api, None, false) => Request::to_api(api),
+            (Destination::Api, None, true) => Request::Reused(ReusedConnection::new(api)),
+            (Destination::Api, Some(relay), true) => {
+                Request::Reused(ReusedConnection::new(pod::in_cluster(&api, relay)))
             }
-            (Destination::Http(_), from, true) => {
-                let mut client = HttpClient::new(&address, probe)?;
-                if let Some(node) = from {
-                    client.connector = client
-                        .connector
-                        .through(move |host, port| pod::connect(&node, &fleet, host, port));
-                }
+            (Destination::Http(url), relay, true) => {
+                let client = HttpClient::new(&url, probe, relay.as_ref())?;
                 return Ok(sampler.sample_in_turn(client).boxed());
             }
-            (_, Some(_), _) | (Destination::Tcp(_), _, true) => {
-                return Ok(self.script(App::Probe(sampler.probe), address, fleet));
+            (Destination::Tcp(address), _, true) => {
+                let relay = sampler.relay.get_or_insert_with(Relay::on_host).clone();
+                return Ok(sampler.sample_probes(relay, address).boxed());
             }
-            (Destination::Api, None, true) => Endpoint::Reused(ReusedConnection::new(connector)),
-            (Destination::Api, None, false) => Endpoint::Api {
-                connector,
-                certificates: ServerCertificates::default(),
-            },
-            (Destination::Http(_), None, false) => {
-                Endpoint::Http(Box::new(HttpClient::new(&address, probe)?))
-            }
-            (Destination::Tcp(_), None, false) => Endpoint::Tcp(address),
-            (Destination::Lookup(_), None, _) => Endpoint::Lookup(address),
+            _ => Request::new(probe, relay.as_ref())?,
         };
-        Ok(sampler.sample(endpoint).boxed())
-    }
-
-    fn script(&self, app: App, address: String, fleet: Arc<Fleet>) -> BoxFuture<'static, ()> {
-        let context = self.context.clone();
-        async move { pod::sample(&app, &address, &fleet, &context).await }.boxed()
+        Ok(sampler.sample(request).boxed())
     }
 
     fn tasks(&self) -> MutexGuard<'_, BTreeMap<App, AbortOnDropHandle<()>>> {
@@ -126,49 +116,14 @@ impl AppClients {
     }
 }
 
-/// Uses the API through the Service `kubernetes`, until cancelled.
-async fn api_from_pod(
-    sampler: Sampler,
-    node: MachineName,
-    connector: Connector,
-    api: Client,
-    fleet: Arc<Fleet>,
-) {
-    let found = sampler
-        .context
-        .cancel
-        .run_until_cancelled(pod::address_of_api(api))
-        .await;
-    let Some(service) = found else { return };
-    if sampler.probe.is_reused {
-        let ip = service.ip().to_string();
-        let connector =
-            connector.through(move |_, _| pod::connect(&node, &fleet, &ip, service.port()));
-        sampler
-            .sample(Endpoint::Reused(ReusedConnection::new(connector)))
-            .await;
-    } else {
-        let address = format!("kubernetes:{service}");
-        pod::sample(
-            &App::Probe(sampler.probe),
-            &address,
-            &fleet,
-            &sampler.context,
-        )
-        .await;
+/// The same probe with an IP address instead of its host, if that names a machine.
+fn with_addresses(probe: &Probe, host: &str, topology: &Topology) -> Probe {
+    let mut probe = probe.clone();
+    if let Some(machine) = topology.machine_at(host)
+        && let Destination::Http(address) | Destination::Tcp(address) | Destination::Lookup(address) =
+            &mut probe.to
+    {
+        *address = address.replacen(host, &machine.ip.to_string(), 1);
     }
-}
-
-/// The address of an application. The name of a machine in it stands for its IP address.
-fn address(app: &App, topology: &Topology) -> String {
-    let address = app.address();
-    let host = app.host();
-    let machine = topology
-        .machines
-        .values()
-        .find(|machine| machine.name.as_str() == host);
-    machine.map_or_else(
-        || address.to_owned(),
-        |machine| address.replacen(&host, &machine.ip.to_string(), 1),
-    )
+    probe
 }

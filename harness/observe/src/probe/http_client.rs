@@ -8,10 +8,11 @@ use quorate_model::Probe;
 use quorate_model::slowness::slowness;
 
 use super::ANSWER_TIMEOUT;
+use crate::Relay;
 
 /// A request, and the way to its server.
 pub(super) struct HttpClient {
-    pub(super) connector: Connector,
+    connector: Connector,
     path: String,
     headers: HeaderMap,
     /// The connection that is reused.
@@ -20,14 +21,19 @@ pub(super) struct HttpClient {
 
 impl HttpClient {
     /// A client for a URL without names of machines.
-    pub(super) fn new(url: &str, probe: &Probe) -> Result<Self, AccessError> {
+    pub(super) fn new(
+        url: &str,
+        probe: &Probe,
+        relay: Option<&Relay>,
+    ) -> Result<Self, AccessError> {
+        let direct = access::connector_for(url)?;
         let uri = url.parse::<Uri>().unwrap_or_default();
         let headers = probe
             .headers
             .iter()
             .filter_map(|(name, value)| Some((name.parse().ok()?, value.parse().ok()?)));
         Ok(Self {
-            connector: access::connector_for(url)?,
+            connector: relay.map(|it| it.carry(&direct)).unwrap_or(direct),
             path: uri
                 .path_and_query()
                 .map_or("/", |path| path.as_str())
@@ -107,7 +113,7 @@ mod tests {
         probe
             .headers
             .insert("Host".to_owned(), "shop.example.com".to_owned());
-        (HttpClient::new(&url, &probe).unwrap(), requests)
+        (HttpClient::new(&url, &probe, None).unwrap(), requests)
     }
 
     #[tokio::test]

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
@@ -12,6 +13,7 @@ use quorate_model::{Doubt, Obstacle, Selector, Topology};
 
 use super::answer::ask;
 use super::machine;
+use super::watch::last_start;
 
 const RUNNING: &str = "status.phase=Running";
 const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
@@ -31,6 +33,8 @@ pub struct RunningPod {
     pub host_network: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,
+    /// When its newest container started.
+    pub started: Option<Timestamp>,
 }
 
 /// Who holds a Lease.
@@ -134,6 +138,7 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
         Some(RunningPod {
             namespace: pod.namespace()?,
             name: pod.name_any(),
+            started: last_start(pod),
             address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
             host_network: pod.spec.as_ref()?.host_network == Some(true),
             is_terminating: pod.metadata.deletion_timestamp.is_some(),
@@ -202,6 +207,7 @@ mod tests {
             address: None,
             host_network: false,
             is_terminating: false,
+            started: None,
         }
     }
 

@@ -11,13 +11,14 @@ mod http_client;
 mod load;
 pub mod locate;
 pub mod object;
-pub mod pod;
+mod pod;
 mod poll;
 mod pressure;
 mod readyz;
-mod requests;
+mod request;
 mod restarts;
 mod route;
+mod sampler;
 mod stream;
 mod virtual_address;
 pub mod watch;
@@ -35,14 +36,15 @@ use futures::FutureExt;
 use kube::Client;
 use quorate_machines::access::{Access, AccessError};
 use quorate_machines::machine::Fleet;
-use quorate_machines::process::ProcessError;
-use quorate_model::event::{EventKind, WritesAudit};
+use quorate_model::event::{EventKind, WritesAudit, names};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::{App, Destination, Doubt, MachineName, Probe, Role, Topology};
 use readyz::ApiServer;
-use requests::{Endpoint, Sampler};
+use request::Request;
+pub use request::failures;
 pub use route::Route;
+use sampler::Sampler;
 use stream::LongWatch;
 use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
@@ -96,7 +98,7 @@ impl ObserverContext {
     }
 
     /// Keeps a script running on a machine until cancelled, but not while the machine is off.
-    /// `on_line` gets all that it prints, and `on_error` why it failed.
+    /// `on_line` gets all that it prints.
     async fn keep_running(
         &self,
         script: &str,
@@ -104,7 +106,6 @@ impl ObserverContext {
         machine: &MachineName,
         fleet: &Fleet,
         on_line: impl Fn(&str) + Clone + Send + Sync + 'static,
-        on_error: impl Fn(ProcessError),
     ) {
         while !self.cancel.is_cancelled() {
             if let Ok(session) = fleet.ssh(machine) {
@@ -117,7 +118,6 @@ impl ObserverContext {
                     && !error.is_cancelled()
                 {
                     tracing::debug!(%error, "a script of an observer ended");
-                    on_error(error);
                 }
             }
             self.cancel
@@ -195,11 +195,13 @@ impl Observers {
         }
         let certificates = ServerCertificates::default();
         let connector = access.balancer_connector().await?;
-        let api = Endpoint::Api {
+        let api = Request::Api {
             connector: connector.clone(),
             certificates: certificates.clone(),
         };
         let sampler = Sampler {
+            name: names::API.to_owned(),
+            relay: None,
             probe: Probe::to(Destination::Api),
             context: context.clone(),
         };
@@ -211,7 +213,7 @@ impl Observers {
             .map(|it| App::ApiFromWorker(it.name.clone()))
             .chain([App::api_over_reused_connection()])
             .collect();
-        let clients = AppClients::new(connector, balancer.clone(), context.clone());
+        let clients = AppClients::new(connector, context.clone());
         for app in subjects.apps.into_iter().chain(&usual) {
             clients.start(app, topology, fleet)?;
         }

@@ -57,7 +57,6 @@ pub(super) async fn watch(
             &machine,
             &fleet,
             report,
-            drop,
         )
         .await;
 }

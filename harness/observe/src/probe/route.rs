@@ -1,7 +1,6 @@
 //! Reaches a server on a machine, even if a fault cuts this host off from it: then from the machine
 //! itself, over ssh.
 
-use std::io;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,27 +9,23 @@ use std::time::Duration;
 use futures::FutureExt;
 use quorate_connector::{Connector, RequestError, Stream};
 use quorate_machines::machine::Fleet;
-use quorate_machines::process::Command;
 use quorate_model::MachineName;
 use quorate_model::event::Silence;
 use quorate_model::slowness::slowness;
-use tokio::io::{AsyncReadExt, copy, duplex, split};
 
-use super::answer::{NoAnswer, NoAnswerCause, RelayFailed, within};
+use super::answer::{NoAnswer, NoAnswerCause, within};
+use crate::Relay;
 
 /// The time limit for an answer, on each of the two ways.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the direct way is tried alone. The other one starts a program.
 const HEAD_START: Duration = Duration::from_millis(500);
-/// How many bytes a relay buffers.
-const BUFFER: usize = 1 << 16;
 
 /// The two ways to a server.
 #[derive(Clone)]
 pub struct Route {
     pub(super) direct: Connector,
-    machine: MachineName,
-    fleet: Arc<Fleet>,
+    relay: Relay,
 }
 
 impl Route {
@@ -38,8 +33,7 @@ impl Route {
     pub fn new(direct: Connector, machine: &MachineName, fleet: &Arc<Fleet>) -> Self {
         Self {
             direct,
-            machine: machine.clone(),
-            fleet: Arc::clone(fleet),
+            relay: Relay::on_machine(fleet, machine, ""),
         }
     }
 
@@ -72,26 +66,21 @@ impl Route {
 
     /// Connects from the machine itself, and notes when the server has `accepted` a connection.
     fn inside(&self, accepted: &Arc<AtomicBool>) -> Connector {
-        let route = self.clone();
+        let relay = self.relay.clone();
         let accepted = Arc::clone(accepted);
         self.direct.through(move |host, port| {
-            let words = [
-                "bash",
-                "-c",
-                include_str!("relay.sh"),
-                "relay.sh",
-                host,
-                &port.to_string(),
-            ];
-            let command = route
-                .fleet
-                .ssh(&route.machine)
-                .map(|ssh| ssh.command(words));
+            let relay = relay.clone();
+            let host = host.to_owned();
             let accepted = Arc::clone(&accepted);
             Box::pin(async move {
-                let stream = relay(command.map_err(io::Error::other)?).await?;
+                let stream = match relay.connect("127.0.0.1", port).await {
+                    Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+                        relay.connect(&host, port).await?
+                    }
+                    other => other?,
+                };
                 accepted.store(true, Ordering::Relaxed);
-                Ok(stream)
+                Ok(Box::new(stream) as Box<dyn Stream>)
             })
         })
     }
@@ -105,91 +94,18 @@ fn flip<T, E>(result: Result<T, E>) -> Result<E, T> {
 /// host, so the machine's own view counts.
 fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, String) {
     match (direct.cause, inside.cause) {
-        (_, NoAnswerCause::Server) if accepted => (Silence::Mute, inside.reason),
+        (_, NoAnswerCause::Server | NoAnswerCause::Timeout) if accepted => {
+            (Silence::Mute, inside.reason)
+        }
         (_, NoAnswerCause::Refused) => (Silence::Down, inside.reason),
         (NoAnswerCause::Refused, _) if !accepted => (Silence::Down, direct.reason),
         _ => (Silence::Unreached, direct.reason),
     }
 }
 
-/// Starts a script like `relay.sh`, and returns its connection. The program ends when the connection is dropped.
-pub(super) async fn relay(command: Command) -> io::Result<Box<dyn Stream>> {
-    let (command, socket) = command.connected()?;
-    let (mut connection, other_end) = duplex(BUFFER);
-    let program = command.deadline(Duration::MAX).output();
-    let carrying = tokio::spawn(async move {
-        let (mut from_program, mut to_program) = split(socket);
-        let (mut from_client, mut to_client) = split(other_end);
-        let output = futures::future::join(program, copy(&mut from_program, &mut to_client));
-        tokio::select! {
-            (ended, _) = output => ended.err(),
-            _ = copy(&mut from_client, &mut to_program) => None,
-        }
-    });
-    match connection.read_u8().await {
-        Ok(b'+') => Ok(Box::new(connection)),
-        Ok(b'-') => Err(io::Error::new(
-            ErrorKind::ConnectionRefused,
-            "Connection refused",
-        )),
-        Ok(b'?') => Err(io::Error::other("the server has not accepted a connection")),
-        _ => {
-            drop(connection);
-            let error = carrying.await.ok().flatten();
-            let why = error.and_then(|it| it.tail().last().cloned());
-            let why = why.unwrap_or_else(|| "ssh does not reach the machine".to_owned());
-            Err(io::Error::other(RelayFailed(why)))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncWriteExt;
-    use tokio::net::TcpListener;
-
     use super::*;
-
-    fn relay_to(port: u16) -> Command {
-        Command::new("bash").args([
-            "-c",
-            include_str!("relay.sh"),
-            "relay.sh",
-            "127.0.0.1",
-            &port.to_string(),
-        ])
-    }
-
-    #[tokio::test]
-    async fn a_relay_carries_both_directions_and_ends_with_either_side() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        for client_ends in [true, false] {
-            let mut client = relay(relay_to(listener.local_addr().unwrap().port()))
-                .await
-                .unwrap();
-            // The first connection only shows that something listens.
-            listener.accept().await.unwrap();
-            let (mut server, _) = listener.accept().await.unwrap();
-            client.write_u8(1).await.unwrap();
-            assert_eq!(server.read_u8().await.unwrap(), 1);
-            server.write_u8(2).await.unwrap();
-            assert_eq!(client.read_u8().await.unwrap(), 2);
-            if client_ends {
-                drop(client);
-                server.read_u8().await.unwrap_err();
-            } else {
-                drop(server);
-                client.read_u8().await.unwrap_err();
-            }
-        }
-    }
-
-    #[tokio::test]
-    async fn only_a_relay_that_works_can_report_that_nothing_listens() {
-        let kind = async |command| relay(command).await.err().unwrap().kind();
-        assert_eq!(kind(relay_to(1)).await, ErrorKind::ConnectionRefused);
-        assert_eq!(kind(Command::new("false")).await, ErrorKind::Other);
-    }
 
     #[test]
     fn what_the_machine_itself_sees_decides() {

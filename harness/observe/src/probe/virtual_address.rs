@@ -41,13 +41,6 @@ pub(super) async fn watch(
     };
     let script = include_str!("virtual-address.sh");
     context
-        .keep_running(
-            script,
-            &[&address.to_string()],
-            &machine,
-            &fleet,
-            report,
-            drop,
-        )
+        .keep_running(script, &[&address.to_string()], &machine, &fleet, report)
         .await;
 }

@@ -355,7 +355,7 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
 }
 
 /// When the newest of the pod's running containers started.
-fn last_start(pod: &Pod) -> Option<jiff::Timestamp> {
+pub(super) fn last_start(pod: &Pod) -> Option<jiff::Timestamp> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
     let running = containers
         .iter()

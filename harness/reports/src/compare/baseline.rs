@@ -2,7 +2,7 @@
 //! limits.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use indexmap::IndexMap;
 use quorate_model::comparison::Difference;
@@ -39,6 +39,15 @@ pub struct Baseline {
 }
 
 impl Baseline {
+    /// The file for a scenario: `path` itself, or `SCENARIO.yaml` in it if it is a folder.
+    pub fn file(path: &Path, scenario: &str) -> PathBuf {
+        if path.is_dir() {
+            path.join(format!("{scenario}.yaml"))
+        } else {
+            path.to_owned()
+        }
+    }
+
     /// The baseline of those runs that passed. Others ended early, so their numbers cannot be
     /// compared. All must have the same scenario and settings.
     pub fn of<'a>(runs: impl IntoIterator<Item = &'a Summary>) -> Result<Self, String> {

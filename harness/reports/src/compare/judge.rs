@@ -68,6 +68,20 @@ pub fn runs_for(baseline: &Baseline) -> Result<usize, Problem> {
     })
 }
 
+/// Returns `count`, unless so few runs could never show a regression.
+pub fn require_enough(baseline: &Baseline, count: usize) -> Result<usize, Problem> {
+    match needed(baseline.runs.len()) {
+        Some(needed) if count < needed => Err(Problem::new(
+            format!(
+                "`-n {count}` is too small to detect a regression of {}",
+                baseline.scenario
+            ),
+            format!("write `-n {needed}`, or create the baseline from more runs"),
+        )),
+        _ => Ok(count),
+    }
+}
+
 /// How many new runs are needed to distinguish a change from chance.
 fn needed(earlier: usize) -> Option<usize> {
     (1..MAX_RUNS).find(|new| lowest_p_value(earlier, *new) <= ALPHA)

@@ -301,8 +301,9 @@ impl<'a> Symptom<'a> {
             _ => ("active since", fault.begun),
         };
         format!(
-            "{title} (step {}, {state} {since:.1} s)",
-            fault.step.unwrap_or_default() + 1
+            "{title} (step {}, {state} {})",
+            fault.step.unwrap_or_default() + 1,
+            self.summary.clock().show(since)
         )
     }
 }

@@ -144,6 +144,10 @@ impl Requests {
     pub(crate) fn worst_spell(&self) -> Option<(String, String)> {
         let spells = self.spells.iter().filter(|spell| spell.failed >= FEW);
         let worst = spells.clone().max_by_key(|spell| spell.failed)?;
+        // A few answers at the edge of an outage would make it look milder than it was.
+        if 4 * self.spells.iter().map(|it| it.failed).sum::<usize>() < self.failed {
+            return None;
+        }
         let (share, time) = figures(worst);
         Some((share, time + &worst_of("worst", spells.count())))
     }

@@ -234,6 +234,14 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
         Verdict::Passed | Verdict::Failed => add("clients", &clients::felt(summary)),
         _ => {}
     }
+    add(
+        "waited",
+        summary
+            .api_outages
+            .first()
+            .map(ToString::to_string)
+            .as_slice(),
+    );
     for comparison in &summary.comparisons {
         add("baseline", &regression::verdict(comparison));
     }
@@ -287,7 +295,7 @@ fn commands(
                 evidence.filter(|folder| folder.parent() != Some(&paths::state().join("runs")));
             let id =
                 elsewhere.map_or_else(|| run.id.clone(), |folder| folder.display().to_string());
-            let around = format!("{:.1}s", failure.logs_from);
+            let around = format!("{:.1}s", summary.clock().seconds(failure.logs_from));
             // The others say why they cannot do without a machine that has a fault.
             let has_fault = summary.faults.iter().any(|it| {
                 !it.reverts

@@ -11,6 +11,7 @@ use std::path::Path;
 
 use flate2::read::GzDecoder;
 use jiff::Timestamp;
+use quorate_model::clock::StepClock;
 use quorate_model::history::Log;
 use quorate_model::problem::Problem;
 
@@ -40,7 +41,7 @@ impl Line {
 pub enum Around {
     /// A step of the scenario, from 1: from its start to its end.
     Step(usize),
-    /// Seconds since the start of the run.
+    /// Seconds since the first step began.
     At(f64),
 }
 
@@ -55,8 +56,7 @@ impl std::str::FromStr for Around {
             (Ok(step), _) if step > 0 => Ok(Self::Step(step)),
             (_, Some(Ok(at))) if at.is_finite() => Ok(Self::At(at)),
             _ => Err(
-                "expected a step such as `4`, or a time since the start of the run such as `81.2s`"
-                    .to_owned(),
+                "expected a step such as `4`, or a time from the report such as `81.2s`".to_owned(),
             ),
         }
     }
@@ -65,7 +65,10 @@ impl std::str::FromStr for Around {
 /// The time to show, in seconds since the start of the run.
 pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f64>, String> {
     let (from, to) = match around {
-        Around::At(at) => (at, at),
+        Around::At(seconds) => {
+            let at = StepClock::of(&log.events).time_of(seconds);
+            (at, at)
+        }
         Around::Step(step) => {
             let summary = Summary::of(&log.events);
             let ran = summary

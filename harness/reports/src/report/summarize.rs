@@ -46,6 +46,7 @@ impl Summary {
         summary.applications = applications(&history, from, to, summary.steps_ended());
         summary.observed = observed(&history, from, to, summary.steps_ended());
         summary.stops = quorate_diagnosis::stops(events, &history, from..summary.steps_ended());
+        summary.api_outages = quorate_diagnosis::api_outages(events, &history, from..to);
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
         let end = summary.run.ended.then_some(summary.run.seconds);

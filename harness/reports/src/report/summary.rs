@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use quorate_diagnosis::{Diagnosis, Stop};
+use quorate_diagnosis::{ApiOutage, Diagnosis, Stop};
 use quorate_model::Adaptation;
+use quorate_model::clock::StepClock;
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use schemars::JsonSchema;
@@ -37,6 +38,9 @@ pub struct Summary {
     /// The nodes without a fault that became NotReady, and the applications that lost all their pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stops: Vec<Stop>,
+    /// Where the time of long outages of the API went.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub api_outages: Vec<ApiOutage>,
     /// The provider of the machines.
     pub provider: Option<Provider>,
     /// The software that the cluster was made of.
@@ -199,6 +203,11 @@ pub struct Violation {
 }
 
 impl Summary {
+    /// How reports show its times.
+    pub fn clock(&self) -> StepClock {
+        StepClock::starting_at(self.steps.iter().find_map(|it| it.start))
+    }
+
     /// Why the run did not pass, in one line. Empty if it passed.
     pub fn why(&self) -> &str {
         self.failure

@@ -13,7 +13,6 @@ use super::failure::{KNOWN_BUG, explanation, next_steps};
 use super::question::question;
 use super::rows::{about, numbers, restarts};
 use super::table::aligned;
-use super::words::moment;
 use super::{Summary, paint, regression};
 
 /// The whole report of a run, with colors. `evidence` is its folder. Lines longer than `width` are
@@ -63,10 +62,12 @@ fn label(name: &str) -> String {
 pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
     let events = highlights(events, summary)
         .into_iter()
-        .map(|it| [format!("{:>9}", moment(it.at)), it.text]);
+        .map(|it| [format!("{:>9}", summary.clock().show(it.at)), it.text]);
     let steps = summary.steps.iter().map(|step| {
         let took = step.seconds.map_or_else(String::new, time);
-        let start = step.start.map_or_else(String::new, moment);
+        let start = step
+            .start
+            .map_or_else(String::new, |at| summary.clock().show(at));
         [
             paint::mark(step.outcome),
             (step.step + 1).to_string(),

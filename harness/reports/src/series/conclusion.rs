@@ -29,8 +29,8 @@ pub enum Conclusion {
 }
 
 impl Conclusion {
-    /// The conclusion from these runs, and from their comparison with a baseline.
-    pub fn of(done: &[Done], comparison: Option<&Comparison>) -> Self {
+    /// The conclusion from these runs, and from their comparisons with baselines.
+    pub fn of(done: &[Done], comparisons: &[Comparison]) -> Self {
         let runs = done.iter().rev().map(|it| &it.run);
         let worst = runs.max_by_key(|run| run.summary.counts_as().exit_code());
         match worst {
@@ -39,7 +39,7 @@ impl Conclusion {
                 reason: run.summary.counts_because(),
                 folder: run.folder.clone(),
             },
-            _ if comparison.is_some_and(Comparison::regressed) => Self::Regressed,
+            _ if comparisons.iter().any(Comparison::regressed) => Self::Regressed,
             _ => Self::Passed,
         }
     }

@@ -246,7 +246,7 @@ fn the_worst_run_decides() {
             task: Task::Listed(0),
             run: Finished::of(Path::new("/"), log),
         });
-        Conclusion::of(&done.collect::<Vec<_>>(), None).exit_code()
+        Conclusion::of(&done.collect::<Vec<_>>(), &[]).exit_code()
     };
     let logs = [
         testing::passed(),

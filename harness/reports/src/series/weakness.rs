@@ -211,6 +211,17 @@ pub(super) fn signs(summary: &Summary, history: &History) -> Vec<Sign> {
         return Vec::new();
     }
     let mut signs = lost_writes(summary);
+    let has_failed = summary.verdict == Verdict::Failed && summary.counts_as() == Verdict::Failed;
+    let failure = |evidence| Sign {
+        kind: Kind::Failure,
+        evidence,
+        cost: 0.0,
+    };
+    // The page must not contradict the report of the run.
+    if let Some(findings) = diagnosis(summary).filter(|_| has_failed) {
+        signs.push(failure(findings));
+        return signs;
+    }
     let mut is_explained = !signs.is_empty();
     for incident in Incident::all(summary, history) {
         signs.extend(incident.blind_balancer());
@@ -221,13 +232,8 @@ pub(super) fn signs(summary: &Summary, history: &History) -> Vec<Sign> {
             incident.has_ended_run() && stranded.iter().any(|it| it.kind == Kind::DnsOnOneMachine);
         signs.extend(stranded);
     }
-    let has_failed = summary.verdict == Verdict::Failed && summary.counts_as() == Verdict::Failed;
     if has_failed && !is_explained {
-        signs.push(Sign {
-            kind: Kind::Failure,
-            evidence: diagnosis(summary).unwrap_or_else(|| summary.why().to_owned()),
-            cost: 0.0,
-        });
+        signs.push(failure(summary.why().to_owned()));
     }
     signs
 }

@@ -155,6 +155,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         file,
         text: String::new(),
         may_be_broken: false,
+        resolved_api: None,
         api: None,
         api_port,
         kubeconfig: None,

@@ -1,7 +1,5 @@
 //! Whether the cluster can take a step that arrives during the run.
 
-use k8s_openapi::api::apps::v1::Deployment;
-use kube::{Api, Client};
 use quorate_engine::failure::{Result, broken, stopped};
 use quorate_engine::scenario::{Action, Step, StepSource};
 use quorate_model::Target;
@@ -15,9 +13,13 @@ use super::testbed::Testbed;
 use crate::support::unsupported;
 
 /// Whether Quorate has built the cluster without CoreDNS.
-pub(super) async fn lacks_dns(testbed: &Testbed, api: &Client) -> bool {
-    let system: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
-    testbed.fleet.is_built() && matches!(system.get_opt("coredns").await, Ok(None))
+fn lacks_dns(testbed: &Testbed) -> bool {
+    let history = testbed.monitor.history();
+    let mut pods = history
+        .pods
+        .values()
+        .chain(history.deleted_pods().map(|(_, pod)| pod));
+    testbed.fleet.is_built() && !pods.any(|it| it.owner == "deployment/kube-system/coredns")
 }
 
 /// Fails if the cluster was not built for a step, or its machines do not support it.
@@ -47,7 +49,7 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
             fix,
         )));
     }
-    if alone.needs_dns() && !testbed.has_dns.get() {
+    if alone.needs_dns() && lacks_dns(testbed) {
         let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
         return Err(broken(Problem::new("this cluster has no DNS", fix)));
     }

@@ -15,10 +15,10 @@ use quorate_model::MachineName;
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
 use quorate_model::record::{Recorder, Span};
-use quorate_observe::client;
 use quorate_observe::client::{
     Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
 };
+use quorate_observe::{Relay, client};
 use quorate_steps::check::Invariant;
 use tokio::time::timeout;
 
@@ -233,14 +233,9 @@ async fn writers(
     for node in spec.places() {
         let endpoint = match &node {
             Some(node) if !matches!(spec.kind, Kind::Image) => {
-                let fleet = Arc::clone(&testbed.fleet);
-                let limit = fleet.timeout(spec.timeout);
-                let tunnel = Tunnel::new(
-                    node.clone(),
-                    fleet,
-                    limit,
-                    resolv_conf(testbed, api, spec).await.unwrap_or_default(),
-                );
+                let resolv_conf = resolv_conf(testbed, api, spec).await.unwrap_or_default();
+                let relay = Relay::on_machine(&testbed.fleet, node, &resolv_conf);
+                let tunnel = Tunnel::new(relay, testbed.fleet.timeout(spec.timeout));
                 client::through(tunnel, endpoint).map_err(broken)?
             }
             _ => endpoint.clone(),

@@ -16,7 +16,7 @@ use quorate_model::event::Phase;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::testbed::Testbed;
+use super::testbed::{ClusterCondition, Testbed};
 
 /// The label of the namespaces of tests, and the beginning of their names.
 const LABEL: &str = "quorate-test";
@@ -80,7 +80,9 @@ pub(super) async fn run(
         server.serve(requests).await
     });
     let ended = ended.await;
-    testbed.is_blameless.set(server.has_failed_itself());
+    if server.has_failed_itself() {
+        testbed.condition.set(ClusterCondition::Blameless);
+    }
     ended
 }
 
@@ -167,7 +169,7 @@ async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
 pub(super) async fn clean_up(testbed: &Testbed) -> Result<()> {
     if testbed.scenario.steps_from != StepSource::Test
         || testbed.fleet.is_built()
-        || !testbed.was_healthy.get()
+        || !testbed.was_healthy()
     {
         return Ok(());
     }

@@ -19,8 +19,6 @@ use super::testbed::Testbed;
 
 /// The time limit for asking the API. It is short, because the faults are still active.
 const API_TIMEOUT: Duration = Duration::from_secs(8);
-/// The time limit for looking at a machine.
-const MACHINE_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Records the warnings of Kubernetes, and crashes if the run has failed or is broken. What cannot
 /// be found out does not fail the run.
@@ -35,7 +33,11 @@ pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
         .machines
         .keys()
         .map(|name| async move {
-            let error = record_crashes(testbed, name).await.err()?;
+            let limit = testbed.fleet.timeout(super::snapshot::DEADLINE);
+            let recorded = tokio::time::timeout(limit, record_crashes(testbed, name)).await;
+            let error = recorded
+                .unwrap_or_else(|_| Err("it did not answer in time".into()))
+                .err()?;
             Some(format!("cannot look for crashes on {name}: {error}"))
         });
     let state = async {
@@ -55,21 +57,19 @@ async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Err
     if fleet.state(name, &cancel).await?.state != State::Running {
         return Ok(());
     }
-    let deadline = fleet.timeout(MACHINE_TIMEOUT);
-    let session =
-        tokio::time::timeout(deadline, fleet.connect_to(name, deadline, &cancel)).await??;
+    let deadline = fleet.timeout(super::snapshot::DEADLINE);
+    let session = fleet.connect_to(name, deadline, &cancel).await?;
     let command = session
         .script(include_str!("crashed.sh"), &[])
         .label(format!("finding crashes on {name}"));
-    let found = command.deadline(deadline).run_async(&cancel).await?.stdout;
+    let found = command.run_async(&cancel).await?.stdout;
     for crash in found
         .split("\n\n")
         .filter_map(|paragraph| crash(name.as_str(), paragraph))
     {
         // A scenario restarts static pods, so one may be missing for a moment without any error.
-        let is_starting = testbed.was_healthy.get()
-            && crash.restarts.is_none()
-            && crash.message.lines().count() == 1;
+        let is_starting =
+            testbed.was_healthy() && crash.restarts.is_none() && crash.message.lines().count() == 1;
         if !is_starting {
             testbed.recorder.record(EventKind::Crash(crash));
         }
@@ -104,7 +104,7 @@ async fn record_warnings(testbed: &Testbed) {
                 testbed.recorder.record(warning);
             }
         }
-        Err(error) if testbed.was_healthy.get() => {
+        Err(error) if testbed.was_healthy() => {
             testbed
                 .recorder
                 .notice(format!("the events of Kubernetes are missing: {error}"));

@@ -44,7 +44,7 @@ type MaskedCopy = fn(&File, &Path) -> io::Result<()>;
 /// reported, but do not fail the run.
 pub(super) async fn collect(testbed: &Testbed) {
     let span = testbed.recorder.span(Phase::CleanUp, "collect logs");
-    if testbed.fleet.is_built() && !secrets::learn(testbed).await && testbed.was_healthy.get() {
+    if testbed.fleet.is_built() && !secrets::learn(testbed).await && testbed.was_healthy() {
         testbed.recorder.notice("no API server answers, so Secrets that were created during the steps are not masked in the logs");
     }
     let each = testbed
@@ -75,7 +75,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error
         State::Running => {}
         // Nobody else needs it, and its logs may say why it died.
         State::Stopped
-            if testbed.was_healthy.get() && testbed.scenario.topology.attachment().is_none() =>
+            if testbed.was_healthy() && testbed.scenario.topology.attachment().is_none() =>
         {
             fleet.start(name, &cancel).await?;
         }

@@ -18,7 +18,7 @@ pub(super) async fn run(testbed: &Testbed) -> Result<()> {
         .finally
         .iter()
         .enumerate()
-        .filter(|_| testbed.was_healthy.get())
+        .filter(|_| testbed.was_healthy())
     {
         let Action::Run(procedure) = &step.action else {
             continue;

@@ -119,7 +119,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
         .unwrap_or_default();
     if ready != wanted {
         if testbed.fleet.is_built()
-            && !testbed.was_healthy.get()
+            && !testbed.was_healthy()
             && let Err(error) = hurry_dns(api).await
         {
             tracing::debug!(%error, "the DNS will take longer to become ready");

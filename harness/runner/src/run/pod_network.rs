@@ -4,15 +4,13 @@
 use futures::future::join_all;
 use quorate_engine::failure::{Result, broken, unseen};
 use quorate_model::problem::Problem;
-use quorate_model::{Direction, Judgement, MachineName, Obstacle, Verb};
+use quorate_model::{Direction, MachineName, Obstacle, Verb};
+use quorate_observe::Relay;
 use quorate_steps::check::reach;
 use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
 use quorate_steps::fault;
 
 use super::testbed::Testbed;
-
-/// How curl begins its message when it gets no answer.
-const CURL_TIMEOUT: &str = "curl: (28)";
 
 /// Requests from a pod to a pod on another machine.
 struct Path {
@@ -96,20 +94,20 @@ fn affected(testbed: &Testbed, verb: &Verb, on: &[MachineName]) -> Vec<Path> {
 
 /// The paths on which packets arrive.
 async fn open(testbed: &Testbed, verb: &Verb, paths: Vec<Path>) -> Result<Vec<Path>> {
-    let Testbed { fleet, cancel, .. } = testbed;
     let blocked = match verb {
         Verb::Block { ports, .. } => ports.first().copied(),
         _ => None,
     };
     let port = blocked.unwrap_or(reach::PORT);
     let each = paths.iter().map(async |Path { from, to }| {
-        match reach::request(fleet, from, to, port, cancel).await {
-            Judgement::True => Ok(true),
+        let pod = Relay::in_pod(&testbed.fleet, &from.machine, &from.address);
+        match reach::request(&pod, &to.address, port).await {
+            Ok(None) => Ok(true),
             // Nothing listens on a blocked port, but a refusal shows that the packet has arrived.
-            Judgement::False(reason) => Ok(blocked.is_some() && !reason.contains(CURL_TIMEOUT)),
+            Ok(Some(error)) => Ok(blocked.is_some() && !error.is_timeout()),
             // The pod no longer exists, so it sends nothing.
-            Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::Cluster => Ok(false),
-            Judgement::Unknown(doubt) => Err(unseen("cannot verify the fault between pods", doubt)),
+            Err(doubt) if doubt.obstacle == Obstacle::Cluster => Ok(false),
+            Err(doubt) => Err(unseen("cannot verify the fault between pods", doubt)),
         }
     });
     let arrived: Vec<bool> = join_all(each).await.into_iter().collect::<Result<_>>()?;

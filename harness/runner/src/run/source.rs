@@ -8,7 +8,7 @@ use quorate_model::{Attachment, Recipe};
 use super::session::Session;
 use super::standing::{self, Record, Taken};
 use super::store::Folder;
-use super::testbed::{StandingCluster, Testbed};
+use super::testbed::{ClusterCondition, StandingCluster, Testbed};
 use super::{Ending, attach, build, reuse, workload};
 
 /// Where a run gets its cluster.
@@ -126,7 +126,7 @@ impl<'a> ClusterSource<'a> {
     pub(super) fn rejection(self, testbed: &Testbed, ended: &Result<()>) -> Option<String> {
         match (self, ended) {
             (Self::Left(_), Err(Failure::Failed(reason) | Failure::Broken(reason)))
-                if !testbed.was_healthy.get() =>
+                if !testbed.was_healthy() =>
             {
                 Some(reason.clone())
             }
@@ -151,15 +151,13 @@ impl<'a> ClusterSource<'a> {
     }
 }
 
-/// Whether a run that has reverted its faults leaves the cluster as it found it. After a failure,
-/// later steps have not undone what a command did.
+/// Whether a run that has reverted its faults leaves the cluster as it found it.
 fn is_as_built(testbed: &Testbed, ended: &Result<()>) -> bool {
-    match ended {
-        Ok(()) => true,
-        Err(_) if testbed.is_blameless.get() => true,
-        Err(Failure::Failed(_) | Failure::Violated(_)) => {
-            testbed.was_healthy.get() && !testbed.has_run_command.get()
+    match testbed.condition.get() {
+        ClusterCondition::Blameless => true,
+        ClusterCondition::Healthy => {
+            !matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted))
         }
-        Err(Failure::Broken(_) | Failure::Interrupted) => false,
+        ClusterCondition::Unchecked | ClusterCondition::Changed => ended.is_ok(),
     }
 }

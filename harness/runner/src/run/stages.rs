@@ -30,7 +30,7 @@ use super::session::Session;
 use super::source::{Attempt, ClusterSource};
 use super::standing::Standing;
 use super::store::Folder;
-use super::testbed::Testbed;
+use super::testbed::{ClusterCondition, Testbed};
 use super::volumes::Volumes;
 use super::workload::{Inventory, names, versions};
 use super::world::{RealWorld, wind_down};
@@ -428,7 +428,6 @@ impl Session {
         };
         Testbed {
             standing,
-            has_dns: Cell::default(),
             scenario: scenario.clone(),
             folder: self.own.folder.clone(),
             access: Access::new(folder.credentials(), topology.api_port()),
@@ -439,12 +438,9 @@ impl Session {
             cancel: self.cancel.clone(),
             seed: self.seed,
             workloads: self.workloads.clone(),
-            late_steps: RefCell::default(),
             owned: RefCell::default(),
-            was_healthy: Cell::default(),
-            is_blameless: Cell::default(),
+            condition: Cell::default(),
             reverted: OnceCell::new(),
-            has_run_command: Cell::default(),
         }
     }
 
@@ -504,10 +500,7 @@ impl Session {
 async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
     // A reused cluster was compared before the health check too, but pods can move while it recovers.
     versions::save_or_compare(testbed, api).await?;
-    testbed
-        .has_dns
-        .set(!admission::lacks_dns(testbed, api).await);
-    testbed.was_healthy.set(true);
+    testbed.condition.set(ClusterCondition::Healthy);
     let inventory = workload::complete(testbed, api).await;
     secrets::learn(testbed).await;
     inventory
@@ -540,6 +533,7 @@ async fn on_cluster(
         applications,
         saved: Cell::default(),
         inventory: OnceCell::new(),
+        late_steps: RefCell::default(),
     };
     let engine = Engine::new(
         &testbed.scenario,
@@ -572,7 +566,12 @@ async fn on_cluster(
                 None => engine.run(engine.take_all()).await,
             }
         };
-        let steps = names::guard(testbed, observers.balancer(), Box::pin(steps));
+        let steps = names::guard(
+            testbed,
+            observers.balancer(),
+            &world.late_steps,
+            Box::pin(steps),
+        );
         clients::guard(
             testbed,
             observers.balancer(),

@@ -64,7 +64,6 @@ pub enum Entry {
     /// They have deleted it.
     WritesDeleted { application: String },
     /// The cluster stays until `quorate down`, and has nothing of a run in it.
-    #[serde(alias = "kept")]
     Up,
     /// The cluster is left for a later run.
     Left {

@@ -9,7 +9,7 @@ use futures::future::select_ok;
 use kube::api::{Api, ListParams, Resource};
 use quorate_engine::Monitor;
 use quorate_engine::failure::{Failure, Result, end, stopped};
-use quorate_engine::scenario::{Scenario, Step};
+use quorate_engine::scenario::Scenario;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_model::event::Phase;
@@ -24,11 +24,12 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::render::Workloads;
-use super::store::Folder;
-use super::store::Owned;
+use super::store::{Folder, Owned};
 
 /// How long [`Testbed::list`] waits for an answer.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long it asks one API server alone, before it asks the next one too.
+const HEAD_START: Duration = Duration::from_millis(300);
 
 /// The shared state of a run that has a cluster.
 pub(super) struct Testbed {
@@ -45,20 +46,25 @@ pub(super) struct Testbed {
     pub(super) active: Active,
     pub(super) seed: u64,
     pub(super) workloads: Workloads,
-    /// The steps that have arrived during the run.
-    pub(super) late_steps: RefCell<Vec<Step>>,
     /// The objects that the workload of the scenario has created, or is about to create.
     pub(super) owned: RefCell<Owned>,
-    /// Whether the cluster has a DNS.
-    pub(super) has_dns: Cell<bool>,
-    /// Whether the cluster has passed the health check before the first step.
-    pub(super) was_healthy: Cell<bool>,
-    /// Whether the run has failed only because of the code of a Rust test.
-    pub(super) is_blameless: Cell<bool>,
+    pub(super) condition: Cell<ClusterCondition>,
     /// Whether the faults could be reverted, once the steps are over.
     pub(super) reverted: OnceCell<Result<()>>,
-    /// Whether a procedure has begun. If the run ends early, it may leave the cluster changed.
-    pub(super) has_run_command: Cell<bool>,
+}
+
+/// What a run knows about its cluster, apart from its faults.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum ClusterCondition {
+    /// It has not passed the health check before the first step.
+    #[default]
+    Unchecked,
+    /// It has passed that check.
+    Healthy,
+    /// A command has begun since. If the run ends early, no later step undoes what it did.
+    Changed,
+    /// The run has failed only because of the code of a Rust test.
+    Blameless,
 }
 
 /// What a run must know about the cluster of `quorate up`.
@@ -70,6 +76,11 @@ pub(super) struct StandingCluster {
 }
 
 impl Testbed {
+    /// Whether the cluster has passed the health check before the first step.
+    pub(super) fn was_healthy(&self) -> bool {
+        self.condition.get() != ClusterCondition::Unchecked
+    }
+
     /// The folder whose ledger lists the run's objects, unless they go with the machines.
     pub(super) fn ledger(&self) -> Option<&Folder> {
         match &self.standing {
@@ -87,12 +98,16 @@ impl Testbed {
     {
         let current = ListParams::default().fields(fields);
         for parameters in [current.clone(), current.match_any()] {
-            let each = self.scenario.topology.masters().map(|master| {
-                Box::pin(async {
-                    let client = self.access.directly(master.ip).await.map_err(drop)?;
-                    Api::<K>::all(client).list(&parameters).await.map_err(drop)
-                })
-            });
+            let each = (0..)
+                .zip(self.scenario.topology.masters())
+                .map(|(index, master)| {
+                    let parameters = &parameters;
+                    Box::pin(async move {
+                        tokio::time::sleep(HEAD_START * index).await;
+                        let client = self.access.directly(master.ip).await.map_err(drop)?;
+                        Api::<K>::all(client).list(parameters).await.map_err(drop)
+                    })
+                });
             if let Ok(Ok((list, _))) =
                 timeout(self.fleet.timeout(LIST_TIMEOUT), select_ok(each)).await
             {

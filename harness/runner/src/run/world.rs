@@ -1,6 +1,6 @@
 //! The real world for the engine: machines, faults and observers.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -25,7 +25,7 @@ use quorate_steps::procedure::{Procedure, Snapshot};
 use tokio_util::sync::CancellationToken;
 
 use super::clients::Applications;
-use super::testbed::Testbed;
+use super::testbed::{ClusterCondition, Testbed};
 use super::workload::Inventory;
 use super::{
     admission, clients, diagnosis, inspect, pod_network, procedure, secrets, snapshot, workload,
@@ -44,6 +44,8 @@ pub(super) struct RealWorld<'a> {
     pub(super) saved: Cell<(usize, usize)>,
     /// What the workloads consisted of before the first step.
     pub(super) inventory: OnceCell<Inventory>,
+    /// The steps that have arrived during the run.
+    pub(super) late_steps: RefCell<Vec<Step>>,
 }
 
 /// Looks for the cause of a failure, and then reverts all faults, unless that has been done.
@@ -93,7 +95,7 @@ impl World for RealWorld<'_> {
     async fn admit(&self, step: &Step) -> Result<()> {
         // A mistake after a failure must not change the verdict.
         if self.testbed.scenario.steps_from != StepSource::FileThenConsole {
-            self.testbed.late_steps.borrow_mut().push(step.clone());
+            self.late_steps.borrow_mut().push(step.clone());
         }
         admission::supports(self.testbed, step).await
     }
@@ -142,7 +144,7 @@ impl World for RealWorld<'_> {
         on: Option<&[MachineName]>,
         cancel: &CancellationToken,
     ) -> Result<()> {
-        self.testbed.has_run_command.set(true);
+        self.testbed.condition.set(ClusterCondition::Changed);
         let before = self.observers.acknowledged();
         procedure::run(
             self.testbed,

@@ -1,25 +1,25 @@
 //! Takes the runs of a series, writes their reports, and compares them with a baseline.
 
-mod reference;
+mod baselines;
 mod store;
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
+pub use baselines::Baselines;
 use futures::FutureExt;
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::history::log;
 use quorate_model::record::EVENTS;
 use quorate_model::{output, record};
-use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::html::PAGE;
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_reports::report::{Summary, html, json, junit, markdown, regression};
 use quorate_reports::series::{Conclusion, Done, Finished, Ledger, Page, Partition, Plan, Task};
-pub use reference::Reference;
 use store::Store;
 pub use store::{all, newest_runs, tidy};
 use tokio_util::sync::CancellationToken;
@@ -35,7 +35,7 @@ pub struct Series {
     store: Option<Store>,
     done: Vec<Done>,
     /// The baseline to compare the runs with.
-    pub reference: Reference,
+    pub baselines: Baselines,
     /// No run begins once all runs together have taken this long.
     pub limit: Option<Duration>,
 }
@@ -76,7 +76,7 @@ impl Series {
             ledger,
             store,
             done,
-            reference: Reference::default(),
+            baselines: Baselines::default(),
             limit: None,
         }
     }
@@ -197,13 +197,13 @@ impl Series {
         summary: Option<&Path>,
         junit: Option<&Path>,
     ) -> Result<Conclusion, Box<dyn Error>> {
-        let comparison = self.reference.compare(&self.summaries())?;
-        if let Some(comparison) = &comparison {
+        let comparisons = self.baselines.compare(&self.summaries())?;
+        for comparison in &comparisons {
             self.record(comparison)?;
         }
         let page = self.write_page()?;
         if let Some(path) = summary {
-            std::fs::write(path, self.markdown(page.as_ref(), comparison.as_ref())?)?;
+            std::fs::write(path, self.markdown(page.as_ref(), &comparisons)?)?;
         }
         if let Some(path) = junit {
             let runs = self
@@ -212,8 +212,25 @@ impl Series {
                 .map(|it| (&it.run.summary, &*it.run.folder));
             junit::write(&runs.collect::<Vec<_>>(), std::fs::File::create(path)?)?;
         }
-        self.print(mode, page.as_ref(), comparison.as_ref())?;
-        Ok(Conclusion::of(&self.done, comparison.as_ref()))
+        self.print(mode, page.as_ref(), &comparisons)?;
+        Ok(Conclusion::of(&self.done, &comparisons))
+    }
+
+    /// The command that saves the runs as baselines, if they repeat their scenarios.
+    fn how_to_save(&self) -> Option<String> {
+        let passed = self.done.iter().filter(|it| {
+            matches!(it.task, Task::Listed(_)) && it.run.summary.verdict == Verdict::Passed
+        });
+        let (scenarios, ids): (BTreeSet<_>, Vec<_>) = passed
+            .map(|it| &it.run.summary.run)
+            .map(|it| (&it.scenario, it.id.as_str()))
+            .unzip();
+        (ids.len() > scenarios.len()).then(|| {
+            format!(
+                "to save these runs as a baseline: quorate compare --save baselines/ {}",
+                ids.join(" ")
+            )
+        })
     }
 
     fn summaries(&self) -> Vec<&Summary> {
@@ -240,10 +257,15 @@ impl Series {
     fn markdown(
         &self,
         page: Option<&Page>,
-        comparison: Option<&Comparison>,
+        comparisons: &[Comparison],
     ) -> Result<String, Box<dyn Error>> {
         let mut text = page.map(Page::markdown).unwrap_or_default();
-        text.extend(page.and(comparison).map(regression::markdown));
+        text.extend(
+            comparisons
+                .iter()
+                .filter(|_| page.is_some())
+                .map(regression::markdown),
+        );
         for Done { task, run } in &self.done {
             let has_passed = run.summary.headline() == Verdict::Passed.as_str();
             if page.is_none() || matches!(task, Task::Listed(_)) && !has_passed {
@@ -258,10 +280,10 @@ impl Series {
         &self,
         mode: Mode,
         page: Option<&Page>,
-        comparison: Option<&Comparison>,
+        comparisons: &[Comparison],
     ) -> Result<(), Box<dyn Error>> {
         if mode == Mode::Json {
-            if let Some(comparison) = comparison {
+            for comparison in comparisons {
                 let event = EventKind::Compared {
                     comparison: comparison.clone(),
                 };
@@ -274,22 +296,15 @@ impl Series {
             lines.push(String::new());
             lines.extend(page.lines(Some(folder)));
             lines.push(format!("\nthe page: {}", folder.join(PAGE).display()));
-            if !page.figures.is_empty() {
-                let runs = Baseline::of(self.summaries())?.runs.join(" ");
-                lines.push(format!(
-                    "to save these runs as a baseline: quorate compare --save FILE {runs}"
-                ));
-            }
+            lines.extend(self.how_to_save().filter(|_| comparisons.is_empty()));
         }
-        match comparison {
-            Some(comparison) if mode == Mode::Quiet => {
+        for comparison in comparisons {
+            if mode == Mode::Quiet {
                 lines.extend(regression::verdict(comparison));
-            }
-            Some(comparison) => {
+            } else {
                 lines.push(String::new());
                 lines.extend(regression::lines(comparison));
             }
-            None => {}
         }
         for line in lines {
             writeln!(output::stderr(), "{line}")?;

@@ -6,12 +6,11 @@ use quorate_model::history::{History, Request, between};
 use quorate_model::{
     App, Destination, Doubt, Judgement, Obstacle, Probe, Role, Service, Target, Topology,
 };
-use quorate_syntax::Problems;
-use quorate_syntax::Scope;
 use quorate_syntax::table::{Field, Words};
+use quorate_syntax::{Problems, Scope};
 use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, IN_A_STEP, targeted};
+use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement, targeted};
 use super::key::{CheckFields, Key};
 use super::statement::Check;
 use super::{answers, app, clients, evidence, key};
@@ -118,6 +117,7 @@ impl Definition for ApiIs {
             },
             Self::Balanced { on } => CheckSpec {
                 instead_of_always: Some(IN_A_STEP),
+                requires: Some(Requirement::Balancing),
                 ..direct(on, format!("the API balanced over {on}"))
             },
             Self::Ready { on, ready: true } => direct(on, format!("the API server on {on} ready")),
@@ -255,7 +255,8 @@ fn requests(history: &History, since: f64) -> Option<String> {
     };
     let at = failures(sent_since(history, since)).map_or(String::new(), |at| format!(" ({at})"));
     Some(format!(
-        "{failed} of {all} requests since {since:.1} s failed{at}{by}{unready}"
+        "{failed} of {all} requests since {} failed{at}{by}{unready}",
+        history.clock.show(since)
     ))
 }
 
@@ -363,8 +364,8 @@ fn unready(name: &str, history: &History) -> Option<String> {
     let server = history.servers.get(name).filter(|server| !server.ready)?;
     let error = server.error.as_deref().unwrap_or("no reason given");
     Some(format!(
-        "the API server on {name} has not been ready since {:.1} s: {error}",
-        server.first
+        "the API server on {name} has not been ready since {}: {error}",
+        history.clock.show(server.first)
     ))
 }
 

@@ -8,10 +8,9 @@ use quorate_model::event::Pod;
 use quorate_model::history::{History, Request};
 use quorate_model::text::quoted;
 use quorate_model::{Destination, MachineName, Probe, Replicated, Target};
-use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table, at_most, number, text};
-use quorate_syntax::{Node, Problems};
+use quorate_syntax::{Node, Problems, Scope};
 
 use super::clients::{IS_REUSED, MOST_REQUESTS};
 use crate::fault;
@@ -134,7 +133,10 @@ fn decode_address(
     }
     // Pods also know the names of Services.
     let is_service = fields.get("from").is_some() && host.contains(".svc");
-    let is_inside = scope.has_machine(host) || host.parse::<IpAddr>().is_ok() || is_service;
+    let is_inside = scope.has_machine(host)
+        || host == "one-master"
+        || host.parse::<IpAddr>().is_ok()
+        || is_service;
     if scope.complete && !scope.attached && !is_inside {
         let machines = listed(scope.machines.keys().map(MachineName::as_str));
         problems

@@ -28,8 +28,8 @@ pub(super) fn are_reported(
         if !is_left_out && !history.off(node).is_ongoing() {
             kubelet::confirms_node(node, topology, history).map_err(|it| {
                 it.doubt(format!(
-                    "nobody has heard from {node} since {:.1} s",
-                    it.since
+                    "nobody has heard from {node} since {}",
+                    history.clock.show(it.since)
                 ))
             })?;
         }

@@ -68,6 +68,8 @@ pub struct CheckSpec<'a> {
     pub roles: &'static [Role],
     /// The service that must run on these machines for the check to succeed.
     pub needs: Option<Service>,
+    /// What else it needs to make sense.
+    pub requires: Option<Requirement<'a>>,
     /// The kind and the name of the workload that it is about. If the name has a namespace, the
     /// watches cover all namespaces.
     pub workload: Option<(&'static str, &'a str)>,
@@ -80,6 +82,21 @@ pub struct CheckSpec<'a> {
     pub is_tested: bool,
     /// The clients that must be started for it.
     pub apps: &'a [App],
+}
+
+/// What a check needs of the cluster or of earlier steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Requirement<'a> {
+    /// An earlier fault, which gives this lease a reason to move.
+    EarlierFault(&'a str),
+    /// At least two nodes.
+    TwoNodes,
+    /// A balancer that spreads the requests of this host.
+    Balancing,
+    /// A virtual address.
+    VirtualAddress,
+    /// The cluster's DNS.
+    Dns,
 }
 
 impl CheckSpec<'_> {

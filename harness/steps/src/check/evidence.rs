@@ -37,7 +37,10 @@ pub(super) fn latest<'a, T>(
             format!("{what} has not been checked since the step began"),
         )),
         Some(seen) if is_older(seen.at, lifetime, history) => {
-            let reason = format!("{what} has not been checked since {:.1} s", seen.at);
+            let reason = format!(
+                "{what} has not been checked since {}",
+                history.clock.show(seen.at)
+            );
             Err(Doubt::new(Obstacle::Quorate, reason).since(seen.last_evidence))
         }
         Some(seen) => Ok(seen),
@@ -76,7 +79,10 @@ pub(super) fn last_request<'a>(
             format!("no {what} has finished since the step began"),
         )),
         Some(last) if is_older(last.done, lifetime, history) => {
-            let reason = format!("no {what} has finished since {:.1} s", last.done);
+            let reason = format!(
+                "no {what} has finished since {}",
+                history.clock.show(last.done)
+            );
             Err(Doubt::new(Obstacle::Quorate, reason).since(last.done))
         }
         Some(last) => Ok(last),
@@ -120,7 +126,10 @@ pub(super) fn watched(of: &str, history: &History, since: f64) -> Result<(), Dou
     };
     Err(Doubt::new(
         obstacle,
-        format!("the API has not reported {of} since {at:.1} s: {why}"),
+        format!(
+            "the API has not reported {of} since {}: {why}",
+            history.clock.show(at)
+        ),
     )
     .since(at))
 }

@@ -12,7 +12,7 @@ use quorate_syntax::table::{Field, Words};
 use quorate_syntax::{Node, Problems, name};
 use serde_json::{Value as Json, json};
 
-use super::definition::{CheckSpec, Definition, IN_A_STEP};
+use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement};
 use super::key::{CheckFields, Key};
 use super::statement::Check;
 use crate::fault::VerbExt;
@@ -105,6 +105,7 @@ impl Definition for HolderChanged {
         CheckSpec {
             instead_of_always: Some(IN_A_STEP),
             watches: &[OTHER_LEASES],
+            requires: Some(Requirement::EarlierFault(&self.lease)),
             ..CheckSpec::new(format!("the Lease {} moved", self.lease))
         }
     }
@@ -149,6 +150,7 @@ impl Definition for LeaseMoved {
         CheckSpec {
             instead_of_always: Some(IN_A_STEP),
             watches: &[COMPONENT_LEASES],
+            requires: Some(Requirement::EarlierFault(self.component.as_str())),
             ..CheckSpec::new(words)
         }
     }

@@ -40,7 +40,7 @@ pub use api::ApiIs;
 pub use cluster::{ClusterWorking, SERVICE_TARGETS};
 pub use controllers::ControllersWorking;
 pub use daemonset::DaemonSet;
-pub use definition::{CheckSpec, TestContext, Tested};
+pub use definition::{CheckSpec, Requirement, TestContext, Tested};
 pub use dns::DnsResolves;
 pub use etcd::EtcdIs;
 pub use evidence::TOLERANCE;

@@ -129,7 +129,8 @@ pub(super) fn has_state(
         let since = node.turns.last().map_or(0.0, |(since, _)| *since);
         let reason = || {
             format!(
-                "{name} has been NotReady since {since:.1} s ({})",
+                "{name} has been NotReady since {} ({})",
+                history.clock.show(since),
                 node.reason
             )
         };
@@ -140,8 +141,8 @@ pub(super) fn has_state(
             (state == NodeState::NotReady).then(|| format!("{name} is still Ready")),
         ),
         Err(unconfirmed) => unconfirmed.judgement(format!(
-            "nobody has heard from {name} since {:.1} s, but the API still reports it as Ready",
-            unconfirmed.since
+            "nobody has heard from {name} since {}, but the API still reports it as Ready",
+            history.clock.show(unconfirmed.since)
         )),
     }
 }

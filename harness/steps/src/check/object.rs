@@ -7,9 +7,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
-use quorate_model::Topology;
 use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings};
-use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle};
+use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, Topology};
 use quorate_observe::probe;
 use quorate_observe::probe::object::{Kind, Which};
 use quorate_syntax::table::{Field, number, number_schema, text_schema};
@@ -17,8 +16,7 @@ use quorate_syntax::{Problems, name, selector};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use super::definition::latest_test;
-use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};
 use super::key::{CheckFields, Key};
 use super::kubelet;
 use super::statement::Check;
@@ -348,11 +346,11 @@ impl ObjectHas {
         };
         let stopped =
             |how| Judgement::unless(claims_life.then(|| format!("{name} {how} {machine}")));
-        match history.liveness(machine, *started) {
+        match history.pod_liveness(&self.in_history(object), machine, *started) {
             Liveness::Dead => stopped("has died with"),
             // A pod that is frozen or cut off can go on at any moment.
             _ if self.at_most.is_some() => has.clone(),
-            Liveness::Frozen => stopped("is frozen with"),
+            Liveness::Frozen => stopped("is frozen on"),
             _ => match kubelet::confirms_pod(*started, machine, topology, history) {
                 Err(silent)
                     if silent.obstacle == Obstacle::Cluster
@@ -360,8 +358,8 @@ impl ObjectHas {
                         && *has == Judgement::True =>
                 {
                     silent.judgement(format!(
-                        "nobody has heard from {name} on {machine} since {:.1} s",
-                        silent.since
+                        "nobody has heard from {name} on {machine} since {}",
+                        history.clock.show(silent.since)
                     ))
                 }
                 _ => has.clone(),
@@ -434,7 +432,7 @@ impl written::Check {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use quorate_model::State;
     use quorate_model::event::Ready;
     use quorate_model::history::Disturbance;
@@ -708,5 +706,13 @@ mod tests {
                 Judgement::True
             );
         }
+    }
+
+    pub(in crate::check) fn ready_pods(at_most: Option<u32>) -> Check {
+        Check::new(ObjectHas {
+            at_most,
+            namespace: DEFAULT_NAMESPACE.to_owned(),
+            ..limit(0, "condition=Ready")
+        })
     }
 }

@@ -40,9 +40,9 @@ pub(super) fn run_on(
     let silent = silent.into_iter().map(|(machine, (unconfirmed, pods))| {
         let them = if pods.len() == 1 { "it" } else { "them" };
         let pods = pods.join(", ");
-        let since = unconfirmed.since;
+        let since = history.clock.show(unconfirmed.since);
         let reason = format!(
-            "nobody has heard from {pods} on {machine} since {since:.1} s, but the API still reports {them} as running"
+            "nobody has heard from {pods} on {machine} since {since}, but the API still reports {them} as running"
         );
         match history.liveness(machine, None) {
             Liveness::Dead | Liveness::Frozen => Judgement::False(reason),
@@ -62,9 +62,12 @@ fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<Str
         return Some(format!("{name} on {machine} is {} and {ready}", pod.phase));
     }
     // The caller says since when a machine has been off.
-    let has_rebooted = history.halted(machine).is_none()
-        && history.liveness(machine, pod.started) == Liveness::Dead;
-    has_rebooted.then(|| {
-        format!("the API says that {name} on {machine} is Running, but that status dates from before {machine} booted")
-    })
+    match history.pod_liveness(name, machine, pod.started) {
+        _ if history.halted(machine).is_some() => None,
+        Liveness::Running | Liveness::Unconfirmed => None,
+        Liveness::Frozen => Some(format!("{name} on {machine} is paused")),
+        Liveness::Dead => Some(format!(
+            "the API says that {name} on {machine} is Running, but that status dates from before {machine} booted"
+        )),
+    }
 }

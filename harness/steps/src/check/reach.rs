@@ -4,24 +4,25 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use quorate_machines::machine::Fleet;
 use quorate_model::event::names::PODS;
 use quorate_model::history::{History, Liveness};
-use quorate_model::{Doubt, Judgement, MachineName, NetworkPlugin, Obstacle, Placement, Topology};
-use quorate_observe::probe::pod::doubt;
+use quorate_model::{
+    Destination, Doubt, Judgement, MachineName, NetworkPlugin, Obstacle, Placement, Topology,
+};
+use quorate_observe::Relay;
+use quorate_observe::probe::{NoAnswer, failures};
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Words, number, number_schema};
 use serde_json::json;
-use tokio_util::sync::CancellationToken;
 
 use super::daemonset::DaemonSet;
-use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, Requirement, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
 use crate::written;
 
-/// The time limit for the script, which waits two seconds for each answer.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for an answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The port that the DaemonSet `sh-cgi` listens on.
 pub const PORT: u16 = 8080;
 /// The DaemonSet of the observers, which also tests the user's network plugin.
@@ -110,6 +111,7 @@ impl Definition for PodsConnected {
         CheckSpec {
             workload: Some(("DaemonSet", self.of.as_str())),
             is_tested: true,
+            requires: Some(Requirement::TwoNodes),
             ..CheckSpec::new(words)
         }
     }
@@ -132,7 +134,11 @@ impl Definition for PodsConnected {
 impl PodsConnected {
     /// The pods that should reach each other, as the API last reported them. Fails with the answer
     /// if there is nothing to test.
-    fn pods(&self, topology: &Topology, history: &History) -> Result<Vec<PodAddress>, Judgement> {
+    pub(super) fn pods(
+        &self,
+        topology: &Topology,
+        history: &History,
+    ) -> Result<Vec<PodAddress>, Judgement> {
         if history
             .listed
             .get(PODS)
@@ -181,72 +187,24 @@ async fn reach_from(
     port: u16,
     context: &TestContext<'_>,
 ) -> Judgement {
-    let others: Vec<_> = pods
-        .iter()
-        .filter(|pod| pod.machine != from.machine)
-        .collect();
-    match send(context.fleet, from, &others, port, context.cancel).await {
-        Ok(output) => Judgement::all(others.iter().map(|to| reached(&from.machine, to, &output))),
-        Err(doubt) => doubt.into(),
-    }
+    let relay = Relay::in_pod(context.fleet, &from.machine, &from.address);
+    let from = &from.machine;
+    let each = pods.iter().filter(|pod| pod.machine != *from).map(
+        async |PodAddress { machine, address }| match request(&relay, address, port).await {
+            Ok(None) => Judgement::True,
+            Ok(Some(error)) => Judgement::False(format!(
+                "the pod on {from} does not reach the pod on {machine} ({address}): {error}"
+            )),
+            Err(doubt) => doubt.into(),
+        },
+    );
+    Judgement::all(join_all(each).await)
 }
 
-/// Sends a request from a pod to each of the others. Returns what the script prints.
-async fn send(
-    fleet: &Fleet,
-    from: &PodAddress,
-    others: &[&PodAddress],
-    port: u16,
-    cancel: &CancellationToken,
-) -> Result<String, Doubt> {
-    let port = port.to_string();
-    let mut args = vec![from.address.as_str(), &port];
-    args.extend(others.iter().map(|pod| pod.address.as_str()));
-    let session = fleet
-        .ssh(&from.machine)
-        .map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
-    let script = session
-        .script(include_str!("reach.sh"), &args)
-        .label("reach.sh")
-        .deadline(fleet.timeout(TIMEOUT));
-    let output = script.run_async(cancel).await;
-    Ok(output.map_err(|error| doubt(&from.machine, &error))?.stdout)
-}
-
-/// Whether one pod reaches a port of another. If not, the reason has the error of the request.
-pub async fn request(
-    fleet: &Fleet,
-    from: &PodAddress,
-    to: &PodAddress,
-    port: u16,
-    cancel: &CancellationToken,
-) -> Judgement {
-    match send(fleet, from, &[to], port, cancel).await {
-        Ok(output) => reached(&from.machine, to, &output),
-        Err(doubt) => doubt.into(),
-    }
-}
-
-/// Whether a pod was reached. The output of the script has one line for each address, with an error
-/// or nothing.
-fn reached(from: &MachineName, to: &PodAddress, output: &str) -> Judgement {
-    let mut lines = output
-        .lines()
-        .map(|line| line.split_once(' ').unwrap_or((line, "")));
-    let PodAddress { machine, address } = to;
-    match lines
-        .find(|(other, _)| other == address)
-        .map(|(_, error)| error.trim())
-    {
-        Some("") => Judgement::True,
-        Some(error) => Judgement::False(format!(
-            "the pod on {from} does not reach the pod on {machine} ({address}): {error}"
-        )),
-        None => Judgement::unknown(
-            Obstacle::Quorate,
-            format!("the pod on {from} sent no request to {address}"),
-        ),
-    }
+/// Sends an HTTP request from one pod to another, and returns its error if it fails.
+pub async fn request(from: &Relay, address: &str, port: u16) -> Result<Option<NoAnswer>, Doubt> {
+    let to = Destination::Http(format!("http://{address}:{port}/"));
+    Ok(failures(from, to, 1, TIMEOUT).await?.pop())
 }
 
 impl written::Check {
@@ -337,25 +295,6 @@ mod tests {
             "sh-cgi does not have running pods on two machines",
         );
         assert_eq!(pods(alone).unwrap_err(), untested);
-    }
-
-    #[test]
-    fn only_a_request_that_was_sent_can_have_failed() {
-        let to = PodAddress {
-            machine: MachineName("master2".into()),
-            address: "10.244.1.5".into(),
-        };
-        let reached = |output| reached(&MachineName("master1".into()), &to, output);
-        assert_eq!(
-            reached("10.244.2.5 curl: (7) refused\n10.244.1.5 \n"),
-            Judgement::True
-        );
-        let failed = "the pod on master1 does not reach the pod on master2 (10.244.1.5): curl: (28) Connection timed out";
-        assert_eq!(
-            reached("10.244.1.5 curl: (28) Connection timed out\n"),
-            Judgement::False(failed.to_owned())
-        );
-        assert!(matches!(reached("10.244.2.5 \n"), Judgement::Unknown(_)));
     }
 
     #[test]

@@ -33,11 +33,6 @@ impl Check {
         definition.downcast_ref()
     }
 
-    /// Whether the check itself is of this kind, with or without `not`.
-    pub fn is<T: Any>(&self) -> bool {
-        self.downcast::<T>().is_some()
-    }
-
     /// Whether it has `not`.
     pub fn is_negated(&self) -> bool {
         self.is_negated

@@ -21,6 +21,7 @@ use crate::check::{Check, Invariant, VirtualAddressHeld};
 
 mod doubts;
 mod limits;
+mod liveness;
 mod observed;
 pub(super) mod story;
 

@@ -5,7 +5,7 @@ use quorate_model::{Doubt, Judgement, Topology};
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
-use super::definition::{CheckSpec, Definition};
+use super::definition::{CheckSpec, Definition, Requirement};
 use super::evidence;
 use super::key::Key;
 use super::statement::Check;
@@ -39,6 +39,7 @@ impl Definition for VirtualAddressHeld {
             "write `api: { outage-below: 15s }`, because the address needs some time to move";
         CheckSpec {
             instead_of_always: Some(instead),
+            requires: Some(Requirement::VirtualAddress),
             ..CheckSpec::new("the virtual address on exactly one machine")
         }
     }

@@ -249,8 +249,8 @@ fn stopped(what: &str, all: &[Request], last: &Request, since: f64) -> Judgement
             return Judgement::True;
         }
         return Judgement::False(format!(
-            "a {what} that was sent at {:.1} s was acknowledged",
-            write.sent
+            "a {what} that was sent {:.1} s into the step was acknowledged",
+            write.sent - since
         ));
     }
     let tried = last.done - writes.next().unwrap_or(last).sent;

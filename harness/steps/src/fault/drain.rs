@@ -41,13 +41,8 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Short("on", decode),
-    spec: |verb| verb.parameters::<Drain>(KEY.name()).map(|_| spec()),
+    spec: |verb| matches!(verb, Verb::Drain { .. }).then(spec),
 };
-
-#[derive(Serialize, Deserialize)]
-struct Drain {
-    within: Duration,
-}
 
 fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let within = given.fields.read("within", problems, duration::decode);
@@ -55,7 +50,7 @@ fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
     let problem = "a drain may take at most 5m";
     let fix = "write `within: 5m` or less";
     given.check("within", within <= EVICTION_TIMEOUT, problem, fix, problems)?;
-    Some(Verb::other(KEY.name(), json!(Drain { within })))
+    Some(Verb::Drain { within })
 }
 
 fn spec() -> FaultSpec {
@@ -69,10 +64,10 @@ fn spec() -> FaultSpec {
 }
 
 async fn drain(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Confirmation> {
-    let drain = verb.parameters(KEY.name());
-    let within = tools
-        .fleet
-        .timeout(drain.map_or(EVICTION_TIMEOUT, |it: Drain| it.within));
+    let Verb::Drain { within } = verb else {
+        unreachable!("only `drain` gets here");
+    };
+    let within = tools.fleet.timeout(*within);
     let node = drainable(tools, machine).await;
     let node = node.map_err(FaultError::refused)?;
     let begun = Timestamp::now();

@@ -16,18 +16,31 @@ while [ "${1:---}" != -- ]; do parameters+=("$1") && shift; done
 pods=("${@:2}")
 
 remember() { echo "$*" >> "$undo"; }
-# inside NAMESPACE COMMAND...: the namespace `-` is that of the machine.
-inside() { if [ "$1" = - ]; then "${@:2}"; else ip netns exec "$@"; fi; }
+# inside NAMESPACE COMMAND...: the namespace is a name, a path, or `-` for that of the machine.
+inside() {
+  case $1 in
+  -) "${@:2}" ;;
+  /*) nsenter --net="$1" "${@:2}" ;;
+  *) ip netns exec "$@" ;;
+  esac
+}
 # Kubernetes may replace a pod that has a fault. The fault then ends with the pod.
 exists() { [ "$1" = - ] || [ -e "/run/netns/$1" ] || { replaced=yes && false; }; }
 
 mangle() { inside "$1" "$(command -v iptables || command -v iptables-legacy)" --wait 10 --table mangle "${@:2}"; }
 add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --comment "$label"; }
 remove_rule() { ! exists "$1" || mangle "$1" -D "${@:2}" -m comment --comment "$label"; }
-# Adds the packets that this fault has dropped in a namespace to $dropped. The counters of a pod end with it.
+# Adds the packets that this fault has dropped in a namespace to $dropped.
 count_drops() {
-  ! exists "$1" ||
-    dropped=$(mangle "$1" -L -v -x -n | awk -v label="$label" -v sum="$dropped" '$3 == "DROP" && index($0, label) { sum += $1 } END { print sum + 0 }')
+  dropped=$(mangle "$1" -L -v -x -n | awk -v label="$label" -v sum="$dropped" '$3 == "DROP" && index($0, label) { sum += $1 } END { print sum + 0 }')
+}
+# The counters would end with the pod, so this keeps its namespace until the revert.
+keep_counters() {
+  local kept=$undo-$namespace
+  touch "$kept" && remember rm "$kept"
+  mount --bind "/run/netns/$namespace" "$kept"
+  remember umount "$kept"
+  remember count_drops "$kept"
 }
 
 # separate VERDICT PEER...: for the packets between the pod and these peers.
@@ -144,7 +157,7 @@ inject() {
   isolate)
     add_rule "$namespace" PREROUTING ! -i lo -j DROP
     add_rule "$namespace" POSTROUTING ! -o lo -j DROP
-    remember count_drops "$namespace"
+    keep_counters
     echo "$name drops all packets"
     ;;
   block)
@@ -153,7 +166,7 @@ inject() {
       [ "${parameters[0]}" = out ] || add_rule "$namespace" PREROUTING ! -i lo "${ports[@]}"
       [ "${parameters[0]}" = in ] || add_rule "$namespace" POSTROUTING ! -o lo "${ports[@]}"
     done
-    remember count_drops "$namespace"
+    keep_counters
     echo "$name drops packets to TCP and UDP ports ${parameters[1]}"
     ;;
   partition) partition "${parameters[@]}" ;;

@@ -2,11 +2,10 @@
 
 use quorate_model::source::Place;
 use quorate_model::{Except, MachineName, Of, Part, Selector, Service, Target, Verb};
-use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table};
 use quorate_syntax::yaml::Node;
-use quorate_syntax::{Problems, selector, target, text};
+use quorate_syntax::{Problems, Scope, selector, target, text};
 use serde_json::{Value as Json, json};
 
 use super::definition::FaultSpec;
@@ -126,14 +125,9 @@ impl Key {
                 )
             }
         };
-        let mut verb = verb?;
+        let verb = verb?;
         let spec = (self.spec)(&verb).expect("a key knows the verbs that it reads");
         let on = on.or_else(|| spec.pods.map(nodes_of))?;
-        if let Verb::Other(other) = &mut verb {
-            other.subject = spec.subject;
-            other.details = spec.details;
-            other.lasts = spec.inverse.is_some();
-        }
         let service = spec.acts_on;
         service
             .is_none_or(|service| runs(service, &on, scope, place, problems))

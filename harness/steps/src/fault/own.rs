@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use quorate_model::Verb;
 use quorate_model::source::Source;
 use quorate_model::text::quoted;
+use quorate_model::{OwnFault, Verb};
 use quorate_syntax::command::Runs;
 use quorate_syntax::{Field, Node, Problems, command, name, target, text_schema};
 use serde::{Deserialize, Serialize};
@@ -63,54 +63,27 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode),
-    spec: |verb| OwnFault::of(verb).map(spec),
+    spec: |verb| match verb {
+        Verb::Own(fault) => Some(spec(fault.clone())),
+        _ => None,
+    },
 };
 
-/// A fault of the user's.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct OwnFault {
-    name: String,
-    inject: String,
-    verify: String,
-    revert: String,
-    /// The files beside the scenario that the commands name, by their relative paths.
-    files: BTreeMap<PathBuf, String>,
-}
-
-impl OwnFault {
-    /// The fault of a verb, if it is one of the user's. From a ledger, it has only its name: its
-    /// machine knows how to revert it.
-    pub fn of(verb: &Verb) -> Option<Self> {
-        let named = verb.parameters(KEY.name())?;
-        let Verb::Other(other) = verb else {
-            return None;
-        };
-        Some(Self::deserialize(&other.unrecorded).unwrap_or(named))
-    }
-
-    /// Its commands and the texts of its files.
-    pub fn texts(&self) -> impl Iterator<Item = &String> {
-        let commands = [&self.inject, &self.verify, &self.revert];
-        commands.into_iter().chain(self.files.values())
-    }
-
-    /// Bash that sets what `own.sh` needs to inject the fault.
-    fn input(&self, exports: &str) -> String {
-        let commands = [
-            ("inject", command::strict(&self.inject, true)),
-            // With `pipefail`, `grep -q` can make a pipeline fail although it has found its text.
-            ("verify", command::strict(&self.verify, false)),
-            ("revert", self.revert.clone()),
-        ];
-        let commands = commands.map(|(name, text)| [name.to_owned(), text]);
-        let files = self.files.iter();
-        let files = files.map(|(path, text)| [format!("work/{}", path.display()), text.clone()]);
-        let words = commands.into_iter().chain(files).flatten();
-        let words: Vec<String> = words.map(|word| command::quote(&word)).collect();
-        let exports = command::quote(exports);
-        format!("exports={exports}\nfiles=({})\n", words.join(" "))
-    }
+/// Bash that sets what `own.sh` needs to inject the fault.
+fn input(fault: &OwnFault, exports: &str) -> String {
+    let commands = [
+        ("inject", command::strict(&fault.inject, true)),
+        // With `pipefail`, `grep -q` can make a pipeline fail although it has found its text.
+        ("verify", command::strict(&fault.verify, false)),
+        ("revert", fault.revert.clone()),
+    ];
+    let commands = commands.map(|(name, text)| [name.to_owned(), text]);
+    let files = fault.files.iter();
+    let files = files.map(|(path, text)| [format!("work/{}", path.display()), text.clone()]);
+    let words = commands.into_iter().chain(files).flatten();
+    let words: Vec<String> = words.map(|word| command::quote(&word)).collect();
+    let exports = command::quote(exports);
+    format!("exports={exports}\nfiles=({})\n", words.join(" "))
 }
 
 fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
@@ -133,11 +106,7 @@ fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
         revert: revert?,
         files,
     };
-    let mut verb = Verb::other(KEY.name(), json!({ "name": fault.name }));
-    if let Verb::Other(other) = &mut verb {
-        other.unrecorded = json!(fault);
-    }
-    Some(verb)
+    Some(Verb::Own(fault))
 }
 
 /// Reads the file that a word of a command names. If there is none, the command may create it.
@@ -177,7 +146,7 @@ fn spec(fault: OwnFault) -> FaultSpec {
                 undo: args(&[&"revert", &name, &limit, &patience]),
             }
         })),
-        input: Some(Box::new(move |exports| fault.input(exports))),
+        input: Some(Box::new(move |exports| input(&fault, exports))),
         ..FaultSpec::on_machine(
             KEY.name(),
             "runs your commands, and keeps them in `/var/lib/quorate-fault-NAME`",
@@ -251,7 +220,7 @@ mod tests {
                 files: [("in/script.sh".into(), script)].into(),
             };
             let exports = format!("export FLAG={}\n", self.flag().display());
-            self.run(&fault.input(&exports), "inject")
+            self.run(&input(&fault, &exports), "inject")
         }
 
         fn revert(&self) -> (i32, String) {

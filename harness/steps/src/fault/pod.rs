@@ -8,14 +8,14 @@ use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
 use quorate_model::{MachineName, Selector, Service, Verb};
 use quorate_observe::probe::locate;
-use quorate_syntax::{Field, Problems, target, text_schema};
+use quorate_syntax::{Field, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
 use super::api::{EVICTION_TIMEOUT, PAUSE, beside, is_static, names, only};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
-use super::key::{FaultFields, Key, Shape};
+use super::key::{Key, Shape};
 use super::tools::FaultTools;
 use crate::written;
 
@@ -40,11 +40,18 @@ pub(super) static DELETE: Key = Key {
     ),
     what: "`delete-pod`",
     fields: FIELDS,
-    value: Shape::Short("pods", |given, problems| decode(&DELETE, given, problems)),
+    value: Shape::Short("pods", |given, problems| {
+        Some(Verb::DeletePod {
+            pods: given.pods(problems)?,
+        })
+    }),
     spec: |verb| {
+        let Verb::DeletePod { pods } = verb else {
+            return None;
+        };
         Some(FaultSpec {
             inject: Some(|tools, machine, verb| delete(tools, machine, verb).boxed_local()),
-            ..spec(&DELETE, verb)?
+            ..spec(&DELETE, pods)
         })
     },
 };
@@ -57,12 +64,19 @@ pub(super) static KILL: Key = Key {
     ),
     what: "`kill-pod`",
     fields: FIELDS,
-    value: Shape::Short("pods", |given, problems| decode(&KILL, given, problems)),
+    value: Shape::Short("pods", |given, problems| {
+        Some(Verb::KillPod {
+            pods: given.pods(problems)?,
+        })
+    }),
     spec: |verb| {
+        let Verb::KillPod { pods } = verb else {
+            return None;
+        };
         Some(FaultSpec {
             programs: &["ps"],
             inject: Some(|tools, machine, verb| kill(tools, machine, verb).boxed_local()),
-            ..spec(&KILL, verb)?
+            ..spec(&KILL, pods)
         })
     },
 };
@@ -71,18 +85,20 @@ fn schema(key: &Key) -> Json {
     json!({ "anyOf": [text_schema(), key.schema()] })
 }
 
-fn decode(key: &Key, given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
-    Some(Verb::other(key.name(), json!(given.pods(problems)?)))
-}
-
-fn spec(key: &Key, verb: &Verb) -> Option<FaultSpec> {
-    let pods: Selector = verb.parameters(key.name())?;
-    Some(FaultSpec {
+fn spec(key: &Key, pods: &Selector) -> FaultSpec {
+    FaultSpec {
         subject: Some(pods.to_string()),
         acts_on: Some(Service::Kubelet),
-        pods: Some(pods),
+        pods: Some(pods.clone()),
         ..FaultSpec::brief(key.name())
-    })
+    }
+}
+
+fn pods_of(verb: &Verb) -> Option<Selector> {
+    match verb {
+        Verb::DeletePod { pods } | Verb::KillPod { pods } => Some(pods.clone()),
+        _ => None,
+    }
 }
 
 /// The running pods of a step on one machine. There is at least one.
@@ -125,7 +141,7 @@ async fn delete(
     machine: &MachineName,
     verb: &Verb,
 ) -> Result<Confirmation> {
-    let pods = find(tools, machine, verb.parameters(DELETE.name())).await?;
+    let pods = find(tools, machine, pods_of(verb)).await?;
     if let Some(pod) = pods.iter().find(|pod| is_static(pod)) {
         return Err(FaultError::Refused(format!(
             "{} is a static pod, which keeps running if it is deleted: use `kill-pod` or `restart-service`",
@@ -170,7 +186,7 @@ async fn delete(
 }
 
 async fn kill(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Confirmation> {
-    let pods = find(tools, machine, verb.parameters(KILL.name())).await?;
+    let pods = find(tools, machine, pods_of(verb)).await?;
     let containers: Vec<String> = pods.iter().flat_map(running_containers).collect();
     if containers.is_empty() {
         let problem = format!("no container of {} is running", names(&pods));

@@ -47,23 +47,12 @@ pub trait VerbExt {
 
 impl VerbExt for Verb {
     fn spec(&self) -> FaultSpec {
-        match (KEYS.iter().find_map(|key| (key.spec)(self)), self) {
-            (Some(spec), _) => spec,
-            // A newer Quorate has recorded this fault. This one can describe it, but not revert it.
-            (None, Self::Other(other)) => FaultSpec {
-                subject: other.subject.clone(),
-                details: other.details.clone(),
-                inverse: other.lasts.then_some(Self::Restore),
-                ..FaultSpec::default()
-            },
-            (None, _) => unreachable!("`KEYS` has no step for {self:?}"),
-        }
+        KEYS.iter()
+            .find_map(|key| (key.spec)(self))
+            .expect("`KEYS` has a step for each variant")
     }
 
     fn as_str(&self) -> &str {
-        match self {
-            Self::Other(other) => &other.name,
-            _ => self.spec().name,
-        }
+        self.spec().name
     }
 }

@@ -40,7 +40,7 @@ pub(super) static KILL: Key = on_service(
     |given, problems| {
         Some(match service(given, problems)? {
             ServiceName::Known(service) => Verb::KillService { service },
-            ServiceName::Unit(unit) => Verb::other(KILL.name(), json!(unit)),
+            ServiceName::Unit(unit) => Verb::KillUnit { unit },
         })
     },
 );
@@ -50,7 +50,7 @@ pub(super) static RESTART: Key = on_service(
     |given, problems| {
         Some(match service(given, problems)? {
             ServiceName::Known(service) => Verb::RestartService { service },
-            ServiceName::Unit(unit) => Verb::other(RESTART.name(), json!(unit)),
+            ServiceName::Unit(unit) => Verb::RestartUnit { unit },
         })
     },
 );
@@ -149,10 +149,10 @@ fn decode_process(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Ve
 
 fn spec(verb: &Verb) -> Option<FaultSpec> {
     let name = match verb {
-        Verb::StopUnit { unit } | Verb::StartUnit { unit } => unit,
-        Verb::Other(other) if other.name == KILL.name() || other.name == RESTART.name() => {
-            other.parameters.as_str()?
-        }
+        Verb::StopUnit { unit }
+        | Verb::StartUnit { unit }
+        | Verb::KillUnit { unit }
+        | Verb::RestartUnit { unit } => unit,
         _ => verb.service()?.as_str(),
     };
     let (action, spec) = match verb {
@@ -186,9 +186,8 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
                 },
             )
         }
-        Verb::KillService { .. } => ("kill", FaultSpec::brief(KILL.name())),
-        Verb::Other(other) if other.name == KILL.name() => ("kill", FaultSpec::brief(KILL.name())),
-        Verb::RestartService { .. } | Verb::Other(_) => {
+        Verb::KillService { .. } | Verb::KillUnit { .. } => ("kill", FaultSpec::brief(KILL.name())),
+        Verb::RestartService { .. } | Verb::RestartUnit { .. } => {
             ("restart", FaultSpec::brief(RESTART.name()))
         }
         _ => ("start", restore::spec()),

@@ -4,7 +4,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load;
-use quorate_model::{Direction, Peers, Verb};
+use quorate_model::{Direction, OwnFault, Peers, Verb};
 use serde_json::json;
 
 use super::*;
@@ -54,7 +54,6 @@ fn every_fault_is_reverted_by_a_step_that_reverts_it() {
 #[test]
 fn verbs_are_written_to_events_and_read_back() {
     let others = [
-        Verb::other("burn-cpu", json!({ "cores": 2 })),
         Verb::Partition {
             from: Peers::Others,
             direction: Direction::In,
@@ -74,25 +73,14 @@ fn verbs_are_written_to_events_and_read_back() {
             text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())),
             "{text}"
         );
-        if let Verb::Other(other) = &mut verb {
-            other.unrecorded.take();
+        if let Verb::Own(fault) = &mut verb {
+            *fault = OwnFault {
+                name: fault.name.clone(),
+                ..OwnFault::default()
+            };
         }
         assert_eq!(serde_json::from_str::<Verb>(&text).unwrap(), verb, "{text}");
     }
-}
-
-#[test]
-fn a_fault_of_a_newer_quorate_is_described_from_its_event() {
-    let event = json!({
-        "verb": "newer",
-        "parameters": { "cores": 2 },
-        "subject": null,
-        "details": " with 2 cores",
-        "lasts": true,
-    });
-    let verb: Verb = serde_json::from_value(event).unwrap();
-    assert_eq!(describe(&verb, &"master2"), "newer master2 with 2 cores");
-    assert!(verb.lasts() && reverts(&Verb::Restore, &verb));
 }
 
 #[test]

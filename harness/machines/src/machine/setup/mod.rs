@@ -27,21 +27,24 @@ use crate::artifact::{tools, vagrant};
 /// Exists as long as a Docker daemon runs that `quorate setup` has started.
 const STARTED_DOCKER: &str = "/run/quorate-docker";
 
-/// A provider that Quorate can install.
+/// A provider that Quorate can prepare a host for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Engine {
     /// Machines are containers.
     Docker,
     /// Machines are virtual, with KVM.
     Libvirt,
+    /// Machines are virtual. Debian has no package of VirtualBox, so the user installs that.
+    VirtualBox,
 }
 
 impl Engine {
-    /// The name of the provider, and of the group whose members can use it.
+    /// The name of the provider, and of the group whose members can use it. VirtualBox needs none.
     pub fn name(self) -> &'static str {
         match self {
             Self::Docker => "docker",
             Self::Libvirt => "libvirt",
+            Self::VirtualBox => "virtualbox",
         }
     }
 }
@@ -70,7 +73,7 @@ impl Plan {
             builds_plugin: false,
             starts_docker: false,
             joins: user
-                .filter(|user| !user.is_in(engine.name()))
+                .filter(|user| engine != Engine::VirtualBox && !user.is_in(engine.name()))
                 .map(|user| user.name.clone()),
         };
         let common = [tools::MACHINES, tools::TREE, tools::IMAGE, tools::DEBIAN];
@@ -80,6 +83,7 @@ impl Plan {
         match engine {
             Engine::Docker => plan.need_docker(host, user).await?,
             Engine::Libvirt => plan.need_libvirt(host, system).await,
+            Engine::VirtualBox => plan.need(host, tools::BOX),
         }
         // Runs prefer VirtualBox.
         if host.has("VBoxManage") {

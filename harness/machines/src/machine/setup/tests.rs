@@ -49,6 +49,7 @@ async fn a_bare_host_gets_all_that_its_provider_needs() {
     for (release, engine) in [
         (DEBIAN, Engine::Docker),
         (DEBIAN, Engine::Libvirt),
+        (DEBIAN, Engine::VirtualBox),
         (UBUNTU, Engine::Docker),
         (UBUNTU, Engine::Libvirt),
         ("ID=fedora\n", Engine::Docker),

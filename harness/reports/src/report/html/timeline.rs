@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use quorate_diagnosis::Wait;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
 use quorate_model::history::{History, Outage, Periods, Request, between, idle, longest_break};
 use quorate_model::text::time;
@@ -21,6 +22,8 @@ use crate::report::summary::Violation;
 const ORDER: [&str; 6] = ["machine", "node", "etcd", "api-server", "lease", "pod"];
 /// In a row with more bars than this, short neighbors are merged.
 const MAX_BARS: usize = 250;
+/// How many stops of applications are shown.
+const MAX_STOPS: usize = 8;
 
 /// A period on the timeline. Times are in seconds since the run started.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -104,12 +107,47 @@ pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<f64>) -
         .chain(history.apps.iter().map(|(name, it)| (name.as_str(), it)));
     let mut rows =
         Vec::from_iter(all.map(|(name, requests)| client(name, requests, history, axis)));
-    let others = summary.applications.iter().flat_map(application);
+    let others = summary
+        .applications
+        .iter()
+        .flat_map(application)
+        .chain(waits(summary));
     rows.extend(others.map(|it| Row {
         bars: clipped(it.bars, axis),
         ..it
     }));
     rows
+}
+
+/// Rows that show what the API and the applications that stopped have waited for.
+fn waits(summary: &Summary) -> Vec<Row> {
+    let api = summary
+        .api_outages
+        .iter()
+        .map(|it| ("the API", it.start, &it.waits));
+    let stops = summary
+        .stops
+        .iter()
+        .take(MAX_STOPS)
+        .map(|it| (it.name.as_str(), it.start, &it.waits));
+    let mut bars: BTreeMap<&str, Vec<Bar>> = BTreeMap::new();
+    for (name, mut from, waits) in api.chain(stops) {
+        for Wait { seconds, reason } in waits {
+            let title = format!("{name}: {} {reason}", time(*seconds));
+            let to = from + seconds;
+            bars.entry(name).or_default().push(Bar {
+                from,
+                to,
+                ..bar("isolated", reason, title)
+            });
+            from = to;
+        }
+    }
+    let rows = bars.into_iter().flat_map(|(name, mut bars)| {
+        bars.sort_by(|one, other| one.from.total_cmp(&other.from));
+        stack(&format!("waits of {name}"), "app", bars)
+    });
+    rows.collect()
 }
 
 /// The row of a client has no gaps, so that "fine" never looks like "not measured".

@@ -5,6 +5,7 @@ use std::io::{Result, Write};
 use std::time::Duration;
 
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+use quorate_model::clock::StepClock;
 use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
 use quorate_model::text::time;
 
@@ -25,6 +26,7 @@ pub(super) struct Progress {
     /// Whether a person takes the steps, and wants to see how the cluster reacts.
     is_by_hand: bool,
     describer: Describer,
+    clock: StepClock,
     phase: Option<Phase>,
     running: BTreeMap<SpanId, Running>,
 }
@@ -56,12 +58,14 @@ impl Progress {
             status,
             is_by_hand: false,
             describer: Describer::default(),
+            clock: StepClock::default(),
             phase: None,
             running: BTreeMap::new(),
         }
     }
 
     pub(super) fn event(&mut self, event: &Event, out: &mut dyn Write) -> Result<()> {
+        self.clock.apply(event);
         let text = self.describer.news(event);
         let line = match &event.what {
             EventKind::RunStarted {
@@ -211,6 +215,7 @@ impl Progress {
 
     fn line(&self, at: f64, text: &str, out: &mut dyn Write) -> Result<()> {
         let text = text.replace('\n', &format!("\n{:>11}", ""));
+        let at = self.clock.seconds(at);
         let mut write = || writeln!(out, "[{at:>7.1}s] {text}").and_then(|()| out.flush());
         match &self.status {
             Some(status) => status.suspend(write),

@@ -8,11 +8,13 @@ use quorate_diagnosis::logs::new_errors;
 use quorate_model::MachineName;
 use quorate_model::snapshot::{Call, MachineSnapshot, UnitSnapshot};
 use quorate_steps::check::SERVICE_TARGETS;
+use tokio::time::{Instant, timeout_at};
 
 use crate::run::evidence::visible_namespaces;
 use crate::run::testbed::Testbed;
 
-const DEADLINE: Duration = Duration::from_secs(15);
+/// The time limit for all that is read from one machine.
+pub(in crate::run) const DEADLINE: Duration = Duration::from_secs(19);
 /// An error that was logged this many seconds before the fault is not new.
 const BEFORE_FAULT: f64 = 20.0;
 /// How often to look for connections to a machine that does not answer, twice a second.
@@ -64,11 +66,18 @@ pub(super) async fn all(testbed: &Testbed, name: &MachineName) -> Option<Machine
     let seconds = (age_of_fault + BEFORE_FAULT).ceil().to_string();
     let mut args = vec![seconds.as_str(), if is_any_lost { SAMPLES } else { "1" }];
     args.extend(visible_namespaces(testbed));
+    let deadline = Instant::now() + testbed.fleet.timeout(DEADLINE);
+    let in_time = async |script, args| {
+        timeout_at(deadline, run(testbed, name, script, args))
+            .await
+            .ok()
+            .flatten()
+    };
     // First, because they say the most and cost the least.
     let mut machine = settings(testbed, name).await?;
     let (targets, activity) = join(
-        run(testbed, name, SERVICE_TARGETS, &[]),
-        run(testbed, name, include_str!("activity.sh"), &args),
+        in_time(SERVICE_TARGETS, &[]),
+        in_time(include_str!("activity.sh"), &args),
     )
     .await;
 

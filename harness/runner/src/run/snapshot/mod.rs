@@ -5,13 +5,14 @@ mod machine;
 mod objects;
 
 use futures::future::{join, join_all};
+pub(super) use machine::DEADLINE;
 use quorate_machines::access::Access;
 use quorate_model::event::EventKind;
 use quorate_model::snapshot::Snapshot;
 
 use super::testbed::Testbed;
 
-/// Records the settings and units of all machines, before the first fault.
+/// Records the settings and units of all machines and saves the objects, before the first fault.
 pub(super) async fn record_first(testbed: &Testbed) {
     let each = testbed.fleet.machines().map(async |it| {
         Some((
@@ -19,8 +20,13 @@ pub(super) async fn record_first(testbed: &Testbed) {
             machine::settings(testbed, &it.name).await?,
         ))
     });
+    let (machines, _) = join(
+        join_all(each),
+        Box::pin(objects::read(testbed, "logs/objects-before.json")),
+    )
+    .await;
     let snapshot = Snapshot {
-        machines: join_all(each).await.into_iter().flatten().collect(),
+        machines: machines.into_iter().flatten().collect(),
         ..Snapshot::default()
     };
     testbed
@@ -34,7 +40,11 @@ pub(super) async fn record(testbed: &Testbed) {
         .fleet
         .machines()
         .map(async |it| Some((it.name.to_string(), machine::all(testbed, &it.name).await?)));
-    let (machines, objects) = join(join_all(each), Box::pin(objects::read(testbed))).await;
+    let (machines, objects) = join(
+        join_all(each),
+        Box::pin(objects::read(testbed, "logs/objects.json")),
+    )
+    .await;
     let snapshot = Snapshot {
         api: Access::server(&testbed.access.identity()).unwrap_or_default(),
         addresses: testbed

@@ -3,6 +3,7 @@
 use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
 };
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Endpoints, Node, Pod, Service};
 use kube::ResourceExt;
 use quorate_model::event::FileRole;
@@ -14,16 +15,16 @@ use serde_json::{Map, Value, json};
 use crate::run::evidence::visible_namespaces;
 use crate::run::testbed::Testbed;
 
-/// The objects as they were, for people to read, in the run's folder.
-const FILE: &str = "logs/objects.json";
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 
-pub(super) async fn read(testbed: &Testbed) -> Snapshot {
-    let (pods, services, endpoints, nodes, mutating, validating, kube_proxy) = tokio::join!(
+/// Also saves the objects for people to read, in this file of the run's folder.
+pub(super) async fn read(testbed: &Testbed, file: &str) -> Snapshot {
+    let (pods, services, endpoints, nodes, leases, mutating, validating, kube_proxy) = tokio::join!(
         testbed.list::<Pod>("status.phase!=Succeeded,status.phase!=Failed"),
         testbed.list::<Service>(""),
         testbed.list::<Endpoints>(""),
         testbed.list::<Node>(""),
+        testbed.list::<Lease>(""),
         testbed.list::<MutatingWebhookConfiguration>(""),
         testbed.list::<ValidatingWebhookConfiguration>(""),
         testbed.list::<ConfigMap>("metadata.namespace=kube-system,metadata.name=kube-proxy"),
@@ -31,7 +32,11 @@ pub(super) async fn read(testbed: &Testbed) -> Snapshot {
     let pods = pods.unwrap_or_default();
     let services = services.unwrap_or_default();
     let endpoints = endpoints.unwrap_or_default();
-    save(testbed, &json!([nodes, pods, services, endpoints]));
+    save(
+        testbed,
+        file,
+        &json!([nodes, leases, pods, services, endpoints]),
+    );
 
     let configurations = json!([mutating, validating]);
     let webhooks = items(&configurations)
@@ -60,7 +65,7 @@ pub(super) async fn read(testbed: &Testbed) -> Snapshot {
 }
 
 /// Writes lists of objects to a file, without other people's namespaces and without secrets.
-fn save(testbed: &Testbed, lists: &Value) {
+fn save(testbed: &Testbed, file: &str, lists: &Value) {
     let visible = visible_namespaces(testbed);
     let is_visible = |it: &&Value| {
         it["metadata"]["namespace"]
@@ -70,10 +75,10 @@ fn save(testbed: &Testbed, lists: &Value) {
     let mut objects = Value::from_iter(items(lists).flat_map(items).filter(is_visible).cloned());
     remove_free_text(&mut objects);
     match std::fs::write(
-        testbed.folder.path().join(FILE),
+        testbed.folder.path().join(file),
         secret::mask_output(&format!("{objects:#}\n")),
     ) {
-        Ok(()) => testbed.recorder.log_file(FILE, FileRole::Log, None),
+        Ok(()) => testbed.recorder.log_file(file, FileRole::Log, None),
         Err(error) => tracing::debug!(%error, "the objects were not saved"),
     }
 }

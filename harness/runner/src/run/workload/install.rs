@@ -20,9 +20,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::ready::Pods;
 use super::{CHANGE_TIMEOUT, PAUSE, ready};
 use crate::run::render::{Rendered, chart_arguments, explain};
-use crate::run::secrets;
 use crate::run::testbed::Testbed;
-use crate::run::{procedure, render};
+use crate::run::{procedure, render, secrets};
 
 /// How long all pods must stay ready if an operator or a command may start more of them.
 const SETTLE: Duration = Duration::from_secs(10);
@@ -314,7 +313,7 @@ impl<'a> Installer<'a> {
     async fn await_ready(&self, rendered: &Rendered, span: &Span) -> Result<()> {
         // The health check waits for these pods while it checks the rest of the cluster.
         let recipe = self.testbed.scenario.topology.recipe();
-        if !self.testbed.was_healthy.get() && recipe.is_some_and(|it| it.workload.is_default()) {
+        if !self.testbed.was_healthy() && recipe.is_some_and(|it| it.workload.is_default()) {
             return Ok(());
         }
         let pods = Pods::of(self.testbed, rendered);

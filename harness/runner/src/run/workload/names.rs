@@ -3,6 +3,7 @@
 //!
 //! This is decided at the end, because any step or operator may create the workload until then.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -80,6 +81,7 @@ fn owner(object: &Object) -> String {
 pub(in crate::run) async fn guard(
     testbed: &Testbed,
     client: &Client,
+    late_steps: &RefCell<Vec<Step>>,
     steps: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     let mut names = Names::default();
@@ -87,7 +89,7 @@ pub(in crate::run) async fn guard(
     if matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted)) {
         return ended;
     }
-    for step in testbed.late_steps.take() {
+    for step in late_steps.take() {
         let is_typed = testbed.scenario.steps_from == StepSource::Console;
         names.add(if is_typed { NO_LINE } else { step.line() }, step.check());
     }

@@ -20,7 +20,7 @@ spec:
       - name: observer
         image: "{{ image }}"
         imagePullPolicy: IfNotPresent
-        # from-pod.sh finds the pod by this variable.
+        # The relay finds the pod by this variable.
         env:
         - {name: QUORATE_OBSERVER, value: "1"}
 {%- if attached_nodes %}

@@ -14,9 +14,9 @@ use quorate_engine::scenario::Scenario;
 use quorate_machines::template::render;
 use quorate_model::App;
 use quorate_model::event::Phase;
-use quorate_model::problem::Error;
+use quorate_model::problem::{Error, Problem};
 use quorate_observe::probe;
-use quorate_steps::check::DnsResolves;
+use quorate_steps::check::Requirement;
 use serde_json::Value as Json;
 
 use super::{CHANGE_TIMEOUT, PAUSE, ready};
@@ -44,8 +44,15 @@ pub(in crate::run) async fn provide(testbed: &Testbed, client: &Client) -> Resul
         }
         check_ready(testbed, client).await
     };
-    match repeat(testbed, "start the pods of the observers", attempt).await {
-        Err(Failure::Broken(_)) if !is_built && !are_needed(&testbed.scenario) => {
+    let start = async {
+        if !is_built {
+            require_perl(testbed).await?;
+        }
+        repeat(testbed, "start the pods of the observers", attempt).await
+    };
+    match start.await {
+        Err(Failure::Broken(reason)) if !is_built && !are_needed(&testbed.scenario) => {
+            testbed.recorder.notice(reason);
             let ours = ListParams::default().fields(&format!("metadata.name={NAME}"));
             let api = Api::<DaemonSet>::namespaced(client.clone(), namespace(testbed));
             api.delete_collection(&DeleteParams::default(), &ours)
@@ -57,12 +64,32 @@ pub(in crate::run) async fn provide(testbed: &Testbed, client: &Client) -> Resul
     }
 }
 
+/// The relay needs it to send requests from the pods.
+async fn require_perl(testbed: &Testbed) -> Result<()> {
+    for node in testbed.scenario.topology.nodes().map(|it| &it.name) {
+        let trial = testbed
+            .fleet
+            .ssh(node)
+            .map_err(broken)?
+            .command(["perl", "-MSocket", "-e1"]);
+        trial.output().await.map_err(|error| {
+            broken(Problem::new(
+                format!("cannot send requests from pods: {error}"),
+                format!("install Perl on {node}"),
+            ))
+        })?;
+    }
+    Ok(())
+}
+
 /// Some steps are not known yet, and no pod may be able to start when they arrive.
 fn are_needed(scenario: &Scenario) -> bool {
     let mut apps = scenario.apps().into_iter();
     scenario.has_unknown_steps()
         || apps.any(App::is_in_pod)
-        || scenario.checks().any(|(_, it)| it.is::<DnsResolves>())
+        || scenario
+            .checks()
+            .any(|(_, it)| it.spec().requires == Some(Requirement::Dns))
 }
 
 /// Repeats an attempt until it succeeds or the time is up.

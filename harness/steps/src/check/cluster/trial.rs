@@ -1,18 +1,18 @@
 //! Tries once what users of a cluster do.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Service;
 use kube::api::{Api, ListParams};
-use quorate_model::Machine;
+use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Obstacle};
-use quorate_observe::probe::NAMESPACE;
-use quorate_observe::probe::pod::{SCRIPT, attempt, doubt};
+use quorate_model::{Destination, Doubt, Judgement, Machine, MachineName, Obstacle};
+use quorate_observe::Relay;
+use quorate_observe::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
@@ -36,6 +36,8 @@ pub(super) struct Trial<'a> {
     context: &'a TestContext<'a>,
     survivors: Vec<&'a Machine>,
     lost: Vec<&'a Machine>,
+    /// Quorate's own pod on each survivor.
+    pods: BTreeMap<&'a MachineName, Relay>,
     /// The judgement if the time is up now.
     pending: RefCell<Judgement>,
     /// The parts that this cluster gives no way to try.
@@ -49,6 +51,10 @@ impl<'a> Trial<'a> {
         lost: Vec<&'a Machine>,
     ) -> Self {
         Self {
+            pods: survivors
+                .iter()
+                .map(|it| (&it.name, Relay::in_observer_pod(context.fleet, &it.name)))
+                .collect(),
             context,
             survivors,
             lost,
@@ -69,20 +75,17 @@ impl<'a> Trial<'a> {
     }
 
     async fn all_parts(&self) -> Part {
-        let api = self.ask_api_from_outside().await?;
+        self.ask_api_from_outside().await?;
         self.on_each_node(async |node| self.avoids_lost_machines(node).await)
             .await?;
         let Some(observers) = self.observers().await? else {
-            self.untried
-                .borrow_mut()
-                .insert("new pods and requests from pods, because Quorate's own pods do not start");
+            self.untried.borrow_mut().insert(
+                "new pods and requests from pods, because Quorate cannot use pods of its own",
+            );
             return Ok(());
         };
-        self.on_each_node(async |node| {
-            self.send(node, &format!("kubernetes:{api}:443"), "the API", |_| false)
-                .await
-        })
-        .await?;
+        self.on_each_node(async |node| self.send(node, &Destination::Api, "the API").await)
+            .await?;
 
         let client = self.context.observers.balancer();
         self.pending.replace(Judgement::False(
@@ -90,17 +93,13 @@ impl<'a> Trial<'a> {
         ));
         let canary = Canary::create(client, &observers, &self.survivors).await?;
         self.repeat(async || canary.is_ready().await).await;
-        let address = format!("{}:80", self.host_of(&canary).await?);
-        // On somebody else's cluster, the pod has no server. Its refusal shows that it was reached.
-        let is_answer =
-            |error: &str| !self.context.fleet.is_built() && error.contains("Connection refused");
+        let service = Destination::Tcp(format!("{}:80", self.host_of(&canary).await?));
         self.pending.replace(Judgement::False(
             "the Service of a new pod is not reached in time".to_owned(),
         ));
         self.repeat(async || {
             self.on_each_node(async |node| {
-                self.send(node, &address, "the Service of a new pod", is_answer)
-                    .await
+                self.send(node, &service, "the Service of a new pod").await
             })
             .await
         })
@@ -129,9 +128,8 @@ impl<'a> Trial<'a> {
         REQUESTS_PER_MASTER * self.context.topology.masters().count().max(2)
     }
 
-    /// Reads from etcd through the balancer, each time over a new connection. Returns the address at
-    /// which pods reach the API.
-    async fn ask_api_from_outside(&self) -> Part<String> {
+    /// Reads from etcd through the balancer, each time over a new connection.
+    async fn ask_api_from_outside(&self) -> Part {
         let each = (0..self.requests()).map(async |_| {
             let client = self.context.access.through_balancer().await;
             let client =
@@ -142,18 +140,20 @@ impl<'a> Trial<'a> {
             )
             .await
         });
-        let mut answers = join_all(each).await.into_iter().collect::<Part<Vec<_>>>()?;
-        Ok(answers
-            .pop()
-            .and_then(|it| it.spec?.cluster_ip)
-            .unwrap_or_default())
+        join_all(each)
+            .await
+            .into_iter()
+            .try_for_each(|it| it.map(drop))
     }
 
     async fn avoids_lost_machines(&self, node: &Machine) -> Part {
         if self.lost.is_empty() {
             return Ok(());
         }
-        let targets = self.script(node, SERVICE_TARGETS, &[]).await?;
+        let targets = self
+            .service_targets(node)
+            .await
+            .map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
         if targets.trim().is_empty() {
             self.untried
                 .borrow_mut()
@@ -227,48 +227,32 @@ impl<'a> Trial<'a> {
     }
 
     /// Sends requests from the pod on a node. `what` is their destination in words.
-    async fn send(
-        &self,
-        node: &Machine,
-        to: &str,
-        what: &str,
-        is_answer: impl Fn(&str) -> bool,
-    ) -> Part {
-        let output = self
-            .script(
-                node,
-                SCRIPT,
-                &["send", to, "0", &self.requests().to_string()],
-            )
-            .await?;
-        let errors = Vec::from_iter(output.lines().filter_map(attempt).map(|(_, error)| error));
+    async fn send(&self, node: &Machine, to: &Destination, what: &str) -> Part {
         let node = &node.name;
-        match errors.iter().find(|it| !it.is_empty() && !is_answer(it)) {
-            Some(error) => {
-                let error = error.rsplit(": ").next().unwrap_or(error);
-                Err(Judgement::False(format!(
-                    "a pod on {node} does not reach {what}: {error}"
-                )))
-            }
-            None if errors.len() < self.requests() => Err(Judgement::unknown(
-                Obstacle::Cluster,
-                format!("the pod on {node} ended during its requests"),
-            )),
+        let errors = failures(
+            &self.pods[node],
+            to.clone(),
+            self.requests(),
+            ANSWER_TIMEOUT,
+        )
+        .await?;
+        // On somebody else's cluster, the new pod has no server. Its refusal shows that it was reached.
+        let may_refuse = *to != Destination::Api && !self.context.fleet.is_built();
+        match errors.iter().find(|it| !(may_refuse && it.is_refusal())) {
+            Some(error) => Err(Judgement::False(format!(
+                "a pod on {node} does not reach {what}: {error}"
+            ))),
             None => Ok(()),
         }
     }
 
-    async fn script(&self, node: &Machine, script: &str, args: &[&str]) -> Result<String, Doubt> {
-        let ssh = self
+    async fn service_targets(&self, node: &Machine) -> Result<String, Error> {
+        let script = self
             .context
             .fleet
-            .ssh(&node.name)
-            .map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
-        let output = ssh
-            .script(script, args)
-            .label("a script of the check")
-            .run_async(self.context.cancel)
-            .await;
-        Ok(output.map_err(|error| doubt(&node.name, &error))?.stdout)
+            .ssh(&node.name)?
+            .script(SERVICE_TARGETS, &[]);
+        let script = script.label(format!("reading the rules of Services on {}", node.name));
+        Ok(script.run_async(self.context.cancel).await?.stdout)
     }
 }

@@ -41,7 +41,8 @@ impl Limit<'_> {
         let seconds = worst.map_or(0.0, |it| it.seconds());
         let measurement = measurement(STALENESS, Unit::Seconds, seconds, bound.as_secs_f64());
         let violation = worst.filter(|_| measurement.is_violation()).map(|read| {
-            let StaleRead { reader, began, write, writer, acknowledged } = &**read;
+            let StaleRead { reader, write, writer, .. } = &**read;
+            let [began, acknowledged] = [read.began, read.acknowledged].map(|at| self.history.clock.seconds(at));
             Violation {
                 message: format!(
                     "{reader} was {} behind (limit {}): write {write} of {writer} was acknowledged at {acknowledged:.2} s, \
@@ -49,7 +50,7 @@ impl Limit<'_> {
                     measurement.amount(),
                     format_duration(bound)
                 ),
-                began: Some(*acknowledged),
+                began: Some(read.acknowledged),
             }
         });
         Number {
@@ -127,13 +128,14 @@ impl Limit<'_> {
                 end,
                 primaries: [first, second],
             } = &splits[0];
+            let [start, end] = [start, end].map(|at| self.history.clock.seconds(*at));
             Violation {
                 message: format!(
                     "two primaries of {of} acknowledged writes for {}: {second} acknowledged one at {start:.2} s, \
                      and {first} still acknowledged one that was sent at {end:.2} s or later",
                     time(splits[0].seconds())
                 ),
-                began: Some(*start),
+                began: Some(splits[0].start),
             }
         })
     }

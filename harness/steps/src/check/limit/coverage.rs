@@ -165,8 +165,9 @@ impl Limit<'_> {
                     obstacle, reason, ..
                 } = self.why_silent(client, &silence);
                 let mut reason = format!(
-                    "from {:.1} s to {:.1} s, {reason}",
-                    silence.start, silence.end
+                    "from {} to {}, {reason}",
+                    self.history.clock.show(silence.start),
+                    self.history.clock.show(silence.end)
                 );
                 if self
                     .off(&client.traffic)

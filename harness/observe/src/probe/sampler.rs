@@ -4,60 +4,49 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_connector::{Connector, RequestError, ReusedConnection};
+use quorate_connector::{RequestError, Stream};
+use quorate_model::Probe;
 use quorate_model::event::{EventKind, names};
 use quorate_model::slowness::slowness;
-use quorate_model::{Destination, Probe};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::io::AsyncReadExt;
 use tokio::task::JoinSet;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
-use super::certificates::ServerCertificates;
 use super::http_client::HttpClient;
+use super::request::{Request, host_and_port, is_success};
 use super::{ANSWER_TIMEOUT, ObserverContext};
+use crate::Relay;
 
 /// When the observers stop, a request that has waited this long counts as failed. Younger ones are
 /// ignored.
 const OVERDUE: Duration = Duration::from_secs(1);
-/// An object that always exists, and that the API server must read from etcd with a quorum.
-const PATH: &str = "/api/v1/namespaces/default";
+/// How often the kernel probes an open TCP connection.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const HANGS: &str = "the open connection hangs: it gets neither an answer nor a reset";
 
-/// What is used.
-pub(super) enum Endpoint {
-    /// The API through the balancer.
-    Api {
-        connector: Connector,
-        certificates: ServerCertificates,
-    },
-    /// The API, without a new connection for each request.
-    Reused(ReusedConnection),
-    /// An application over HTTP.
-    Http(Box<HttpClient>),
-    /// An application at `HOST:PORT`.
-    Tcp(String),
-    /// The addresses of a name.
-    Lookup(String),
-}
-
-/// A client that runs on this host.
+/// A client.
 pub(super) struct Sampler {
+    /// Its name in events.
+    pub(super) name: String,
     pub(super) probe: Probe,
+    /// Where its requests come from, unless that is this host.
+    pub(super) relay: Option<Relay>,
     pub(super) context: ObserverContext,
 }
 
 impl Sampler {
     /// Sends requests until cancelled. They overlap, so a slow one does not delay the next.
-    pub(super) async fn sample(self, endpoint: Endpoint) {
+    pub(super) async fn sample(self, request: Request) {
         let mut ticks = self.context.ticks(self.probe.interval());
         let mut requests = JoinSet::new();
         let sampler = Arc::new(self);
-        let endpoint = Arc::new(endpoint);
+        let request = Arc::new(request);
         loop {
             tokio::select! {
-                () = sampler.context.cancel.cancelled() => break,
-                _ = ticks.tick() => { requests.spawn(Arc::clone(&sampler).request(Arc::clone(&endpoint))); }
-                Some(_) = requests.join_next() => {}
+            () = sampler.context.cancel.cancelled() => break,
+            () = async { ticks.tick().await; sampler.start_relay().await } => { requests.spawn(Arc::clone(&sampler).request(Arc::clone(&request))); }
             }
+            while requests.try_join_next().is_some() {}
         }
         while requests.join_next().await.is_some() {}
     }
@@ -65,13 +54,13 @@ impl Sampler {
     /// Sends one request after the other over the same HTTP connection, until cancelled. While
     /// that hangs, every attempt fails.
     pub(super) async fn sample_in_turn(self, mut client: HttpClient) {
-        const HANGS: &str = "the open connection hangs: it gets neither an answer nor a reset";
         let timeout = ANSWER_TIMEOUT * slowness();
         let interval = self.probe.interval() * slowness();
         let mut ticks = self.context.ticks(self.probe.interval());
         let work = async {
             loop {
                 ticks.tick().await;
+                self.start_relay().await;
                 let mut started = Instant::now();
                 let answer = {
                     let mut request = pin!(client.ask_again());
@@ -99,6 +88,68 @@ impl Sampler {
         self.context.cancel.run_until_cancelled(work).await;
     }
 
+    /// Keeps a TCP connection open until cancelled, and records whether its probes are answered. It never gives
+    /// up one that hangs.
+    pub(super) async fn sample_probes(self, relay: Relay, address: String) {
+        let (host, port) = host_and_port(&address);
+        let mut ticks = self.context.ticks(PROBE_INTERVAL);
+        let work = async {
+            loop {
+                ticks.tick().await;
+                relay.start().await;
+                let started = Instant::now();
+                match within(
+                    ANSWER_TIMEOUT * slowness(),
+                    "connection",
+                    relay.probe(host, port),
+                )
+                .await
+                {
+                    Ok(silences) => {
+                        self.record(started, None, Ok(200));
+                        self.follow_probes(silences).await;
+                    }
+                    Err(error) => self.record(started, None, Err(error)),
+                }
+            }
+        };
+        self.context.cancel.run_until_cancelled(work).await;
+    }
+
+    /// Records each answer to a probe, or the lack of one, until the connection ends.
+    async fn follow_probes(&self, mut silences: impl Stream) {
+        let patience = PROBE_INTERVAL + ANSWER_TIMEOUT;
+        let mut before = Duration::ZERO;
+        let mut overdue = patience;
+        while let Ok(milliseconds) = silences.read_u32().await {
+            let silence = Duration::from_millis(milliseconds.into());
+            if silence < before || silence.is_zero() {
+                // A longer wait has been recorded as failures.
+                let waited = if before < patience {
+                    before.saturating_sub(PROBE_INTERVAL)
+                } else {
+                    Duration::ZERO
+                };
+                self.record(Instant::now() - waited, None, Ok(200));
+                overdue = patience;
+            } else if silence >= overdue {
+                self.record(
+                    Instant::now() - ANSWER_TIMEOUT,
+                    None,
+                    Err(unanswered(HANGS)),
+                );
+                overdue = silence + PROBE_INTERVAL;
+            }
+            before = silence;
+        }
+    }
+
+    async fn start_relay(&self) {
+        if let Some(relay) = &self.relay {
+            relay.start().await;
+        }
+    }
+
     /// Records an attempt that has failed, and those that have waited behind it. Otherwise, slow
     /// failures would weigh less than quick successes.
     fn record_failures(&self, started: Instant, error: &RequestError) {
@@ -109,13 +160,13 @@ impl Sampler {
         }
     }
 
-    async fn request(self: Arc<Self>, endpoint: Arc<Endpoint>) {
+    async fn request(self: Arc<Self>, request: Arc<Request>) {
         let started = Instant::now();
         let mut server = None;
         let attempt = within(
             ANSWER_TIMEOUT * slowness(),
             "answer",
-            endpoint.attempt(&mut server),
+            request.send(&mut server),
         );
         let answer = match self.context.cancel.run_until_cancelled(attempt).await {
             Some(answer) => answer,
@@ -127,23 +178,24 @@ impl Sampler {
 
     fn record(&self, started: Instant, server: Option<String>, answer: Result<u16, NoAnswer>) {
         let recorder = &self.context.recorder;
-        let app = self.probe.to_string();
-        // Applications may redirect.
-        let first_error = if self.probe.to == Destination::Api {
-            300
-        } else {
-            400
-        };
+        let app = self.name.clone();
+        let unsent = answer
+            .clone()
+            .err()
+            .filter(NoAnswer::was_not_sent)
+            .map(NoAnswer::doubt);
+        if let Some(doubt) = self
+            .relay
+            .as_ref()
+            .and_then(|it| it.doubt_since(started))
+            .or(unsent)
+        {
+            return recorder.record(EventKind::Unsent { client: app, doubt });
+        }
         let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
         let (status, error) = match answer {
-            Ok(status) if status < first_error => (Some(status), None),
+            Ok(status) if is_success(&self.probe.to, status) => (Some(status), None),
             Ok(status) => (Some(status), Some(format!("HTTP status {status}"))),
-            Err(error) if error.was_not_sent() => {
-                return recorder.record(EventKind::Unsent {
-                    client: app,
-                    doubt: error.doubt(),
-                });
-            }
             Err(error) => (None, Some(error.reason)),
         };
         let ok = error.is_none();
@@ -169,36 +221,5 @@ fn unanswered(reason: &str) -> NoAnswer {
     NoAnswer {
         reason: reason.to_owned(),
         cause: NoAnswerCause::Server,
-    }
-}
-
-impl Endpoint {
-    /// Returns the HTTP status, or 200 without HTTP.
-    async fn attempt(&self, server: &mut Option<String>) -> Result<u16, RequestError> {
-        match self {
-            Self::Api {
-                connector,
-                certificates,
-            } => {
-                let mut connection = connector.connect().await?;
-                *server = certificates.machine(connection.certificate());
-                Ok(connection.get(PATH).await?.0.as_u16())
-            }
-            Self::Reused(connection) => Ok(connection.get(PATH).await?.as_u16()),
-            Self::Http(client) => client.ask_once().await,
-            Self::Tcp(address) => TcpStream::connect(address)
-                .await
-                .map(|_| 200)
-                .map_err(RequestError::Connect),
-            Self::Lookup(name) => {
-                let found = lookup_host((name.as_str(), 0))
-                    .await
-                    .map_err(RequestError::Connect)?
-                    .next();
-                found
-                    .map(|_| 200)
-                    .ok_or_else(|| RequestError::Connect(std::io::ErrorKind::NotFound.into()))
-            }
-        }
     }
 }

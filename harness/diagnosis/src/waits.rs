@@ -1,0 +1,139 @@
+//! Where the time of an outage went.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::ops::Range;
+
+use quorate_model::event::{Event, EventKind, rounded};
+use quorate_model::history::{History, Outage};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// An outage of the API of fewer seconds is not split. The observers ask about once a second.
+const LONG: f64 = 5.0;
+
+/// A part of an outage.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Wait {
+    /// Its length.
+    pub seconds: f64,
+    /// What was waited for, with the setting that decides it.
+    pub reason: String,
+}
+
+/// A long outage of the API.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ApiOutage {
+    /// When it began, in seconds since the run started.
+    pub start: f64,
+    /// Its length.
+    pub seconds: f64,
+    /// The parts of that time.
+    pub waits: Vec<Wait>,
+}
+
+impl fmt::Display for ApiOutage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{:.0} s for the API = {}",
+            self.seconds,
+            sum(&self.waits)
+        )
+    }
+}
+
+/// The long outages of the API during this time of a run, the longest first.
+pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec<ApiOutage> {
+    let recoveries = recoveries_of_api_servers(events);
+    let mut outages = Outage::among(&history.requests, time.start, time.end);
+    outages.retain(|it| it.seconds() >= LONG);
+    outages.sort_by(|one, other| other.seconds().total_cmp(&one.seconds()));
+    let each = outages.iter().map(|outage| {
+        let gap = outage.start..outage.end;
+        let reverted = history
+            .injected()
+            .filter(|it| it.verb.lasts())
+            .filter_map(|it| it.over)
+            .filter(|at| gap.contains(at))
+            .reduce(f64::max);
+        let elected = history
+            .elections
+            .iter()
+            .map(|it| it.at)
+            .rfind(|at| gap.contains(at));
+        let ready = recoveries.iter().copied().rfind(|at| gap.contains(at));
+        let moved = history
+            .moves
+            .iter()
+            .map(|(at, _)| *at)
+            .rfind(|at| gap.contains(at));
+        let election = match reverted {
+            Some(_) => "until etcd had a leader",
+            None => "until etcd had a new leader (`election-timeout`)",
+        };
+        let moments = [
+            (reverted, "until somebody reverted the fault"),
+            (elected, election),
+            (ready, "until an API server was ready"),
+            (moved, "until the virtual address had moved (`advert_int`)"),
+        ];
+        let rest = match ready {
+            Some(_) if !outage.open => "until the balancer used it (`inter`, `rise`)",
+            _ => "not explained",
+        };
+        ApiOutage {
+            start: outage.start,
+            seconds: outage.seconds(),
+            waits: split(&gap, moments, rest),
+        }
+    });
+    each.collect()
+}
+
+/// The times at which an API server became ready while no other was.
+fn recoveries_of_api_servers(events: &[Event]) -> Vec<f64> {
+    let mut ready = BTreeSet::new();
+    let mut recoveries = Vec::new();
+    for event in events {
+        match &event.what {
+            EventKind::Readyz(server) if server.ready => {
+                recoveries.extend(ready.is_empty().then_some(event.at));
+                ready.insert(&server.machine);
+            }
+            EventKind::Readyz(server) => _ = ready.remove(&server.machine),
+            _ => {}
+        }
+    }
+    recoveries
+}
+
+/// Splits a time at those of the moments that were observed. `rest` names what follows the last one.
+pub(crate) fn split<'a>(
+    time: &Range<f64>,
+    moments: impl IntoIterator<Item = (Option<f64>, &'a str)>,
+    rest: &'a str,
+) -> Vec<Wait> {
+    let mut moments = Vec::from_iter(
+        moments
+            .into_iter()
+            .filter_map(|(at, reason)| Some((at?, reason))),
+    );
+    moments.sort_by(|one, other| one.0.total_cmp(&other.0));
+    moments.push((time.end, rest));
+    let mut since = time.start;
+    let waits = moments.into_iter().map(|(at, reason)| Wait {
+        seconds: rounded(at - std::mem::replace(&mut since, at)),
+        reason: reason.to_owned(),
+    });
+    waits.filter(|it| it.seconds >= 0.5).collect()
+}
+
+pub(crate) fn sum(waits: &[Wait]) -> String {
+    Vec::from_iter(
+        waits
+            .iter()
+            .map(|it| format!("{:.0} s {}", it.seconds, it.reason)),
+    )
+    .join(" + ")
+}

@@ -1,0 +1,44 @@
+#!/usr/bin/env bash
+# Starts relay.pl with the network and the DNS settings of this machine or of one of its pods:
+#   enter.sh RELAY.PL machine RESOLV_CONF
+#   enter.sh RELAY.PL observer
+#   enter.sh RELAY.PL pod ADDRESS
+set -euo pipefail
+process=/proc/1 resolv_conf=''
+
+fail() { echo "$1" >&2 && exit 1; }
+
+find_observer() {
+  local file
+  while read -r file; do
+    process=${file%/environ}
+    # The first process of a container has the id 1 there. Its children may end at any time.
+    if grep -qs '^NSpid:.*[[:space:]]1$' "$process/status" && exec 9< "$process/ns/net"; then return; fi
+  done < <(grep -lsxz QUORATE_OBSERVER=1 /proc/[0-9]*/environ)
+  fail 'no pod of the DaemonSet quorate-observer runs here'
+}
+
+# Only the pod's own network namespace has its address as a local one. A process may end at any time, but an open namespace stays.
+find_pod() {
+  local file
+  while read -r file; do
+    if exec 9< "${file%/net/fib_trie}/ns/net"; then return; fi
+  done < <(grep -lszE -- "-- ${1//./\\.}[[:space:]]+/32 host LOCAL" /proc/[0-9]*/net/fib_trie)
+  fail "no pod here has the address $1"
+}
+
+for program in grep nsenter perl; do command -v "$program" > /dev/null || fail "the program $program is missing"; done
+case $2 in
+machine) resolv_conf=$3 && exec 9< /proc/self/ns/net ;;
+pod) find_pod "$3" ;;
+observer)
+  find_observer
+  # Names are looked up as in a pod of the namespace `default`.
+  resolv_conf=$(sed 's/^search [^. ]*\.svc\./search default.svc./' "$process/root/etc/resolv.conf") || fail 'no pod is there any more'
+  ;;
+esac
+relay=(nsenter --net=/proc/self/fd/9 perl -e "$1" "$process")
+[ -n "$resolv_conf" ] || exec "${relay[@]}"
+# shellcheck disable=SC2016 # the inner shell expands its own arguments
+exec unshare --mount bash -c 'mount -n -t tmpfs none /etc && echo "$0" > /etc/resolv.conf && echo 127.0.0.1 localhost > /etc/hosts && exec "$@"' \
+  "$resolv_conf" "${relay[@]}"

@@ -1,0 +1,137 @@
+#!/usr/bin/env perl
+# Carries many connections over standard input and output, for as long as a process exists: relay.pl /proc/PID
+# session.rs describes the frames. Each channel has a process of its own, so that one that hangs delays no other.
+use strict;
+use warnings;
+use Socket qw(:DEFAULT :addrinfo MSG_DONTWAIT TCP_INFO TCP_KEEPIDLE TCP_KEEPINTVL TCP_NODELAY TCP_USER_TIMEOUT IPPROTO_TCP);
+
+my $HEADER = 7;
+# Shorter writes than 4096 bytes are atomic, so the frames of several processes do not mix.
+my $MOST_BYTES = 4000;
+# After this many milliseconds, Linux gives up a connection whose data is not acknowledged.
+my $GIVE_UP = 15 * 60 * 1000;
+my $WNOHANG = 1;
+
+my ($process) = @ARGV;
+my $own_channel = 0;
+my (%channels, @closed);
+my %tasks = (connect => \&carry, probe => \&probe, resolve => \&resolve, read => \&read_file);
+
+$SIG{PIPE} = 'IGNORE';
+END { kill 'KILL', @closed, map { $_->{pid} } values %channels }
+serve();
+
+sub send_frame {
+    my ($kind, $data) = @_;
+    # A pod that has ended has lost its network, so its errors say nothing about a server.
+    -e "$process/root" or die "no pod is there any more\n";
+    syswrite STDOUT, pack('N a n/a', $own_channel, $kind, $data // '') or exit;
+}
+
+sub fail { send_frame('!', @_); exit }
+
+# Returns those of the handles that can be read within a number of seconds.
+sub readable {
+    my ($seconds, @handles) = @_;
+    my $set = '';
+    vec($set, fileno $_, 1) = 1 for @handles;
+    return if select($set, undef, undef, $seconds) < 1;
+    return grep { vec $set, fileno $_, 1 } @handles;
+}
+
+sub serve {
+    my ($input, $last_heartbeat) = ('', 0);
+    while (1) {
+        send_frame('+') if $last_heartbeat != time;
+        $last_heartbeat = time;
+        @closed = grep { !waitpid $_, $WNOHANG } @closed;
+        next if !readable(0.2, \*STDIN);
+        sysread STDIN, $input, 1 << 16, length $input or exit;
+        while (length $input >= $HEADER && length $input >= $HEADER + unpack 'x5 n', $input) {
+            my ($channel, $kind, $data) = unpack 'N a n/a', $input;
+            substr $input, 0, $HEADER + length $data, '';
+            open_channel($channel, split ' ', $data) if $kind eq '+';
+            syswrite $channels{$channel}{pipe}, $data if $kind eq '=';
+            close_channel($channel) if $kind eq '.';
+        }
+    }
+}
+
+sub open_channel {
+    my ($channel, $task, @arguments) = @_;
+    pipe my $reader, my $writer or die "cannot create a pipe: $!\n";
+    my $pid = fork // die "cannot start a process: $!\n";
+    return $channels{$channel} = { pid => $pid, pipe => $writer } if $pid;
+    %channels = @closed = ();
+    $own_channel = $channel;
+    close $writer;
+    open STDIN, '<&', $reader or fail($! + 0);
+    $tasks{$task}->(@arguments);
+    send_frame('.');
+    exit;
+}
+
+sub close_channel {
+    my $pid = (delete $channels{ $_[0] })->{pid};
+    kill 'TERM', $pid;
+    push @closed, $pid;
+}
+
+sub resolve {
+    my ($host, $port) = @_;
+    my ($error, @addresses) = getaddrinfo($host, $port // '', { socktype => SOCK_STREAM });
+    fail("cannot resolve $host ($error)") if $error;
+    return @addresses;
+}
+
+# Tries the addresses of a server in a random order, so that new clients meet all of them.
+sub connect_to {
+    my @addresses = resolve(@_);
+    my $error;
+    while (my $address = splice @addresses, rand @addresses, 1) {
+        my $socket;
+        return $socket if socket($socket, $address->{family}, SOCK_STREAM, 0) && connect($socket, $address->{addr});
+        $error = $! + 0;
+    }
+    fail($error);
+}
+
+sub carry {
+    my $socket = connect_to(@_);
+    setsockopt $socket, IPPROTO_TCP, TCP_NODELAY, 1;
+    # From now on it ends with its input, so that the last bytes of the client are not lost.
+    $SIG{TERM} = 'IGNORE';
+    send_frame('+');
+    my $unsent = '';
+    while (1) {
+        for my $handle (readable(length $unsent ? 0.01 : undef, $socket, \*STDIN)) {
+            my $length = sysread($handle, my $data, $MOST_BYTES) // fail($! + 0);
+            return if !$length;
+            if ($handle == $socket) { send_frame('=', $data) } else { $unsent .= $data }
+        }
+        substr $unsent, 0, send($socket, $unsent, MSG_DONTWAIT) // 0, '' if length $unsent;
+    }
+}
+
+# Any data could upset the server, so this sends keepalive probes, which its kernel answers.
+sub probe {
+    my $socket = connect_to(@_);
+    setsockopt $socket, IPPROTO_TCP, $_, 1 for TCP_KEEPIDLE, TCP_KEEPINTVL;
+    setsockopt $socket, IPPROTO_TCP, TCP_USER_TIMEOUT, $GIVE_UP;
+    setsockopt $socket, SOL_SOCKET, SO_KEEPALIVE, 1;
+    send_frame('+');
+    while (!readable(0.1, \*STDIN)) {
+        my $has_data = readable(0, $socket);
+        return if $has_data && !sysread $socket, my $ignored, 1 << 20;
+        # This is the field tcpi_last_ack_recv.
+        my $silence = unpack 'x56 L', getsockopt($socket, IPPROTO_TCP, TCP_INFO);
+        send_frame('=', pack 'N', $has_data ? 0 : $silence);
+    }
+}
+
+sub read_file {
+    my ($path) = grep { -e } map { "$process/$_" } @_ or fail('there is no such file');
+    open my $file, '<', $path or fail($! + 0);
+    send_frame('+');
+    while (sysread $file, my $data, $MOST_BYTES) { send_frame('=', $data) }
+}

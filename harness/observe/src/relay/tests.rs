@@ -1,0 +1,113 @@
+use std::io::ErrorKind;
+
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
+
+use super::*;
+
+const LOOPBACK: &str = "127.0.0.1";
+
+async fn connection(relay: &Relay) -> (Channel, TcpStream) {
+    let listener = TcpListener::bind((LOOPBACK, 0)).await.unwrap();
+    let client = relay
+        .connect(LOOPBACK, listener.local_addr().unwrap().port())
+        .await
+        .unwrap();
+    (client, listener.accept().await.unwrap().0)
+}
+
+async fn rest(mut stream: impl Stream) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    stream.read_to_end(&mut bytes).await.map(|_| bytes)
+}
+
+#[tokio::test]
+async fn all_that_one_side_has_sent_arrives_before_its_end() {
+    let relay = Relay::on_host();
+    let bytes = Vec::from_iter((0..=255).cycle().take(20_000));
+    let (mut client, server) = connection(&relay).await;
+    client.write_all(&bytes).await.unwrap();
+    drop(client);
+    assert_eq!(rest(server).await.unwrap(), bytes);
+
+    let (client, mut server) = connection(&relay).await;
+    server.write_all(&bytes).await.unwrap();
+    drop(server);
+    assert_eq!(rest(client).await.unwrap(), bytes);
+}
+
+#[tokio::test]
+async fn a_server_that_reads_nothing_delays_no_other_and_its_reset_is_an_error() {
+    let relay = Relay::on_host();
+    let (mut stuck, deaf) = connection(&relay).await;
+    stuck.write_all(&vec![0; 8 << 20]).await.unwrap();
+    let (mut client, mut server) = connection(&relay).await;
+    client.write_u8(1).await.unwrap();
+    server.peek(&mut [0]).await.unwrap();
+    server.write_u8(2).await.unwrap();
+    assert_eq!(client.read_u8().await.unwrap(), 2);
+    drop((server, deaf));
+    assert_eq!(
+        rest(client).await.unwrap_err().kind(),
+        ErrorKind::ConnectionReset
+    );
+}
+
+#[tokio::test]
+async fn only_a_relay_that_works_can_report_that_nothing_listens() {
+    let failing = |script: &'static str| {
+        Relay::new("here", move || Ok(Command::new("sh").args(["-c", script])))
+    };
+    for (relay, kind, obstacle) in [
+        (Relay::on_host(), ErrorKind::ConnectionRefused, None),
+        (failing("false"), ErrorKind::Other, Some(Obstacle::Quorate)),
+        (
+            failing("echo no pod runs >&2; false"),
+            ErrorKind::Other,
+            Some(Obstacle::Cluster),
+        ),
+    ] {
+        assert_eq!(relay.connect(LOOPBACK, 1).await.err().unwrap().kind(), kind);
+        assert_eq!(
+            relay.doubt_since(Instant::now()).map(|it| it.obstacle),
+            obstacle
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_connection_that_ends_with_its_pod_is_not_blamed_on_the_server() {
+    let process = tempfile::tempdir().unwrap();
+    std::fs::write(process.path().join("root"), "files").unwrap();
+    let command = Command::new("perl")
+        .args(["-e", PROGRAM])
+        .arg(process.path());
+    let relay = Relay::new("a pod", move || Ok(command.clone()));
+    assert_eq!(relay.read(&["missing", "root"]).await.unwrap(), "files");
+    let (client, server) = connection(&relay).await;
+    let start = Instant::now();
+    drop((process, server));
+    rest(client).await.unwrap_err();
+    assert_eq!(
+        relay.doubt_since(start).unwrap().obstacle,
+        Obstacle::Cluster
+    );
+}
+
+#[tokio::test]
+async fn a_probed_connection_reports_each_answer_until_it_ends() {
+    let listener = TcpListener::bind((LOOPBACK, 0)).await.unwrap();
+    let mut silences = Relay::on_host()
+        .probe(LOOPBACK, listener.local_addr().unwrap().port())
+        .await
+        .unwrap();
+    let mut before = 0;
+    loop {
+        let silence = silences.read_u32().await.unwrap();
+        if silence < std::mem::replace(&mut before, silence) {
+            break;
+        }
+    }
+    drop(listener);
+    rest(silences).await.unwrap();
+}
