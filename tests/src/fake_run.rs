@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::{
     Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, Verdict,
 };
-use quorate_model::{State, Verb};
+use quorate_model::{FaultAction, State};
 
 /// Builds the event log of a run. Events can be added in any order.
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl FakeRun {
     }
 
     /// Adds a fault that started half a second before `at`.
-    pub fn fault(&mut self, at: f64, verb: Verb, machine: &str, reverted: &[Verb]) {
+    pub fn fault(&mut self, at: f64, verb: FaultAction, machine: &str, reverted: &[FaultAction]) {
         let machine = machine.to_owned();
         let proof = "seen".to_owned();
         let reverted = reverted.to_vec();
@@ -222,7 +222,7 @@ pub fn short(verdict: Verdict) -> FakeRun {
         run.node(10.0, node, true);
     }
     run.step(4, "kill master2", (19.0, 20.0), Verdict::Passed);
-    run.fault(20.0, Verb::Kill, "master2", &[]);
+    run.fault(20.0, FaultAction::Kill, "master2", &[]);
     run.machine(20.0, "master2", State::Stopped);
     run.step(
         5,
@@ -232,7 +232,7 @@ pub fn short(verdict: Verdict) -> FakeRun {
     );
     run.node(55.0, "master2", false);
     run.machine(60.0, "master2", State::Running);
-    run.fault(60.0, Verb::Start, "master2", &[Verb::Kill]);
+    run.fault(60.0, FaultAction::Start, "master2", &[FaultAction::Kill]);
     run.node(70.0, "master2", true);
     for quarter in 48..400_u32 {
         let at = f64::from(quarter) / 4.0;
@@ -313,9 +313,14 @@ pub fn hour() -> Vec<Event> {
     for n in 0..100_u32 {
         let at = 100.0 + f64::from(n) * 34.0;
         let machine = format!("master{}", n % 3 + 1);
-        run.fault(at, Verb::Kill, &machine, &[]);
+        run.fault(at, FaultAction::Kill, &machine, &[]);
         run.machine(at, &machine, State::Stopped);
-        run.fault(at + 20.0, Verb::Start, &machine, &[Verb::Kill]);
+        run.fault(
+            at + 20.0,
+            FaultAction::Start,
+            &machine,
+            &[FaultAction::Kill],
+        );
         run.machine(at + 20.0, &machine, State::Running);
     }
     let missing = 100_000 - 1 - u32::try_from(run.events.len()).unwrap();

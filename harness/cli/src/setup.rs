@@ -8,7 +8,7 @@ use quorate_engine::scenario;
 use quorate_machines::machine::doctor::examine;
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::setup;
-use quorate_machines::machine::setup::{Engine, Plan, User};
+use quorate_machines::machine::setup::{Plan, SetupProvider, User};
 use quorate_machines::process::Command;
 use quorate_model::output;
 use quorate_model::problem::Problem;
@@ -37,7 +37,7 @@ pub(crate) struct Args {
     ///
     /// For virtualbox, this installs all but VirtualBox itself, and says where to get that.
     #[arg(long, value_name = "NAME", default_value = "docker", value_parser = engine)]
-    provider: Engine,
+    provider: SetupProvider,
     /// Stop the Docker daemon if this command has started it, and install nothing
     #[arg(long, conflicts_with = "provider")]
     stop: bool,
@@ -54,8 +54,13 @@ enum Extra {
 }
 
 /// Reads `--provider`.
-fn engine(name: &str) -> Result<Engine, &'static str> {
-    let mut engines = [Engine::Docker, Engine::Libvirt, Engine::VirtualBox].into_iter();
+fn engine(name: &str) -> Result<SetupProvider, &'static str> {
+    let mut engines = [
+        SetupProvider::Docker,
+        SetupProvider::Libvirt,
+        SetupProvider::VirtualBox,
+    ]
+    .into_iter();
     engines
         .find(|engine| engine.name() == name)
         .ok_or("write docker, libvirt or virtualbox")
@@ -93,7 +98,7 @@ async fn install(args: Args) -> Exit {
 }
 
 /// Says whether a host that has everything can run a scenario.
-async fn confirm(engine: Engine) -> Exit {
+async fn confirm(engine: SetupProvider) -> Exit {
     let topology = scenario::load_topology(None, &LoadOptions::default())?;
     let examination = examine(&Host::here(), Some(engine.name()), &topology).await?;
     if examination.takes.is_some() {

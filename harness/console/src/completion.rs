@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_engine::console::{COMMANDS, PROBES};
 use quorate_engine::scenario::SCENARIO;
-use quorate_model::{Part, Topology};
+use quorate_model::{ChoiceRule, Topology};
 use quorate_syntax::target;
 use serde_json::{Value as Json, json};
 
@@ -34,9 +34,9 @@ impl Completer {
             clients[key] = json!({ "anyOf": below(&checks, key) });
         }
         let machines = topology.machines.keys().map(|it| it.as_str());
-        let choices = Part::WORDS
+        let choices = ChoiceRule::WORDS
             .iter()
-            .filter(|(_, it)| *it != Part::Except)
+            .filter(|(_, it)| *it != ChoiceRule::Except)
             .map(|(word, _)| *word);
         let targets = machines
             .chain(target::GROUPS)

@@ -1,6 +1,6 @@
 //! The evidence about one failure, and the questions that several links ask about it.
 
-use quorate_model::Verb;
+use quorate_model::FaultAction;
 use quorate_model::event::Ready;
 use quorate_model::history::History;
 use quorate_model::snapshot::{MachineSnapshot, ServiceSnapshot, Snapshot};
@@ -95,7 +95,7 @@ impl<'a> Case<'a> {
         let mut partitions = self
             .history
             .injected()
-            .filter(|it| matches!(it.verb, Verb::Partition { .. }));
+            .filter(|it| matches!(it.verb, FaultAction::Partition { .. }));
         let is_cut_off = partitions
             .any(|it| it.machine == machine && it.period().contains(&self.at))
             && self.history.nodes.contains_key(machine)
@@ -107,7 +107,7 @@ impl<'a> Case<'a> {
         let mut faults = self
             .history
             .injected()
-            .filter(|it| !matches!(it.verb, Verb::InPods { .. }));
+            .filter(|it| !matches!(it.verb, FaultAction::InPods { .. }));
         faults.any(|it| it.machine == machine && it.period().contains(&self.at))
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use quorate_model::Verb;
+use quorate_model::FaultAction;
 use quorate_model::event::{Event, EventKind, Pod, Ready, rounded};
 use quorate_model::history::{History, Periods};
 use schemars::JsonSchema;
@@ -72,7 +72,7 @@ impl fmt::Display for Stop {
 
 /// All stops that began during this time of a run, the longest first.
 pub fn stops(events: &[Event], history: &History, time: Range<f64>) -> Vec<Stop> {
-    let mut by_owner: BTreeMap<&str, Reports<'_>> = BTreeMap::new();
+    let mut by_owner: BTreeMap<&str, PodReports<'_>> = BTreeMap::new();
     for event in events {
         if let EventKind::Pod(pod) = &event.what
             && !pod.owner.contains("/quorate-")
@@ -85,7 +85,7 @@ pub fn stops(events: &[Event], history: &History, time: Range<f64>) -> Vec<Stop>
                 .push((event.at, pod));
         }
     }
-    let run = Run { history, time };
+    let run = ObservedRun { history, time };
     let mut stops = Vec::from_iter(history.nodes.keys().flat_map(|it| run.of_node(it)));
     stops.extend(
         by_owner
@@ -97,14 +97,14 @@ pub fn stops(events: &[Event], history: &History, time: Range<f64>) -> Vec<Stop>
 }
 
 /// All that the API has reported about each pod of an application, with the times.
-type Reports<'a> = BTreeMap<&'a str, Vec<(f64, &'a Pod)>>;
+type PodReports<'a> = BTreeMap<&'a str, Vec<(f64, &'a Pod)>>;
 
-struct Run<'a> {
+struct ObservedRun<'a> {
     history: &'a History,
     time: Range<f64>,
 }
 
-impl Run<'_> {
+impl ObservedRun<'_> {
     /// The times between those in which something worked.
     fn gaps(&self, working: &Periods) -> Vec<Range<f64>> {
         let gaps = Periods::always().without(working);
@@ -159,7 +159,7 @@ impl Run<'_> {
         let own = self
             .history
             .injected()
-            .filter(|it| it.machine == node && !matches!(it.verb, Verb::InPods { .. }));
+            .filter(|it| it.machine == node && !matches!(it.verb, FaultAction::InPods { .. }));
         // Once the node has reported after its fault, that fault explains nothing more.
         let renewals = &self.history.nodes[node].renewals;
         let explained = Periods::from_iter(own.map(|fault| {
@@ -183,7 +183,7 @@ impl Run<'_> {
         .collect()
     }
 
-    fn of_application(&self, owner: &str, reports: &Reports<'_>) -> Vec<Stop> {
+    fn of_application(&self, owner: &str, reports: &PodReports<'_>) -> Vec<Stop> {
         let served = Vec::from_iter(reports.values().flat_map(|it| self.times_served(it)));
         let gaps = self.gaps(&served.iter().map(|(_, time)| time.clone()).collect());
         let each = gaps.iter().map(|gap| {
@@ -235,7 +235,7 @@ impl Run<'_> {
     }
 
     /// Splits the time of a stop at the moments that were observed.
-    fn waits(&self, stop: &Stop, machine: &str, reports: &Reports<'_>) -> Vec<Wait> {
+    fn waits(&self, stop: &Stop, machine: &str, reports: &PodReports<'_>) -> Vec<Wait> {
         let gap = stop.start..stop.start + stop.seconds;
         let first = |is_meant: &dyn Fn(&Pod) -> bool| {
             let meant = reports

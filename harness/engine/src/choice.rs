@@ -10,9 +10,10 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    Doubt, Except, MachineName, Obstacle, Of, Part, Selector, Service, Target, Topology, Verb,
+    ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Obstacle, Selector,
+    Service, Target, Topology,
 };
-use quorate_steps::fault::VerbExt;
+use quorate_steps::fault::FaultActionExt;
 use sha2::{Digest, Sha256};
 
 use crate::Engine;
@@ -40,7 +41,7 @@ pub fn known(target: &Target, topology: &Topology, history: &History) -> Option<
             )
         }
         Target::Except(except) => Some(rest(except, &known(&except.without, topology, history)?)),
-        Target::Part { .. } => None,
+        Target::NewChoice { .. } => None,
     }
 }
 
@@ -58,7 +59,7 @@ impl Engine<'_> {
         span: &Span,
     ) -> Result<Vec<MachineName>> {
         let (part, of, name) = match target {
-            Target::Part { part, of, name } => (*part, of, name),
+            Target::NewChoice { part, of, name } => (*part, of, name),
             Target::Except(except) => return others(self, step, except, span).await,
             Target::Machines(_) | Target::Chosen(_) => {
                 let known = known(target, &self.scenario.topology, &self.monitor.history());
@@ -67,22 +68,24 @@ impl Engine<'_> {
         };
         let (machines, why) = match of {
             None => by_part(self, step, part, span).await?,
-            Some(Of::Workload(workload)) => {
+            Some(ChoiceArgument::Workload(workload)) => {
                 search(self, target, span, async || {
                     most_pods(self, part, Some(workload)).await
                 })
                 .await?
             }
-            Some(Of::Pods(selector)) => {
+            Some(ChoiceArgument::Pods(selector)) => {
                 search(self, target, span, async || nodes_of(self, selector).await).await?
             }
-            Some(Of::Command(command)) => {
+            Some(ChoiceArgument::Command(command)) => {
                 search(self, target, span, async || named_by(self, command).await).await?
             }
-            Some(Of::Lease(lease)) => {
+            Some(ChoiceArgument::Lease(lease)) => {
                 search(self, target, span, async || holder_of(self, lease).await).await?
             }
-            Some(Of::Rest(except)) => (others(self, step, except, span).await?, except.to_string()),
+            Some(ChoiceArgument::Rest(except)) => {
+                (others(self, step, except, span).await?, except.to_string())
+            }
         };
         span.progress(format!("chosen: {}", MachineName::list(&machines)));
         let names = machines.iter().map(ToString::to_string).collect();
@@ -100,7 +103,7 @@ impl Engine<'_> {
     pub(super) fn choosing_step(&self, step: usize, target: &Target) -> Option<usize> {
         let choices = &self.monitor.history().choices;
         match target {
-            Target::Part { .. } => Some(step),
+            Target::NewChoice { .. } => Some(step),
             Target::Chosen(name) => Some(
                 choices
                     .iter()
@@ -113,7 +116,7 @@ impl Engine<'_> {
 
     /// The faults that `restore` leaves alone on the machines of a target: the pods of two choices
     /// may happen to share a node.
-    pub(super) fn spared_by(&self, step: usize, target: &Target) -> Vec<Verb> {
+    pub(super) fn spared_by(&self, step: usize, target: &Target) -> Vec<FaultAction> {
         if !matches!(target, Target::Chosen(_)) {
             return Vec::new();
         }
@@ -141,26 +144,33 @@ impl Engine<'_> {
 type Chosen = (Vec<MachineName>, String);
 
 /// Makes a choice that is about nothing but its part.
-async fn by_part(engine: &Engine<'_>, step: usize, part: Part, span: &Span) -> Result<Chosen> {
+async fn by_part(
+    engine: &Engine<'_>,
+    step: usize,
+    part: ChoiceRule,
+    span: &Span,
+) -> Result<Chosen> {
     let random = format!("at random, seed {}", engine.seed);
     Ok(match part {
-        Part::NextMaster => (vec![next_master(engine)?], "it is its turn".to_owned()),
-        Part::NotEtcdLeader => {
+        ChoiceRule::NextMaster => (vec![next_master(engine)?], "it is its turn".to_owned()),
+        ChoiceRule::NotEtcdLeader => {
             let leader = leader(engine, part, span).await?;
             (
                 pick(engine, step, part, Some(&leader))?,
                 format!("{random}; the etcd leader is on {leader}"),
             )
         }
-        Part::EtcdLeader | Part::ControllerManagerLeader | Part::SchedulerLeader => (
+        ChoiceRule::EtcdLeader
+        | ChoiceRule::ControllerManagerLeader
+        | ChoiceRule::SchedulerLeader => (
             vec![leader(engine, part, span).await?],
             "it is the leader".to_owned(),
         ),
-        Part::VipHolder => (
+        ChoiceRule::VipHolder => (
             vec![leader(engine, part, span).await?],
             "it has the virtual address".to_owned(),
         ),
-        Part::DnsMaster => {
+        ChoiceRule::DnsMaster => {
             search(engine, &part, span, async || {
                 most_pods(engine, part, None).await
             })
@@ -290,7 +300,7 @@ fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Doubt> {
 
 fn candidates<'a>(
     engine: &Engine<'a>,
-    part: Part,
+    part: ChoiceRule,
 ) -> impl Iterator<Item = &'a MachineName> + use<'a> {
     let topology = &engine.scenario.topology;
     let roles = part.roles(topology.roles());
@@ -310,7 +320,7 @@ fn rank(seed: u64, step: usize, name: &MachineName) -> impl Ord + use<> {
 fn pick(
     engine: &Engine<'_>,
     step: usize,
-    part: Part,
+    part: ChoiceRule,
     except: Option<&MachineName>,
 ) -> Result<Vec<MachineName>> {
     let size = part.size(candidates(engine, part).count());
@@ -335,7 +345,7 @@ fn pick(
 /// The master whose turn it is, or the next one without an active fault.
 fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
     let turn = engine.turns.get();
-    let masters: Vec<&MachineName> = candidates(engine, Part::NextMaster).collect();
+    let masters: Vec<&MachineName> = candidates(engine, ChoiceRule::NextMaster).collect();
     let mut from_turn = masters.iter().cycle().skip(turn).take(masters.len());
     let next = from_turn.find(|master| !engine.has_fault(master));
     next.map(|master| (*master).clone())
@@ -343,15 +353,15 @@ fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
 }
 
 /// Waits until the current leader is known.
-async fn leader(engine: &Engine<'_>, part: Part, span: &Span) -> Result<MachineName> {
+async fn leader(engine: &Engine<'_>, part: ChoiceRule, span: &Span) -> Result<MachineName> {
     let since = engine.recorder.now();
     engine.world.refresh();
     let find = |history: &History| match part {
-        Part::ControllerManagerLeader => {
+        ChoiceRule::ControllerManagerLeader => {
             component_leader(Service::KubeControllerManager, history, since)
         }
-        Part::SchedulerLeader => component_leader(Service::KubeScheduler, history, since),
-        Part::VipHolder => {
+        ChoiceRule::SchedulerLeader => component_leader(Service::KubeScheduler, history, since),
+        ChoiceRule::VipHolder => {
             let holder = history
                 .addressed
                 .iter()
@@ -375,7 +385,7 @@ async fn leader(engine: &Engine<'_>, part: Part, span: &Span) -> Result<MachineN
 /// The machine with the most pods of a workload or of the cluster's DNS, and how many it runs.
 async fn most_pods(
     engine: &Engine<'_>,
-    part: Part,
+    part: ChoiceRule,
     workload: Option<&str>,
 ) -> Result<Chosen, Doubt> {
     let nodes = engine.world.placement(workload).await?;

@@ -16,7 +16,7 @@ use crate::monitor::Tracked;
 use crate::tracker::{Breach, Tracker};
 
 /// An invariant under watch.
-pub(super) struct Watched<'a> {
+pub(super) struct WatchedInvariant<'a> {
     pub(super) always: &'a Always,
     /// For a check: its tracker, and after the steps another one, which takes only new evidence.
     pub(super) trackers: RefCell<Vec<Tracked>>,
@@ -26,7 +26,7 @@ pub(super) struct Watched<'a> {
     pub(super) breach: OnceCell<Breach>,
 }
 
-impl<'a> Watched<'a> {
+impl<'a> WatchedInvariant<'a> {
     pub(super) fn new(always: &'a Always) -> Self {
         Self {
             always,
@@ -90,7 +90,7 @@ impl Engine<'_> {
             return Ok(());
         }
         let span = self.recorder.span(Phase::BringUp, "wait for the observers");
-        for Watched {
+        for WatchedInvariant {
             always, trackers, ..
         } in &self.invariants
         {
@@ -151,7 +151,7 @@ impl Engine<'_> {
         lack.map_or(Ok(()), |lack| Err(Failure::Broken(lack)))
     }
 
-    fn has_worked(&self, watched: &Watched<'_>, history: &History) -> Judgement {
+    fn has_worked(&self, watched: &WatchedInvariant<'_>, history: &History) -> Judgement {
         let Some(check) = watched.always.invariant.check() else {
             return self
                 .limit(watched, history, self.window_so_far(history))
@@ -176,7 +176,7 @@ impl Engine<'_> {
 
     pub(super) fn limit<'a>(
         &'a self,
-        watched: &Watched<'a>,
+        watched: &WatchedInvariant<'a>,
         history: &'a History,
         window: Window,
     ) -> Limit<'a> {
@@ -200,7 +200,9 @@ impl Engine<'_> {
             .invariants
             .iter()
             .filter(|it| is_attached || !it.shows_known_failure());
-        fatal.find_map(Watched::failure).map_or(Ok(()), Err)
+        fatal
+            .find_map(WatchedInvariant::failure)
+            .map_or(Ok(()), Err)
     }
 
     /// Looks for new breaches, and records the violations among them.
@@ -219,7 +221,7 @@ impl Engine<'_> {
         }
     }
 
-    pub(super) fn note_breach(&self, watched: &Watched<'_>, breach: Breach) {
+    pub(super) fn note_breach(&self, watched: &WatchedInvariant<'_>, breach: Breach) {
         watched.breach.get_or_init(|| {
             if let Breach::False(violation) = &breach {
                 self.recorder.record(EventKind::Violation {
@@ -232,7 +234,7 @@ impl Engine<'_> {
         });
     }
 
-    fn breach_of_limit(&self, watched: &Watched<'_>, history: &History) -> Option<Breach> {
+    fn breach_of_limit(&self, watched: &WatchedInvariant<'_>, history: &History) -> Option<Breach> {
         // A fault is recorded when it is verified. Until then, nobody knows what is left out.
         if self.steps_began.get().is_none() || self.is_injecting.get() {
             return None;

@@ -39,7 +39,7 @@ use std::time::Duration;
 
 pub use choice::known as known_machines;
 use failure::{Failure, Result, broken, end, unseen};
-use invariants::Watched;
+use invariants::WatchedInvariant;
 pub use monitor::Monitor;
 use monitor::Tracked;
 use quorate_diagnosis::Diagnosis;
@@ -48,7 +48,7 @@ use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{Doubt, Judgement, MachineName, Obstacle, Peers, Target, Verb};
+use quorate_model::{Doubt, FaultAction, Judgement, MachineName, Obstacle, Peers, Target};
 use quorate_steps::check::{Check, TOLERANCE};
 use quorate_steps::fault::{Ended, Fault};
 use quorate_steps::procedure::Procedure;
@@ -91,7 +91,7 @@ pub struct Engine<'a> {
     position: Cell<Option<usize>>,
     /// The seed of random choices.
     seed: u64,
-    invariants: Vec<Watched<'a>>,
+    invariants: Vec<WatchedInvariant<'a>>,
     /// When the first step began, in seconds since the run started.
     steps_began: Cell<Option<f64>>,
     /// Whether a fault is being injected or reverted.
@@ -99,7 +99,7 @@ pub struct Engine<'a> {
     /// Once a step has failed: whether its scenario has announced that.
     step_failed_as_known: OnceCell<bool>,
     /// All faults in pods, each with the step that has chosen its machines.
-    faults_in_pods: RefCell<Vec<(Option<usize>, Verb)>>,
+    faults_in_pods: RefCell<Vec<(Option<usize>, FaultAction)>>,
     /// What tests could not try on this cluster.
     untried: RefCell<BTreeSet<String>>,
     /// How often a step has chosen `next-master`.
@@ -188,7 +188,7 @@ impl<'a> Engine<'a> {
             planned: Cell::new(scenario.planned_steps().len()),
             position: Cell::default(),
             seed,
-            invariants: scenario.always.iter().map(Watched::new).collect(),
+            invariants: scenario.always.iter().map(WatchedInvariant::new).collect(),
             steps_began: Cell::default(),
             is_injecting: Cell::default(),
             step_failed_as_known: OnceCell::new(),
@@ -691,7 +691,7 @@ impl<'a> Engine<'a> {
                 *from = Peers::Machines(self.machines(step, choice, span).await?);
             }
             let on = self.machines(step, target, span).await?;
-            if matches!(verb, Verb::InPods { .. }) {
+            if matches!(verb, FaultAction::InPods { .. }) {
                 let choice = self.choosing_step(step, target);
                 self.faults_in_pods
                     .borrow_mut()
@@ -703,7 +703,7 @@ impl<'a> Engine<'a> {
             }
             self.is_injecting.set(true);
             match verb {
-                Verb::Restore => {
+                FaultAction::Restore => {
                     let spared = self.spared_by(step, target);
                     self.world
                         .restore(step, &on, only.as_deref(), &spared)

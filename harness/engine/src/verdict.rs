@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::Engine;
 use crate::failure::{Failure, Result, end, unseen};
-use crate::invariants::Watched;
+use crate::invariants::WatchedInvariant;
 use crate::tracker::{Breach, Tracker};
 
 /// How long the end of a run waits for evidence, besides the time that its limits allow. The
@@ -126,7 +126,7 @@ impl Engine<'_> {
             .invariants
             .iter()
             .filter(|it| !it.shows_known_failure());
-        unexpected.find_map(Watched::failure)
+        unexpected.find_map(WatchedInvariant::failure)
     }
 
     pub(super) fn has_unexpected_failure(&self, ended: &Result<()>) -> bool {
@@ -157,7 +157,12 @@ impl Engine<'_> {
     }
 
     /// The evidence that an invariant still needs after the steps.
-    fn missing(&self, watched: &Watched<'_>, history: &History, window: Window) -> Option<Doubt> {
+    fn missing(
+        &self,
+        watched: &WatchedInvariant<'_>,
+        history: &History,
+        window: Window,
+    ) -> Option<Doubt> {
         if watched.breach.get().is_some() {
             return None;
         }
@@ -375,7 +380,11 @@ fn has_verdict(ended: &Result<()>) -> bool {
 }
 
 /// What was left out of a check, and for how long nobody could tell.
-fn coverage_of_check(watched: &Watched<'_>, tracker: &Tracker, window: Window) -> InvariantResult {
+fn coverage_of_check(
+    watched: &WatchedInvariant<'_>,
+    tracker: &Tracker,
+    window: Window,
+) -> InvariantResult {
     let seconds = rounded(tracker.first_true.unwrap_or(window.to) - window.from);
     let start_up = watched.always.except.first().filter(|_| seconds > 0.0);
     InvariantResult {
@@ -391,7 +400,7 @@ fn coverage_of_check(watched: &Watched<'_>, tracker: &Tracker, window: Window) -
 
 /// The rank of an invariant that has not held. `is_first` says whether it has ended the steps.
 fn rank(
-    watched: &Watched<'_>,
+    watched: &WatchedInvariant<'_>,
     result: &InvariantResult,
     failure: Option<&Failure>,
     is_first: bool,

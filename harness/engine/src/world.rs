@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use quorate_model::history::History;
-use quorate_model::{App, Doubt, MachineName, Selector, Verb};
+use quorate_model::{App, Doubt, FaultAction, MachineName, Selector};
 use quorate_observe::client::ClientSpec;
 use quorate_observe::probe::locate::{Holder, RunningPod};
 use quorate_steps::check::{Check, Tested};
@@ -30,7 +30,7 @@ pub trait World {
     async fn admit(&self, step: &Step) -> Result<()>;
 
     /// Injects a fault or starts machines, and proves that.
-    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()>;
+    async fn inject(&self, step: usize, verb: &FaultAction, on: &[MachineName]) -> Result<()>;
 
     /// Ends the faults on these machines, or `only` the one with this name, and proves that.
     /// Those that are `spared` stay.
@@ -39,7 +39,7 @@ pub trait World {
         step: usize,
         on: &[MachineName],
         only: Option<&str>,
-        spared: &[Verb],
+        spared: &[FaultAction],
     ) -> Result<()>;
 
     /// Reverts all faults on these machines, and says which of them had already ended.

@@ -11,11 +11,11 @@ pub enum Target {
     /// These machines.
     Machines(Vec<MachineName>),
     /// Machines chosen when the step runs.
-    Part {
+    NewChoice {
         /// The part that the machine plays.
-        part: Part,
+        part: ChoiceRule,
         /// What the choice is about, if it needs that.
-        of: Option<Of>,
+        of: Option<ChoiceArgument>,
         /// The name of the choice.
         name: Option<String>,
     },
@@ -27,16 +27,16 @@ pub enum Target {
 
 /// What a choice is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Of {
-    /// The workload of [`Part::WorkerOf`].
+pub enum ChoiceArgument {
+    /// The workload of [`ChoiceRule::WorkerOf`].
     Workload(String),
-    /// The pods of [`Part::NodeOf`].
+    /// The pods of [`ChoiceRule::NodeOf`].
     Pods(Selector),
-    /// A command that prints the pods or nodes of [`Part::NodeOf`].
+    /// A command that prints the pods or nodes of [`ChoiceRule::NodeOf`].
     Command(String),
-    /// The Lease of [`Part::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    /// The Lease of [`ChoiceRule::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
     Lease(String),
-    /// The machines of [`Part::Except`].
+    /// The machines of [`ChoiceRule::Except`].
     Rest(Except),
 }
 
@@ -71,11 +71,11 @@ impl Target {
         match self {
             Self::Machines(machines)
             | Self::Except(Except { machines, .. })
-            | Self::Part {
-                of: Some(Of::Rest(Except { machines, .. })),
+            | Self::NewChoice {
+                of: Some(ChoiceArgument::Rest(Except { machines, .. })),
                 ..
             } => Some(machines.clone()),
-            Self::Part { part, .. } => {
+            Self::NewChoice { part, .. } => {
                 let roles = part.roles(topology.roles());
                 let all = topology.machines.values();
                 let meant = all.filter(|machine| roles.contains(&machine.role));
@@ -90,13 +90,15 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
-            Self::Part { part, of, name } => {
+            Self::NewChoice { part, of, name } => {
                 match of {
                     None => write!(f, "{part}"),
-                    Some(Of::Workload(of) | Of::Lease(of)) => write!(f, "{part} {of}"),
-                    Some(Of::Pods(pods)) => write!(f, "{part} {pods}"),
-                    Some(Of::Command(command)) => write!(f, "{part} $({command})"),
-                    Some(Of::Rest(rest)) => write!(f, "{rest}"),
+                    Some(ChoiceArgument::Workload(of) | ChoiceArgument::Lease(of)) => {
+                        write!(f, "{part} {of}")
+                    }
+                    Some(ChoiceArgument::Pods(pods)) => write!(f, "{part} {pods}"),
+                    Some(ChoiceArgument::Command(command)) => write!(f, "{part} $({command})"),
+                    Some(ChoiceArgument::Rest(rest)) => write!(f, "{rest}"),
                 }?;
                 name.iter().try_for_each(|name| write!(f, " as {name}"))
             }
@@ -111,7 +113,7 @@ named! {
     /// A way to choose machines when a step runs. Random choices skip machines with an active fault. Choices that concern etcd are
     /// made among the etcd machines if the topology has any, and among the masters otherwise.
     #[derive(Hash)]
-    pub enum Part {
+    pub enum ChoiceRule {
         /// Any one master.
         OneMaster = "one-master",
         /// The masters in turn: the first time the first one, then the second, and so on.
@@ -145,7 +147,7 @@ named! {
     }
 }
 
-impl Part {
+impl ChoiceRule {
     /// The roles of the machines that it chooses from.
     pub fn roles(self, roles: Roles) -> Vec<Role> {
         match self {

@@ -14,7 +14,7 @@ use crate::{MachineName, Role, Selector, Service, Target};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verb", rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "each variant explains its fields")]
-pub enum Verb {
+pub enum FaultAction {
     /// Powers the machine off at once.
     Kill,
     /// Shuts the machine down.
@@ -75,7 +75,10 @@ pub enum Verb {
         loss: Option<u32>,
     },
     /// Pauses some pods of the machine, or disturbs their network, and spares the others.
-    InPods { pods: Selector, fault: Box<Verb> },
+    InPods {
+        pods: Selector,
+        fault: Box<FaultAction>,
+    },
     /// Fills the volumes of some pods, or else etcd's disk, and leaves this many bytes free.
     FillDisk {
         leave: u64,
@@ -138,7 +141,7 @@ impl OwnFault {
     }
 }
 
-impl Verb {
+impl FaultAction {
     /// The other side, if it is a partition.
     pub fn peers_mut(&mut self) -> Option<&mut Peers> {
         match self {

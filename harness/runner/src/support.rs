@@ -6,9 +6,9 @@ use quorate_machines::machine::attached::Attached;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::provider::Provider;
 use quorate_model::problem::{Error, Problem};
-use quorate_model::{Direction, MachineName, Service, Verb};
+use quorate_model::{Direction, FaultAction, MachineName, Service};
 use quorate_steps::check::Check;
-use quorate_steps::fault::{Fault, VerbExt};
+use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
 
@@ -21,9 +21,9 @@ const OWN_KERNEL: &str = "own-kernel";
 type Result<T> = std::result::Result<T, Error>;
 
 /// A step with a fault, and what it needs.
-struct Use<'a> {
+struct FaultStepNeeds<'a> {
     step: &'a Step,
-    verb: &'a Verb,
+    verb: &'a FaultAction,
     /// The machines that it may act on.
     machines: Vec<MachineName>,
     /// What they must have if somebody else built them.
@@ -99,7 +99,7 @@ pub async fn unsupported(
             reported.push(reason);
         }
         if attached.is_some()
-            && let Verb::Block {
+            && let FaultAction::Block {
                 ports,
                 direction: Direction::Both | Direction::In,
             } = verb
@@ -110,7 +110,7 @@ pub async fn unsupported(
                 .error(&step.place, problem)
                 .fix("block other ports");
         }
-        uses.push(Use {
+        uses.push(FaultStepNeeds {
             step,
             verb,
             machines,
@@ -123,7 +123,7 @@ pub async fn unsupported(
     if attached.is_some() {
         return missing(scenario, &uses, cancel).await;
     }
-    for Use { step, verb, .. } in uses {
+    for FaultStepNeeds { step, verb, .. } in uses {
         if let Some(provider) = provider
             && let Some((capability, kindness)) = kindness_without(verb)
             && let Some(Problem { what, fix }) = provider.lacks(capability).await
@@ -136,13 +136,13 @@ pub async fn unsupported(
 }
 
 /// The capability without which a fault is kinder than in reality, and in what way.
-fn kindness_without(verb: &Verb) -> Option<(Capability, &'static str)> {
+fn kindness_without(verb: &FaultAction) -> Option<(Capability, &'static str)> {
     match verb {
-        Verb::Kill | Verb::Crash => {
+        FaultAction::Kill | FaultAction::Crash => {
             Some((Capability::PowerLoss, "keeps data that was never synced"))
         }
         // etcd syncs all that it writes.
-        Verb::SlowDisk { pods: Some(_), .. } => Some((
+        FaultAction::SlowDisk { pods: Some(_), .. } => Some((
             Capability::WritebackRate,
             "slows down only the writes that pods sync",
         )),
@@ -151,12 +151,12 @@ fn kindness_without(verb: &Verb) -> Option<(Capability, &'static str)> {
 }
 
 /// How a fault is kinder than in reality if somebody else built the machine as a container.
-fn kindness_of_containers(verb: &Verb) -> Option<&'static str> {
+fn kindness_of_containers(verb: &FaultAction) -> Option<&'static str> {
     match verb {
-        Verb::Kill | Verb::Crash => {
+        FaultAction::Kill | FaultAction::Crash => {
             Some("closes their connections, and keeps data that was never synced")
         }
-        Verb::Pause => Some("lets them go on accepting connections"),
+        FaultAction::Pause => Some("lets them go on accepting connections"),
         _ => None,
     }
 }
@@ -164,7 +164,7 @@ fn kindness_of_containers(verb: &Verb) -> Option<&'static str> {
 /// Looks for what steps need in a cluster that somebody else built: programs, disks and workloads.
 async fn missing(
     scenario: &Scenario,
-    uses: &[Use<'_>],
+    uses: &[FaultStepNeeds<'_>],
     cancel: &CancellationToken,
 ) -> Result<Problems> {
     // A Rust test may create its workloads itself. So may the workload of the scenario. The run
@@ -178,7 +178,7 @@ async fn missing(
     needs
         .workloads
         .extend(workloads.iter().map(|(_, workload)| workload.clone()));
-    for Use {
+    for FaultStepNeeds {
         machines, needed, ..
     } in uses.iter().filter(|it| !it.needed.is_empty())
     {
@@ -192,7 +192,7 @@ async fn missing(
     }
     let lacks = lacks(&scenario.topology, needs, cancel).await?;
     let mut problems = Problems::default();
-    for Use {
+    for FaultStepNeeds {
         step,
         verb,
         machines,

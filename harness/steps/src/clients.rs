@@ -12,7 +12,7 @@ use quorate_model::text::{format_duration, quoted};
 use quorate_model::{DEFAULT_NAMESPACE, ImageName, Object, WorkloadPart, WorkloadSource};
 use quorate_observe::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
 use quorate_syntax::command::Runs;
-use quorate_syntax::table::{Choice, Fields};
+use quorate_syntax::table::{Fields, TableUnion};
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, at_most, command, did_you_mean, duration, name, number,
     number_schema, target, text, text_schema,
@@ -86,7 +86,7 @@ static PASSWORD: Table = Table {
     ],
 };
 
-static CLIENTS: LazyLock<Choice> = LazyLock::new(|| {
+static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
     let postgres = Field::required(
         "postgres: postgres://app@db-rw.default.svc/app",
         "URL of a PostgreSQL database in which the user may create a table",
@@ -122,7 +122,7 @@ static CLIENTS: LazyLock<Choice> = LazyLock::new(|| {
         what: "a client",
         fields: [own, &COMMON].concat().leak(),
     };
-    Choice {
+    TableUnion {
         what: "a client",
         example: "{ postgres: \"postgres://app@db-rw.default.svc/app\", from: workers }",
         tables: kinds.map(table).into(),

@@ -9,8 +9,8 @@ use quorate_model::{KubernetesVersion, Target};
 use quorate_syntax::command::{HOST, Runs};
 use quorate_syntax::table::Fields;
 use quorate_syntax::{
-    Choice, Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, command, duration,
-    target, text, text_schema,
+    Field, Node, Problems, Scope, Table, TableUnion, Words, boolean, boolean_schema, command,
+    duration, target, text, text_schema,
 };
 use serde_json::json;
 
@@ -121,9 +121,9 @@ pub(super) const WHILE: Field = Field::optional(
     || FAULTS.schema(),
 );
 
-static FAULTS: LazyLock<Choice> = LazyLock::new(|| {
+static FAULTS: LazyLock<TableUnion> = LazyLock::new(|| {
     let tables = fault::KEYS.iter().map(|key| key.table()).collect();
-    Choice {
+    TableUnion {
         what: "a fault",
         example: "isolate: master2",
         tables,

@@ -32,7 +32,7 @@ pub mod yaml;
 pub use diagnostic::{Diagnostic, Problems, Rendering, did_you_mean, finish, listed};
 pub use scope::Scope;
 pub use table::{
-    Choice, Field, Table, Words, at_most, boolean, boolean_schema, list, number, number_schema,
+    Field, Table, TableUnion, Words, at_most, boolean, boolean_schema, list, number, number_schema,
     text, text_schema,
 };
 pub use yaml::{MapEntry, Node, Value};

@@ -226,7 +226,7 @@ impl<'a> Fields<'a> {
 }
 
 /// Several kinds of mappings. The first key of its table tells each from the others.
-pub struct Choice {
+pub struct TableUnion {
     /// What all of them are, in messages: `a check`.
     pub what: &'static str,
     /// A valid example, for messages.
@@ -235,7 +235,7 @@ pub struct Choice {
     pub tables: Vec<Table>,
 }
 
-impl Choice {
+impl TableUnion {
     /// Finds the table of a mapping, and checks the mapping against it. Returns the key that tells
     /// it from the others.
     pub fn open<'a>(

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
-use quorate_model::{Except, MachineName, Of, Part, Peers, Role, Roles, Service, Target};
+use quorate_model::{
+    ChoiceArgument, ChoiceRule, Except, MachineName, Peers, Role, Roles, Service, Target,
+};
 use serde_json::{Value as Json, json};
 
 use crate::command::Runs;
@@ -40,7 +42,7 @@ pub fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
 pub fn is_reserved(word: &str) -> bool {
     matches!(word, CHOSEN | "others" | "other-masters")
         || group(word, Roles::new(|_| true, false)).is_some()
-        || Part::of(word).is_some()
+        || ChoiceRule::of(word).is_some()
 }
 
 /// Reads a target.
@@ -82,14 +84,14 @@ fn decode_word(
             return None;
         }
         Some(match (of, name) {
-            (Some(Of::Rest(rest)), None) => unnamed_rest(rest),
-            (of, name) => Target::Part {
+            (Some(ChoiceArgument::Rest(rest)), None) => unnamed_rest(rest),
+            (of, name) => Target::NewChoice {
                 part,
                 of,
                 name: name.map(str::to_owned),
             },
         })
-    } else if let Some(part) = Part::of(choice) {
+    } else if let Some(part) = ChoiceRule::of(choice) {
         problems
             .error(place, format!("`{part}` is incomplete"))
             .fix(format!("write for example `{}`", example(part)));
@@ -183,35 +185,38 @@ fn with_labels(
 
 /// Reads what a choice is about.
 fn decode_of(
-    part: Part,
+    part: ChoiceRule,
     about: &str,
     place: &Place,
     scope: &Scope,
     problems: &mut Problems,
-) -> Option<Of> {
+) -> Option<ChoiceArgument> {
     match part {
-        Part::NodeOf => match about.strip_prefix("$(").and_then(|it| it.strip_suffix(')')) {
+        ChoiceRule::NodeOf => match about.strip_prefix("$(").and_then(|it| it.strip_suffix(')')) {
             Some(text) => {
                 let node = Node {
                     place: place.clone(),
                     value: Value::Scalar(text.to_owned()),
                 };
-                command::decode(&node, Runs::OnHost, &[], scope, problems).map(Of::Command)
+                command::decode(&node, Runs::OnHost, &[], scope, problems)
+                    .map(ChoiceArgument::Command)
             }
-            None => selector::parse(about, place, problems).map(Of::Pods),
+            None => selector::parse(about, place, problems).map(ChoiceArgument::Pods),
         },
-        Part::HolderOf => {
+        ChoiceRule::HolderOf => {
             let lease = name::object(about);
             if lease.is_none() {
                 let problem = format!("{} is not the name of a Lease", quoted(about));
                 problems.error(place, problem).fix(name::OBJECT);
             }
-            lease.map(Of::Lease)
+            lease.map(ChoiceArgument::Lease)
         }
-        Part::Except => decode_except(about, place, scope, problems).map(Of::Rest),
+        ChoiceRule::Except => {
+            decode_except(about, place, scope, problems).map(ChoiceArgument::Rest)
+        }
         _ => scope
             .has_object(&OWNERS, about, place, problems)
-            .then(|| Of::Workload(about.to_owned())),
+            .then(|| ChoiceArgument::Workload(about.to_owned())),
     }
 }
 
@@ -231,7 +236,10 @@ fn decode_except(
                 place,
                 "`except` needs a group before it, and one machine or choice after it",
             )
-            .fix(format!("write for example `{}`", example(Part::Except)));
+            .fix(format!(
+                "write for example `{}`",
+                example(ChoiceRule::Except)
+            ));
         return None;
     };
     let without = decode_word(without.trim(), place, scope, problems)?;
@@ -257,27 +265,27 @@ fn unnamed_rest(rest: Except) -> Target {
     match *rest.without {
         Target::Machines(_) => Target::Machines(rest.machines),
         Target::Chosen(_) | Target::Except(_) => Target::Except(rest),
-        Target::Part { .. } => Target::Part {
-            part: Part::Except,
-            of: Some(Of::Rest(rest)),
+        Target::NewChoice { .. } => Target::NewChoice {
+            part: ChoiceRule::Except,
+            of: Some(ChoiceArgument::Rest(rest)),
             name: None,
         },
     }
 }
 
 /// The kind of a choice and what it is about: `one-master`, or `worker-of` and `web`.
-fn part(choice: &str) -> Option<(Part, Option<&str>)> {
+fn part(choice: &str) -> Option<(ChoiceRule, Option<&str>)> {
     if before_command(choice).contains(EXCEPT) {
-        return Some((Part::Except, Some(choice)));
+        return Some((ChoiceRule::Except, Some(choice)));
     }
     let (part, about) = choice
         .split_once(' ')
         .map_or((choice, None), |(part, about)| (part, Some(about.trim())));
-    let part = Part::of(part)?;
+    let part = ChoiceRule::of(part)?;
     let valid = match part {
-        Part::Except => false,
-        Part::NodeOf | Part::HolderOf => about.is_some(),
-        Part::WorkerOf => about.is_some_and(|about| !about.contains(' ')),
+        ChoiceRule::Except => false,
+        ChoiceRule::NodeOf | ChoiceRule::HolderOf => about.is_some(),
+        ChoiceRule::WorkerOf => about.is_some_and(|about| !about.contains(' ')),
         _ => about.is_none(),
     };
     valid.then_some((part, about))
@@ -317,7 +325,7 @@ pub fn choices(steps: &Node) -> Vec<(String, Place)> {
 }
 
 /// The kind of choice that a target makes, if it makes one, and the name that it gives to it.
-pub fn choice_in(text: &str) -> Option<(Part, Option<&str>)> {
+pub fn choice_in(text: &str) -> Option<(ChoiceRule, Option<&str>)> {
     let (choice, name) = with_name(text);
     Some((part(choice)?.0, name))
 }
@@ -407,16 +415,19 @@ pub fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Opti
 }
 
 fn part_names() -> Vec<&'static str> {
-    Part::WORDS.iter().map(|(_, part)| example(*part)).collect()
+    ChoiceRule::WORDS
+        .iter()
+        .map(|(_, part)| example(*part))
+        .collect()
 }
 
 /// How a choice is written.
-fn example(part: Part) -> &'static str {
+fn example(part: ChoiceRule) -> &'static str {
     match part {
-        Part::WorkerOf => "worker-of web",
-        Part::NodeOf => "node-of app=db",
-        Part::HolderOf => "holder-of my-lease",
-        Part::Except => "masters except etcd-leader",
+        ChoiceRule::WorkerOf => "worker-of web",
+        ChoiceRule::NodeOf => "node-of app=db",
+        ChoiceRule::HolderOf => "holder-of my-lease",
+        ChoiceRule::Except => "masters except etcd-leader",
         _ => part.as_str(),
     }
 }

@@ -7,7 +7,7 @@ use quorate_machines::access::Access;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::clock::Clock;
 use quorate_model::record::Recorder;
-use quorate_model::{Layout, Verb};
+use quorate_model::{FaultAction, Layout};
 use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::Active;
 
@@ -19,7 +19,7 @@ const POINTS: [Point; 3] = [
     Point::ClockRestored,
     Point::ClockChangeReported,
 ];
-const SKEW: Verb = Verb::SkewClock {
+const SKEW: FaultAction = FaultAction::SkewClock {
     by: SignedDuration::from_mins(-10),
 };
 /// How many seconds a clock may be off. Emulated machines on a busy host answer slowly.

@@ -12,7 +12,7 @@ use quorate_machines::machine::MachineError;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::finding::Finding;
 use quorate_machines::machine::host::Host;
-use quorate_machines::machine::power::{Link, MachineState, Power, Switch, Together};
+use quorate_machines::machine::power::{Link, MachineState, Power, PowerCutBarrier, Switch};
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::site::Site;
 use quorate_machines::machine::vagrant::Vagrant;
@@ -348,7 +348,7 @@ impl Provider for Liar {
         &self,
         id: &str,
         network: Ipv4Net,
-        together: Together,
+        together: PowerCutBarrier,
     ) -> Result<Option<String>, MachineError> {
         if self.tells(Lie::LosesSyncedFiles) {
             docker(&["exec", id, "shred", "/var/lib/quorate-contract/kept"]).await?;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_machines::machine::power::Together;
+use quorate_machines::machine::power::PowerCutBarrier;
 use quorate_model::State;
 
 use super::findings::{Finding, Findings, Point};
@@ -83,7 +83,7 @@ async fn killed(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let before = rig.expect_state(State::Running).await?;
     let asked = Instant::now();
     rig.fleet
-        .kill(rig.subject(), Together::default(), &rig.cancel)
+        .kill(rig.subject(), PowerCutBarrier::default(), &rig.cancel)
         .await
         .map_err(message)?;
     let call = asked.elapsed();
@@ -148,7 +148,7 @@ async fn refused(rig: &Rig, kind: &str) -> Result<String, String> {
     rig.script(rig.subject(), script, &["cover", kind]).await?;
     let kill = rig
         .fleet
-        .kill(rig.subject(), Together::default(), &rig.cancel);
+        .kill(rig.subject(), PowerCutBarrier::default(), &rig.cancel);
     let refusal = kill
         .await
         .err()

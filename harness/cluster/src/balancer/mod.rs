@@ -125,7 +125,7 @@ impl Balancer {
         let Some(address) = topology.virtual_address() else {
             return Ok(());
         };
-        let cluster = &keepalived::Cluster {
+        let cluster = &keepalived::TargetCluster {
             topology,
             settings,
             port: self.port,

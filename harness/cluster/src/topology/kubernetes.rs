@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 use super::network_plugin;
 use super::options::LoadOptions;
 use crate::kubeadm::settings;
-use crate::kubeadm::settings::Surroundings;
+use crate::kubeadm::settings::RuleContext;
 use crate::network;
 
 pub(super) static KUBERNETES: Table = Table {
@@ -79,7 +79,7 @@ pub(super) fn decode(
     let nodes = machines
         .iter()
         .filter(|it| matches!(it.role, Role::Master | Role::Worker));
-    let surroundings = Surroundings {
+    let surroundings = RuleContext {
         network,
         nodes: nodes.map(|node| (node.memory, node.cpus)).collect(),
         version: version.clone(),

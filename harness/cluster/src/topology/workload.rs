@@ -10,7 +10,7 @@ use quorate_syntax::command::Runs;
 use quorate_syntax::file::existing;
 use quorate_syntax::table::Fields;
 use quorate_syntax::{
-    Choice, Field, Node, Problems, Scope, Table, at_most, command, duration, name, text,
+    Field, Node, Problems, Scope, Table, TableUnion, at_most, command, duration, name, text,
     text_schema,
 };
 use serde_json::{Value as Json, json};
@@ -102,7 +102,7 @@ pub static COMMAND: Table = Table {
     ],
 };
 
-static PART: LazyLock<Choice> = LazyLock::new(|| Choice {
+static PART: LazyLock<TableUnion> = LazyLock::new(|| TableUnion {
     what: "a part of a workload",
     example: "apply: shop.yaml",
     tables: vec![APPLY, CHART, COMMAND],

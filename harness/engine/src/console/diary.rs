@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use quorate_model::event::Ready;
 use quorate_model::history::History;
-use quorate_model::{MachineName, Part};
+use quorate_model::{ChoiceRule, MachineName};
 use quorate_syntax::{MapEntry, Node, Scope};
 
 use crate::Engine;
@@ -43,7 +43,7 @@ pub(super) struct Entry {
     /// The machines of its fault.
     pub(super) machines: Vec<MachineName>,
     /// The choices that it has made, in order.
-    pub(super) choices: Vec<(Part, Vec<MachineName>)>,
+    pub(super) choices: Vec<(ChoiceRule, Vec<MachineName>)>,
     /// Whether all nodes and etcd members were healthy when it began.
     pub(super) was_healthy: bool,
     /// Whether it was only meant to start a client.

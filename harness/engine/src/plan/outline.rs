@@ -7,7 +7,7 @@ use quorate_cluster::balancer::Balancer;
 use quorate_model::text::{format_duration, format_size};
 use quorate_model::{Adaptation, LoadBalancer, Topology};
 use quorate_steps::fault;
-use quorate_steps::fault::{Changes, VerbExt};
+use quorate_steps::fault::{Changes, FaultActionExt};
 use schemars::JsonSchema;
 use serde::Serialize;
 

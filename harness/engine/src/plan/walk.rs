@@ -9,11 +9,14 @@ use quorate_model::event::NO_LINE;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
-use quorate_model::{Except, MachineName, Of, Part, Peers, Role, Service, Target, Topology, Verb};
+use quorate_model::{
+    ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Peers, Role, Service, Target,
+    Topology,
+};
 use quorate_steps::check::{Always, Check, CheckSpec, NodesAre, Requirement};
 use quorate_steps::fault;
 use quorate_steps::fault::active::ActiveFaults;
-use quorate_steps::fault::{Fault, VerbExt};
+use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_steps::procedure::{Procedure, Snapshot};
 use quorate_syntax::Problems;
 
@@ -29,15 +32,15 @@ fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, P
 
 /// What a fault acts on, as far as this is known before the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Subject {
+enum PlannedTarget {
     Machine(MachineName),
-    Chosen(Choice),
+    Chosen(PlannedChoice),
 }
 
 /// Machines that are chosen during the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Choice {
-    part: Part,
+struct PlannedChoice {
+    part: ChoiceRule,
     /// The line of the step that chooses.
     line: u32,
     /// How later steps can refer to them.
@@ -48,7 +51,7 @@ struct Choice {
     size: usize,
 }
 
-impl Subject {
+impl PlannedTarget {
     /// The machines that it can be.
     fn among(&self) -> &[MachineName] {
         match self {
@@ -58,35 +61,35 @@ impl Subject {
     }
 }
 
-impl fmt::Display for Subject {
+impl fmt::Display for PlannedTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Machine(name) => write!(f, "{name}"),
-            Self::Chosen(Choice {
+            Self::Chosen(PlannedChoice {
                 name: Some(name), ..
             }) => f.write_str(name),
             // A fault in pods makes this choice without saying so.
-            Self::Chosen(Choice {
-                part: Part::NodeOf,
+            Self::Chosen(PlannedChoice {
+                part: ChoiceRule::NodeOf,
                 line,
                 ..
             }) => write!(f, "the node chosen on line {line}"),
-            Self::Chosen(Choice { part, line, .. }) => write!(f, "{part} from line {line}"),
+            Self::Chosen(PlannedChoice { part, line, .. }) => write!(f, "{part} from line {line}"),
         }
     }
 }
 
-type PlannedFault = (Subject, Verb);
+type PlannedFault = (PlannedTarget, FaultAction);
 
 /// The state of the cluster between two steps.
 #[derive(Debug)]
 pub struct Walk<'a> {
     topology: &'a Topology,
-    active: ActiveFaults<Subject>,
+    active: ActiveFaults<PlannedTarget>,
     /// All faults so far, each with the line of its step.
     injected: Vec<(PlannedFault, u32)>,
     /// The choices so far.
-    choices: Vec<Choice>,
+    choices: Vec<PlannedChoice>,
     /// Whether a procedure of the user's has run. It can revert faults, and change what the
     /// cluster consists of.
     any_procedure: bool,
@@ -127,7 +130,7 @@ impl<'a> Walk<'a> {
             ..Self::new(topology)
         };
         for fault in history.injected() {
-            let machine = Subject::Machine(MachineName(fault.machine.clone()));
+            let machine = PlannedTarget::Machine(MachineName(fault.machine.clone()));
             if fault.over.is_none() {
                 walk.active.add(machine.clone(), &fault.verb);
             }
@@ -197,7 +200,7 @@ impl<'a> Walk<'a> {
         }
         self.any_procedure = true;
         if let Some(on) = &procedure.repairs {
-            let repaired = self.subjects(&Verb::Restore, on, line)?;
+            let repaired = self.subjects(&FaultAction::Restore, on, line)?;
             self.active
                 .0
                 .retain(|(subject, _)| !repaired.contains(subject));
@@ -253,27 +256,31 @@ impl<'a> Walk<'a> {
         } else {
             roles
         };
-        let mut on: Vec<Subject> = match on {
-            Some(Target::Machines(machines)) => {
-                machines.iter().cloned().map(Subject::Machine).collect()
-            }
+        let mut on: Vec<PlannedTarget> = match on {
+            Some(Target::Machines(machines)) => machines
+                .iter()
+                .cloned()
+                .map(PlannedTarget::Machine)
+                .collect(),
             Some(Target::Chosen(name)) => self
                 .chosen(name.as_ref())
                 .into_iter()
                 .cloned()
-                .map(Subject::Chosen)
+                .map(PlannedTarget::Chosen)
                 .collect(),
-            Some(Target::Except(except)) => {
-                self.rest(except).into_iter().map(Subject::Chosen).collect()
-            }
-            Some(Target::Part { .. }) => Vec::new(),
+            Some(Target::Except(except)) => self
+                .rest(except)
+                .into_iter()
+                .map(PlannedTarget::Chosen)
+                .collect(),
+            Some(Target::NewChoice { .. }) => Vec::new(),
             None => {
                 let machines = topology
                     .machines
                     .values()
                     .filter(|machine| roles.contains(&machine.role));
                 machines
-                    .map(|machine| Subject::Machine(machine.name.clone()))
+                    .map(|machine| PlannedTarget::Machine(machine.name.clone()))
                     .collect()
             }
         };
@@ -293,7 +300,9 @@ impl<'a> Walk<'a> {
         if !faults.is_empty() {
             let name = |fault: &&PlannedFault| {
                 let on: &dyn fmt::Display = match &fault.0 {
-                    Subject::Chosen(choice) if choice.part != Part::Except => &choice.part,
+                    PlannedTarget::Chosen(choice) if choice.part != ChoiceRule::Except => {
+                        &choice.part
+                    }
                     subject => subject,
                 };
                 format!(
@@ -343,8 +352,9 @@ impl<'a> Walk<'a> {
     }
 
     /// Whether the machines of `subject` are certain to be among these.
-    fn includes(subjects: &[Subject], subject: &Subject) -> bool {
-        let is_named = |name: &MachineName| subjects.contains(&Subject::Machine(name.clone()));
+    fn includes(subjects: &[PlannedTarget], subject: &PlannedTarget) -> bool {
+        let is_named =
+            |name: &MachineName| subjects.contains(&PlannedTarget::Machine(name.clone()));
         subjects.contains(subject) || subject.among().iter().all(is_named)
     }
 
@@ -456,17 +466,17 @@ impl<'a> Walk<'a> {
     }
 
     /// Injects a fault or reverts one, and returns what it acts on.
-    fn act(&mut self, fault: &Fault, line: u32) -> Result<Vec<Subject>, Problem> {
+    fn act(&mut self, fault: &Fault, line: u32) -> Result<Vec<PlannedTarget>, Problem> {
         let Fault { verb, on, only } = fault;
         let subjects = self.subjects(verb, on, line)?;
         if verb.spec().acts_on.is_some_and(Service::is_balancer) {
             self.has_proxy()?;
         }
-        if *verb == Verb::Restore {
+        if *verb == FaultAction::Restore {
             self.restore(&subjects, only.as_deref())?;
             return Ok(subjects);
         }
-        if *verb == Verb::Wipe {
+        if *verb == FaultAction::Wipe {
             self.keeps_quorum(&subjects)?;
         }
         if !verb.reverts() && self.active.0.len() + subjects.len() > MOST_ACTIVE_FAULTS {
@@ -489,8 +499,13 @@ impl<'a> Walk<'a> {
     }
 
     /// What a fault or its revert acts on.
-    fn subjects(&mut self, verb: &Verb, on: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
-        if matches!(on, Target::Part { .. }) && verb.reverts() {
+    fn subjects(
+        &mut self,
+        verb: &FaultAction,
+        on: &Target,
+        line: u32,
+    ) -> Result<Vec<PlannedTarget>, Problem> {
+        if matches!(on, Target::NewChoice { .. }) && verb.reverts() {
             let problem = format!(
                 "`{}` cannot choose machines: it reverts an earlier fault",
                 verb.as_str()
@@ -512,27 +527,35 @@ impl<'a> Walk<'a> {
     }
 
     /// What a target means. Remembers a new choice.
-    fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<Subject>, Problem> {
+    fn choose(&mut self, target: &Target, line: u32) -> Result<Vec<PlannedTarget>, Problem> {
         let choice = match target {
             Target::Machines(machines) => {
-                return Ok(machines.iter().cloned().map(Subject::Machine).collect());
+                return Ok(machines
+                    .iter()
+                    .cloned()
+                    .map(PlannedTarget::Machine)
+                    .collect());
             }
             Target::Chosen(name) => self.chosen(name.as_ref())?.clone(),
             Target::Except(except) => self.rest(except)?,
-            Target::Part { part, of, name } => {
+            Target::NewChoice { part, of, name } => {
                 let among = target.candidates(self.topology).unwrap_or_default();
                 let size = match of {
-                    Some(Of::Rest(except)) => {
+                    Some(ChoiceArgument::Rest(except)) => {
                         match self.choose(&except.without, line)?.as_slice() {
-                            [Subject::Chosen(without)] => Self::left(except, without)?,
+                            [PlannedTarget::Chosen(without)] => Self::left(except, without)?,
                             _ => among.len(),
                         }
                     }
                     // These follow the pods, also to a machine with a fault.
-                    Some(Of::Pods(_) | Of::Command(_) | Of::Lease(_)) => 1,
-                    Some(Of::Workload(_)) | None => self.size(*part, among.len())?,
+                    Some(
+                        ChoiceArgument::Pods(_)
+                        | ChoiceArgument::Command(_)
+                        | ChoiceArgument::Lease(_),
+                    ) => 1,
+                    Some(ChoiceArgument::Workload(_)) | None => self.size(*part, among.len())?,
                 };
-                let choice = Choice {
+                let choice = PlannedChoice {
                     part: *part,
                     line,
                     name: name.clone(),
@@ -543,12 +566,12 @@ impl<'a> Walk<'a> {
                 choice
             }
         };
-        Ok(vec![Subject::Chosen(choice)])
+        Ok(vec![PlannedTarget::Chosen(choice)])
     }
 
     /// How many machines a part chooses out of so many. Fails if there are too few.
-    fn size(&self, part: Part, of: usize) -> Result<usize, Problem> {
-        if part == Part::VipHolder {
+    fn size(&self, part: ChoiceRule, of: usize) -> Result<usize, Problem> {
+        if part == ChoiceRule::VipHolder {
             self.has_virtual_address()?;
         }
         let what = part.among(self.topology.roles());
@@ -571,14 +594,14 @@ impl<'a> Walk<'a> {
     }
 
     /// A group without an earlier choice. It is the same in each step that writes it.
-    fn rest(&self, except: &Except) -> Result<Choice, Problem> {
+    fn rest(&self, except: &Except) -> Result<PlannedChoice, Problem> {
         let without = match &*except.without {
             Target::Chosen(name) => self.chosen(name.as_ref())?,
             _ => self.chosen(None)?,
         };
         let name = without.name.as_deref().unwrap_or("chosen");
-        Ok(Choice {
-            part: Part::Except,
+        Ok(PlannedChoice {
+            part: ChoiceRule::Except,
             line: without.line,
             name: Some(format!("{} except {name}", except.group)),
             among: except.machines.clone(),
@@ -587,7 +610,7 @@ impl<'a> Walk<'a> {
     }
 
     /// How many machines of a group a choice leaves. Fails if it is certain to leave none.
-    fn left(except: &Except, without: &Choice) -> Result<usize, Problem> {
+    fn left(except: &Except, without: &PlannedChoice) -> Result<usize, Problem> {
         let group = &except.machines;
         let shared = without.among.iter().filter(|it| group.contains(it)).count();
         if without.size == without.among.len() && shared == group.len() {
@@ -605,8 +628,8 @@ impl<'a> Walk<'a> {
     }
 
     /// The latest choice, or the one with this name.
-    fn chosen(&self, name: Option<&String>) -> Result<&Choice, Problem> {
-        let is_meant = |choice: &&Choice| name.is_none() || choice.name.as_ref() == name;
+    fn chosen(&self, name: Option<&String>) -> Result<&PlannedChoice, Problem> {
+        let is_meant = |choice: &&PlannedChoice| name.is_none() || choice.name.as_ref() == name;
         match (self.choices.iter().rfind(is_meant), name) {
             (Some(choice), _) => Ok(choice),
             (None, Some(name)) => invalid(
@@ -622,8 +645,8 @@ impl<'a> Walk<'a> {
 
     /// Fails if the chosen machines have none of these roles. `what` is the missing part, for the
     /// message.
-    fn has(&self, choice: &Choice, roles: &[Role], what: &str) -> Result<(), Problem> {
-        let Choice {
+    fn has(&self, choice: &PlannedChoice, roles: &[Role], what: &str) -> Result<(), Problem> {
+        let PlannedChoice {
             part, line, among, ..
         } = choice;
         if among.iter().any(|name| roles.contains(&self.role(name))) {
@@ -640,17 +663,21 @@ impl<'a> Walk<'a> {
 
     /// How many machines of a role these are: those that steps name, and those that steps choose.
     /// They may be the same ones.
-    fn count<'s>(&self, role: Role, subjects: impl Iterator<Item = &'s Subject>) -> (usize, usize) {
+    fn count<'s>(
+        &self,
+        role: Role,
+        subjects: impl Iterator<Item = &'s PlannedTarget>,
+    ) -> (usize, usize) {
         let mut named = 0;
         let mut chosen = 0;
         let mut seen = Vec::new();
         for subject in subjects {
             match subject {
                 _ if seen.contains(&subject) => {}
-                Subject::Machine(name) => {
+                PlannedTarget::Machine(name) => {
                     named += usize::from(self.role(name) == role);
                 }
-                Subject::Chosen(Choice { among, size, .. }) => {
+                PlannedTarget::Chosen(PlannedChoice { among, size, .. }) => {
                     let others = among.iter().filter(|name| self.role(name) != role);
                     chosen += size.saturating_sub(others.count());
                 }
@@ -668,7 +695,7 @@ impl<'a> Walk<'a> {
 
     /// Fails if etcd may lose its quorum when these members are wiped: without quorum, no member
     /// can join again.
-    fn keeps_quorum(&self, wiped: &[Subject]) -> Result<(), Problem> {
+    fn keeps_quorum(&self, wiped: &[PlannedTarget]) -> Result<(), Problem> {
         let lost = self
             .active
             .0
@@ -678,7 +705,7 @@ impl<'a> Walk<'a> {
         let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
         let count = named + chosen;
         let members = self.topology.members().count();
-        if count <= Part::Minority.size(members) {
+        if count <= ChoiceRule::Minority.size(members) {
             return Ok(());
         }
         invalid(
@@ -690,8 +717,8 @@ impl<'a> Walk<'a> {
     }
 
     /// Fails if the machine is not in the state that the step needs.
-    fn allows(&self, verb: &Verb, subject: &Subject) -> Result<(), Problem> {
-        if !matches!(verb, Verb::Start | Verb::Resume) {
+    fn allows(&self, verb: &FaultAction, subject: &PlannedTarget) -> Result<(), Problem> {
+        if !matches!(verb, FaultAction::Start | FaultAction::Resume) {
             self.is_running(subject)?;
         }
         let mut active = self.active.0.iter().filter(|(on, _)| on == subject);
@@ -721,7 +748,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Fails if a fault has switched off or paused the machine.
-    fn is_running(&self, subject: &Subject) -> Result<(), Problem> {
+    fn is_running(&self, subject: &PlannedTarget) -> Result<(), Problem> {
         let Some(fault) = self
             .active
             .0
@@ -730,7 +757,7 @@ impl<'a> Walk<'a> {
         else {
             return Ok(());
         };
-        let state = if fault.1 == Verb::Pause {
+        let state = if fault.1 == FaultAction::Pause {
             "paused"
         } else {
             "off"
@@ -743,7 +770,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Ends the faults on these machines. Some of them may have none.
-    fn restore(&mut self, subjects: &[Subject], only: Option<&str>) -> Result<(), Problem> {
+    fn restore(&mut self, subjects: &[PlannedTarget], only: Option<&str>) -> Result<(), Problem> {
         let faulty = self.active.0.iter().map(|(subject, _)| subject.clone());
         let faulty: Vec<_> = faulty.filter(|it| Self::includes(subjects, it)).collect();
         let faults = self.active.restored_by(&faulty, only);
@@ -753,7 +780,7 @@ impl<'a> Walk<'a> {
                 .map(|it| format!(" {}", quoted(it)))
                 .unwrap_or_default();
             let problem = format!("there is no fault{name} on {}", names.join(", "));
-            return invalid(problem, self.instead(&Verb::Restore, subjects));
+            return invalid(problem, self.instead(&FaultAction::Restore, subjects));
         }
         for (fault, on) in &faults {
             on.iter().try_for_each(|subject| self.end(fault, subject))?;
@@ -762,11 +789,11 @@ impl<'a> Walk<'a> {
     }
 
     /// Ends one fault, unless a boot has done so. Fails if another fault prevents that.
-    fn end(&mut self, fault: &Verb, subject: &Subject) -> Result<(), Problem> {
+    fn end(&mut self, fault: &FaultAction, subject: &PlannedTarget) -> Result<(), Problem> {
         if !self.active.has(subject, fault) {
             return Ok(());
         }
-        if let Some(inverse) = fault::inverse(fault).filter(|it| *it != Verb::Restore) {
+        if let Some(inverse) = fault::inverse(fault).filter(|it| *it != FaultAction::Restore) {
             self.allows(&inverse, subject)?;
             self.active.revert(subject, &inverse);
             return Ok(());
@@ -807,7 +834,7 @@ impl<'a> Walk<'a> {
 
     /// The advice for a step that has nothing to revert on these machines: the step that reverts
     /// their fault, or the same step on the machines that have such a fault.
-    fn instead(&self, verb: &Verb, subjects: &[Subject]) -> String {
+    fn instead(&self, verb: &FaultAction, subjects: &[PlannedTarget]) -> String {
         let here: Vec<_> = self
             .active
             .0
@@ -816,7 +843,7 @@ impl<'a> Walk<'a> {
             .collect();
         let fault = here.iter().find(|(_, verb)| verb.halts()).or(here.last());
         let elsewhere = self.active.0.iter().filter(|(_, fault)| {
-            *verb == Verb::Restore || fault::inverse(fault).as_ref() == Some(verb)
+            *verb == FaultAction::Restore || fault::inverse(fault).as_ref() == Some(verb)
         });
         match fault
             .map_or_else(|| elsewhere.collect(), |fault| vec![*fault])
@@ -838,17 +865,17 @@ impl<'a> Walk<'a> {
         let undo = |(subject, verb): &&PlannedFault| {
             let mut naming = String::new();
             let on: &str = match subject {
-                Subject::Machine(name) => name.as_str(),
-                Subject::Chosen(Choice {
+                PlannedTarget::Machine(name) => name.as_str(),
+                PlannedTarget::Chosen(PlannedChoice {
                     name: Some(name), ..
                 }) => name,
-                Subject::Chosen(choice) if self.choices.last() == Some(choice) => "chosen",
-                Subject::Chosen(Choice { part, line, .. }) => {
+                PlannedTarget::Chosen(choice) if self.choices.last() == Some(choice) => "chosen",
+                PlannedTarget::Chosen(PlannedChoice { part, line, .. }) => {
                     let part = match part {
-                        Part::WorkerOf => "worker-of NAME",
-                        Part::NodeOf => "node-of SELECTOR",
-                        Part::HolderOf => "holder-of LEASE",
-                        Part::Except => "GROUP except CHOICE",
+                        ChoiceRule::WorkerOf => "worker-of NAME",
+                        ChoiceRule::NodeOf => "node-of SELECTOR",
+                        ChoiceRule::HolderOf => "holder-of LEASE",
+                        ChoiceRule::Except => "GROUP except CHOICE",
                         _ => part.as_str(),
                     };
                     naming = format!(" (with `{part} as victim` on line {line})");

@@ -26,11 +26,11 @@ use quorate_machines::machine::capability::Capability;
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, Origin, OwnFault, Part, Target, Topology, Verb, Workload};
+use quorate_model::{App, ChoiceRule, FaultAction, Origin, OwnFault, Target, Topology, Workload};
 use quorate_observe::client::ClientSpec;
 use quorate_observe::probe::Subjects;
 use quorate_steps::check::{Always, Check, Invariant, Requirement};
-use quorate_steps::fault::{Fault, VerbExt};
+use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
 use quorate_syntax::{Node, Scope};
@@ -226,8 +226,8 @@ impl Scenario {
             matches!(
                 step.fault(),
                 Some(Fault {
-                    on: Target::Part {
-                        part: Part::DnsMaster,
+                    on: Target::NewChoice {
+                        part: ChoiceRule::DnsMaster,
                         ..
                     },
                     ..
@@ -339,8 +339,8 @@ impl Step {
         let is_next = |on: &Target| {
             matches!(
                 on,
-                Target::Part {
-                    part: Part::NextMaster,
+                Target::NewChoice {
+                    part: ChoiceRule::NextMaster,
                     ..
                 }
             )
@@ -352,7 +352,7 @@ impl Step {
     /// The fault of the user's that it injects.
     fn own_fault(&self) -> Option<OwnFault> {
         match &self.fault()?.verb {
-            Verb::Own(fault) => Some(fault.clone()),
+            FaultAction::Own(fault) => Some(fault.clone()),
             _ => None,
         }
     }

@@ -10,8 +10,8 @@ use quorate_steps::check::registry as check;
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{fault, procedure, upgrade};
 use quorate_syntax::{
-    Choice, Field, Node, Problems, Scope, Table, at_most, duration, finish, known_failure, list,
-    target,
+    Field, Node, Problems, Scope, Table, TableUnion, at_most, duration, finish, known_failure,
+    list, target,
 };
 use serde_json::{Value as Json, json};
 
@@ -49,13 +49,13 @@ static LAST: Table = Table {
     fields: &[RUN],
 };
 
-static STEPS: LazyLock<Choice> = LazyLock::new(|| {
+static STEPS: LazyLock<TableUnion> = LazyLock::new(|| {
     let own = OWN.iter().map(|key| Table {
         what: "a step",
         fields: std::slice::from_ref(key),
     });
     let faults = fault::KEYS.iter().map(|key| key.table());
-    Choice {
+    TableUnion {
         what: "a step",
         example: "- kill: master2",
         tables: own.chain(faults).collect(),
@@ -102,7 +102,7 @@ fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<St
         during,
         ..
     } = &procedure;
-    let is_part = matches!(on, Some(Target::Part { .. }));
+    let is_part = matches!(on, Some(Target::NewChoice { .. }));
     if is_part || repairs.is_some() || snapshot.is_some() || during.is_some() {
         let problem =
             "a step of `finally` cannot choose machines, act on faults or have a `snapshot`";

@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_cluster::topology::workload;
 use quorate_steps::check::registry as check;
 use quorate_steps::fault;
-use quorate_steps::fault::{Changes, VerbExt};
+use quorate_steps::fault::{Changes, FaultActionExt};
 use quorate_syntax::{duration, name, share, size, target};
 use serde_json::Value as Json;
 

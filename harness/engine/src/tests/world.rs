@@ -15,12 +15,13 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::{
-    App, Doubt, Judgement, MachineName, Obstacle, Peers, Replicated, Selector, Service, State, Verb,
+    App, Doubt, FaultAction, Judgement, MachineName, Obstacle, Peers, Replicated, Selector,
+    Service, State,
 };
 use quorate_observe::probe::locate::{Holder, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::active::ActiveFaults;
-use quorate_steps::fault::{Ended, VerbExt};
+use quorate_steps::fault::{Ended, FaultActionExt};
 use quorate_steps::procedure::Procedure;
 use serde_json::Value as Json;
 use tokio::time::sleep;
@@ -126,12 +127,12 @@ pub(super) struct Script<'a> {
     pub(super) begun: Cell<Option<f64>>,
     faults: RefCell<ActiveFaults<MachineName>>,
     /// When each fault was injected, and when each machine booted.
-    steps: RefCell<Vec<(MachineName, Verb, f64)>>,
+    steps: RefCell<Vec<(MachineName, FaultAction, f64)>>,
     /// The applications that have a client.
     apps: RefCell<BTreeSet<&'a App>>,
     rebooting: RefCell<Vec<MachineName>>,
     /// The fault that `restore` is ending.
-    restoring: RefCell<Option<Verb>>,
+    restoring: RefCell<Option<FaultAction>>,
     /// The machines that have been off or cut off.
     disconnected: RefCell<BTreeSet<MachineName>>,
     /// The exits of containers that the API has yet to report.
@@ -207,17 +208,17 @@ impl<'a> Script<'a> {
     }
 
     fn is_off(&self, machine: &MachineName) -> bool {
-        self.faults.borrow().on(machine).any(Verb::halts)
+        self.faults.borrow().on(machine).any(FaultAction::halts)
     }
 
     /// Whether a fault of one machine drops its packets to or from another.
     fn drops(&self, on: &MachineName, other: &MachineName) -> bool {
         self.faults.borrow().on(on).any(|fault| match fault {
-            Verb::Partition {
+            FaultAction::Partition {
                 from: Peers::Machines(peers),
                 ..
             } => peers.contains(other),
-            Verb::Isolate | Verb::ChangeAddress => on != other,
+            FaultAction::Isolate | FaultAction::ChangeAddress => on != other,
             _ => false,
         })
     }
@@ -236,9 +237,9 @@ impl<'a> Script<'a> {
     }
 
     /// A fault as real events have it: a partition names its peers.
-    fn resolved(&self, verb: &Verb, on: &[MachineName]) -> Verb {
+    fn resolved(&self, verb: &FaultAction, on: &[MachineName]) -> FaultAction {
         let mut verb = verb.clone();
-        if let Verb::Partition { from, .. } = &mut verb {
+        if let FaultAction::Partition { from, .. } = &mut verb {
             let machines = self.scenario.topology.machines.values();
             let peers =
                 machines.filter(|it| !on.contains(&it.name) && from.include(&it.name, it.role));
@@ -301,11 +302,11 @@ impl<'a> Script<'a> {
                 .faults
                 .borrow()
                 .on(machine)
-                .any(|fault| *fault == Verb::StopService { service })
+                .any(|fault| *fault == FaultAction::StopService { service })
     }
 
     /// When a step last did this to a machine.
-    fn last(&self, machine: &MachineName, is_meant: impl Fn(&Verb) -> bool) -> Option<f64> {
+    fn last(&self, machine: &MachineName, is_meant: impl Fn(&FaultAction) -> bool) -> Option<f64> {
         self.steps
             .borrow()
             .iter()
@@ -697,10 +698,10 @@ impl<'a> Script<'a> {
         let now = self.recorder.now();
         let each = self.scenario.topology.nodes().flat_map(|machine| {
             let name = &machine.name;
-            let stops = |verb: &Verb| {
+            let stops = |verb: &FaultAction| {
                 verb.halts()
                     || *verb
-                        == Verb::StopService {
+                        == FaultAction::StopService {
                             service: Service::Kubelet,
                         }
             };
@@ -848,8 +849,11 @@ impl<'a> Script<'a> {
     }
 }
 
-fn boots(verb: &Verb) -> bool {
-    matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash)
+fn boots(verb: &FaultAction) -> bool {
+    matches!(
+        verb,
+        FaultAction::Start | FaultAction::Reboot | FaultAction::Crash
+    )
 }
 
 fn script_error() -> Doubt {
@@ -879,7 +883,7 @@ impl World for Script<'_> {
         Ok(())
     }
 
-    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
+    async fn inject(&self, step: usize, verb: &FaultAction, on: &[MachineName]) -> Result<()> {
         let begun = self.recorder.wall();
         // Steps end between two ticks of the observers.
         sleep(Duration::from_millis(10)).await;
@@ -903,7 +907,7 @@ impl World for Script<'_> {
             }
             let was_off = self.is_off(name);
             let reverted = match (verb, self.restoring.borrow().clone()) {
-                (Verb::Restore, Some(fault)) => {
+                (FaultAction::Restore, Some(fault)) => {
                     self.faults.borrow_mut().remove(name, &fault);
                     vec![fault]
                 }
@@ -947,7 +951,7 @@ impl World for Script<'_> {
         step: usize,
         on: &[MachineName],
         only: Option<&str>,
-        spared: &[Verb],
+        spared: &[FaultAction],
     ) -> Result<()> {
         let mut faults = self.faults.borrow().restored_by(on, only);
         faults.retain(|(fault, _)| !spared.contains(fault));

@@ -46,7 +46,7 @@ pub use self::node::Form;
 use self::programs::Needed;
 pub use self::release::Programs;
 pub use self::source::SoftwareSource;
-use self::source::{Miss, obtain, obtain_if_available};
+use self::source::{RememberedMiss, obtain, obtain_if_available};
 pub use self::upgrade::Upgrade;
 
 /// The default sources for a certain version of Kubernetes.
@@ -95,7 +95,7 @@ impl SoftwareRequest {
             .candidates(self.version.as_ref(), self.upgrade.is_some())
         {
             let wanted = Some(version.clone());
-            let miss = Miss::of(&wanted, &version, context);
+            let miss = RememberedMiss::of(&wanted, &version, context);
             let found =
                 obtain_if_available(&wanted, &miss, sources, KUBERNETES_SOURCES, context).await?;
             if found.is_some() {

@@ -13,7 +13,7 @@ use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::release::{Programs, Remote};
 use super::source::{
-    Component, Miss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
+    Component, RememberedMiss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
     upstream_url, user_folder,
 };
 use super::{cache, conda, download, or_default, parse_version};
@@ -377,8 +377,8 @@ impl Project {
 }
 
 impl Needed {
-    fn miss(&self, context: &Context) -> Miss {
-        Miss::of(self, &self.preferred, context)
+    fn miss(&self, context: &Context) -> RememberedMiss {
+        RememberedMiss::of(self, &self.preferred, context)
     }
 
     /// Gets a program that Debian lacks. The source `debian` stands for machines without it.

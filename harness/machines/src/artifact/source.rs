@@ -156,12 +156,12 @@ pub(super) async fn try_all<C: Component>(
 
 /// Remembers that the default sources did not have something that a cluster can do without. Without
 /// a network, asking them again would delay every run.
-pub(super) struct Miss {
+pub(super) struct RememberedMiss {
     /// Its age shows when that was.
     file: PathBuf,
 }
 
-impl Miss {
+impl RememberedMiss {
     const RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
 
     pub(super) fn of(
@@ -190,7 +190,7 @@ impl Miss {
 /// ones.
 pub(super) async fn obtain_if_available<C: Component>(
     component: &C,
-    miss: &Miss,
+    miss: &RememberedMiss,
     chosen: &[SoftwareSource],
     default: &[SoftwareSource],
     context: &Context,

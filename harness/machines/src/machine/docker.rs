@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::capability::Capability;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Link, MachineState, Power, Switch, Together};
+use super::power::{Link, MachineState, Power, PowerCutBarrier, Switch};
 use super::provider::{Objects, Provider};
 use super::site::Site;
 use super::vagrant::Vagrant;
@@ -166,7 +166,7 @@ impl Provider for Docker {
         &self,
         id: &str,
         network: Ipv4Net,
-        together: Together,
+        together: PowerCutBarrier,
     ) -> Result<Option<String>, MachineError> {
         power_cut::cut(id, network, together).await.map(Some)
     }

@@ -40,7 +40,7 @@ use capability::Capability;
 use clock::Clock;
 use finding::Finding;
 use jiff::Timestamp;
-use power::{Link, MachineState, Power, Switch, Together};
+use power::{Link, MachineState, Power, PowerCutBarrier, Switch};
 use provider::Provider;
 use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
@@ -484,7 +484,7 @@ impl Fleet {
     pub async fn kill(
         &self,
         name: &MachineName,
-        together: Together,
+        together: PowerCutBarrier,
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError> {
         let (power, id) = self.switch(name)?;

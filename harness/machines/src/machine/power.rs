@@ -36,9 +36,9 @@ pub trait Power: std::fmt::Debug + Send + Sync {
 
 /// Lets machines lose their power at the same moment. Each machine gets a clone.
 #[derive(Debug, Clone)]
-pub struct Together(TaskTrackerToken);
+pub struct PowerCutBarrier(TaskTrackerToken);
 
-impl Default for Together {
+impl Default for PowerCutBarrier {
     fn default() -> Self {
         let all = TaskTracker::new();
         all.close();
@@ -46,7 +46,7 @@ impl Default for Together {
     }
 }
 
-impl Together {
+impl PowerCutBarrier {
     /// Waits until all other clones are ready too, or were dropped.
     pub async fn ready(self) {
         let all = self.0.task_tracker().clone();
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_machine_waits_until_the_others_are_ready_or_have_given_up() {
-        let first = Together::default();
+        let first = PowerCutBarrier::default();
         let second = first.clone();
         let third = first.clone();
         let mut first = Box::pin(first.ready());

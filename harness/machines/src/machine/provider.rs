@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::MachineError;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Power, Switch, Together};
+use super::power::{Power, PowerCutBarrier, Switch};
 use super::site::Site;
 use super::vagrant::Vagrant;
 use crate::artifact::Form;
@@ -77,7 +77,7 @@ pub trait Provider: Power {
         &self,
         id: &str,
         _network: Ipv4Net,
-        together: Together,
+        together: PowerCutBarrier,
     ) -> Result<Option<String>, MachineError> {
         together.ready().await;
         self.switch(id, Switch::Off).await?;

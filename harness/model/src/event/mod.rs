@@ -19,7 +19,7 @@ use serde_json::Value as Json;
 use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
-use crate::{Adaptation, Doubt, Judgement, MachineName, Part, Service, State, Verb};
+use crate::{Adaptation, ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Service, State};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
@@ -621,10 +621,10 @@ pub enum EventKind {
         machine: String,
         /// The step's verb and its parameters.
         #[serde(flatten)]
-        verb: Verb,
+        verb: FaultAction,
         /// The faults that it reverted.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        reverted: Vec<Verb>,
+        reverted: Vec<FaultAction>,
         /// The host's clock just before.
         begun: Timestamp,
         /// The output that proves it.
@@ -660,7 +660,7 @@ pub enum EventKind {
         /// The scenario's step.
         step: usize,
         /// How they were chosen.
-        part: Part,
+        part: ChoiceRule,
         /// The name of the choice.
         #[serde(skip_serializing_if = "Option::is_none")]
         name: Option<String>,

@@ -6,13 +6,13 @@ use jiff::Timestamp;
 
 use super::{History, Periods};
 use crate::event::{Event, EventKind};
-use crate::{Machine, State, Topology, Verb};
+use crate::{FaultAction, Machine, State, Topology};
 
 /// A fault that a step injected. Times are in seconds since the start of the run.
 #[derive(Debug, Clone)]
 pub struct ActiveFault {
     /// The fault. This can also be a revert that found no active fault.
-    pub verb: Verb,
+    pub verb: FaultAction,
     /// The machine that it acts on.
     pub machine: String,
     /// The pods that it acts on, if it spares the rest of the machine.
@@ -40,8 +40,8 @@ impl ActiveFault {
     /// Whether it is on one machine, and keeps that from connecting to another one.
     fn separates(&self, one: &Machine, other: &Machine) -> bool {
         let drops_packets = match &self.verb {
-            Verb::Isolate | Verb::ChangeAddress => true,
-            Verb::Partition { from, .. } => from.include(&other.name, other.role),
+            FaultAction::Isolate | FaultAction::ChangeAddress => true,
+            FaultAction::Partition { from, .. } => from.include(&other.name, other.role),
             _ => false,
         };
         drops_packets && self.machine == one.name.as_str() && one.name != other.name
@@ -84,7 +84,7 @@ impl History {
     pub fn lost(&self, machine: &str) -> Periods {
         let unplugged = self
             .injected()
-            .filter(|it| it.machine == machine && it.verb == Verb::Isolate);
+            .filter(|it| it.machine == machine && it.verb == FaultAction::Isolate);
         unplugged
             .map(ActiveFault::period)
             .chain(self.off(machine).iter())
@@ -130,7 +130,12 @@ impl History {
     pub fn faulty(&self, machine: &str, topology: &Topology) -> Periods {
         self.injected()
             .filter(|it| it.machine == machine)
-            .filter(|it| !matches!(it.verb, Verb::Partition { .. } | Verb::InPods { .. }))
+            .filter(|it| {
+                !matches!(
+                    it.verb,
+                    FaultAction::Partition { .. } | FaultAction::InPods { .. }
+                )
+            })
             .map(ActiveFault::period)
             .chain(self.cut_off(machine, topology).iter())
             .collect()

@@ -30,7 +30,7 @@ use crate::event::{
     Test, WritesAudit,
 };
 use crate::snapshot::Snapshot;
-use crate::{App, Doubt, Judgement, Part, Peers, State, Verb};
+use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, Peers, State};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -111,7 +111,7 @@ pub struct History {
     /// The latest fault.
     pub last_fault: Option<LastFault>,
     /// All choices of machines, oldest first.
-    pub choices: Vec<Choice>,
+    pub choices: Vec<ChosenMachines>,
     /// The machines of choices that have a name.
     pub named_choices: BTreeMap<String, Vec<String>>,
     /// The state of each watch, by the kind of object that it watches.
@@ -206,13 +206,13 @@ pub struct NodeStatus {
 
 /// Machines that a step has chosen.
 #[derive(Debug, Clone)]
-pub struct Choice {
+pub struct ChosenMachines {
     /// The index of the step.
     pub step: usize,
     /// The name by which later steps refer to it.
     pub name: Option<String>,
     /// How it has chosen them.
-    pub part: Part,
+    pub part: ChoiceRule,
     /// Their names.
     pub machines: Vec<String>,
 }
@@ -258,7 +258,7 @@ pub struct LastFault {
     /// The step that injected it.
     pub step: Option<usize>,
     /// What the step did.
-    pub verb: Verb,
+    pub verb: FaultAction,
     /// When it began, by the host's clock.
     pub begun: Timestamp,
     /// Who held the lease of each control plane component when it began.
@@ -450,7 +450,7 @@ impl History {
                 name,
                 ..
             } => {
-                self.choices.push(Choice {
+                self.choices.push(ChosenMachines {
                     step: *step,
                     name: name.clone(),
                     part: *part,
@@ -624,7 +624,7 @@ impl History {
     /// Converts the time of a renewal to the host's clock.
     fn lease(&mut self, event: &Event, node: &str, renewed: Timestamp) {
         let skew = |fault: &ActiveFault| {
-            if let Verb::SkewClock { by } = fault.verb {
+            if let FaultAction::SkewClock { by } = fault.verb {
                 Some(by)
             } else {
                 None
@@ -656,10 +656,10 @@ impl History {
         };
         let before = self.disturbed.get(machine).and_then(|before| before.booted);
         let booted = match verb {
-            Verb::Start | Verb::Crash => Some(*begun),
+            FaultAction::Start | FaultAction::Crash => Some(*begun),
             // Start times of pods are in whole seconds. A pod that started just before the reboot
             // must not count as restarted.
-            Verb::Reboot => begun.checked_add(SHUTDOWN).ok(),
+            FaultAction::Reboot => begun.checked_add(SHUTDOWN).ok(),
             _ => before,
         };
         let wall = if verb.reverts() { *begun } else { event.wall };
@@ -667,7 +667,7 @@ impl History {
             .insert(machine.clone(), Disturbance { wall, booted });
         // A partition acts on both of its sides.
         for verb in reverted.iter().chain([verb]) {
-            if let Verb::Partition {
+            if let FaultAction::Partition {
                 from: Peers::Machines(peers),
                 ..
             } = verb

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use super::History;
-use crate::Verb;
+use crate::FaultAction;
 use crate::event::{Pod, Ready};
 use crate::machine::State;
 
@@ -46,7 +46,7 @@ impl History {
     /// The same for the pod with this name, which a fault may have paused alone.
     pub fn pod_liveness(&self, pod: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
         let is_paused = self.active_faults(machine).any(|it| {
-            matches!(&it.verb, Verb::InPods { fault, .. } if **fault == Verb::Pause)
+            matches!(&it.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
 && it.pods.iter().any(|hit| hit == pod)
 // kubelet restarts a container whose liveness probe fails.
 && started.is_none_or(|started| started <= it.confirmed_wall)

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::writer::{Unread, Write, Writer};
+use super::writer::{ReadFailure, Write, Writer};
 use super::{Endpoint, reader};
 use crate::probe::chain;
 
@@ -107,8 +107,8 @@ impl Application {
             let numbers = loop {
                 match writer.read().await {
                     Ok(numbers) => break numbers,
-                    Err(Unread::Crashed(why)) => return Err(why),
-                    Err(Unread::Doubt(doubt)) => span.progress(doubt.reason),
+                    Err(ReadFailure::Crashed(why)) => return Err(why),
+                    Err(ReadFailure::Doubt(doubt)) => span.progress(doubt.reason),
                 }
                 sleep(PAUSE).await;
             };
@@ -208,8 +208,8 @@ impl Application {
 
     async fn read(&self, writer: &Writer) -> Result<Vec<u64>, Doubt> {
         writer.read().await.map_err(|unread| match unread {
-            Unread::Doubt(doubt) => doubt,
-            Unread::Crashed(why) => {
+            ReadFailure::Doubt(doubt) => doubt,
+            ReadFailure::Crashed(why) => {
                 self.crash.send_replace(Some(why.clone()));
                 Doubt::new(Obstacle::Quorate, why)
             }

@@ -142,7 +142,7 @@ impl fmt::Debug for Factory {
 
 /// Why a client gave no answer. This says nothing about the application.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Stop {
+enum ClientLoss {
     /// It has ended by itself, or does not follow the protocol.
     Crashed(String),
     /// Its pod or its node is gone.
@@ -152,18 +152,18 @@ enum Stop {
 /// A [`Client`] of any type, or a program.
 #[async_trait]
 trait AnyClient: Send {
-    async fn write(&mut self, number: u64) -> Result<Outcome, Stop>;
-    async fn read(&mut self) -> Result<Result<Vec<u64>, ReadError>, Stop>;
+    async fn write(&mut self, number: u64) -> Result<Outcome, ClientLoss>;
+    async fn read(&mut self) -> Result<Result<Vec<u64>, ReadError>, ClientLoss>;
     async fn clean_up(&mut self) -> Result<(), ReadError>;
 }
 
 #[async_trait]
 impl<C: Client> AnyClient for C {
-    async fn write(&mut self, number: u64) -> Result<Outcome, Stop> {
+    async fn write(&mut self, number: u64) -> Result<Outcome, ClientLoss> {
         unless_panic(Client::write(self, number)).await
     }
 
-    async fn read(&mut self) -> Result<Result<Vec<u64>, ReadError>, Stop> {
+    async fn read(&mut self) -> Result<Result<Vec<u64>, ReadError>, ClientLoss> {
         unless_panic(Client::read(self)).await
     }
 
@@ -173,7 +173,7 @@ impl<C: Client> AnyClient for C {
     }
 }
 
-async fn unless_panic<T>(call: impl Future<Output = T>) -> Result<T, Stop> {
+async fn unless_panic<T>(call: impl Future<Output = T>) -> Result<T, ClientLoss> {
     let ended = AssertUnwindSafe(call).catch_unwind().await;
-    ended.map_err(|_| Stop::Crashed("it has panicked".to_owned()))
+    ended.map_err(|_| ClientLoss::Crashed("it has panicked".to_owned()))
 }

@@ -14,7 +14,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{AnyClient, Endpoint, Factory, Outcome, ReadError, Stop};
+use super::{AnyClient, ClientLoss, Endpoint, Factory, Outcome, ReadError};
 
 /// How a program in a pod ends if something else has ended it: by SIGKILL, by SIGTERM, or because
 /// ssh or the pod is gone.
@@ -92,17 +92,19 @@ impl Program {
         }
     }
 
-    fn running(&mut self) -> Result<&mut Running, Stop> {
-        self.running.as_mut().map_err(|why| Stop::Gone(why.clone()))
+    fn running(&mut self) -> Result<&mut Running, ClientLoss> {
+        self.running
+            .as_mut()
+            .map_err(|why| ClientLoss::Gone(why.clone()))
     }
 
-    async fn send(&mut self, line: &str) -> Result<(), Stop> {
+    async fn send(&mut self, line: &str) -> Result<(), ClientLoss> {
         let lines = &mut self.running()?.lines;
         // It would be taken for the answer to this request.
         if let Some(Ok(spare @ [_, ..])) = lines.fill_buf().now_or_never() {
             let spare = String::from_utf8_lossy(spare);
             let spare = spare.trim();
-            return Err(Stop::Crashed(format!(
+            return Err(ClientLoss::Crashed(format!(
                 "it has printed `{spare:.80}` without being asked"
             )));
         }
@@ -112,7 +114,7 @@ impl Program {
     }
 
     /// The next line of its answer. Before that, it may ask where to connect for other servers.
-    async fn receive(&mut self) -> Result<String, Stop> {
+    async fn receive(&mut self) -> Result<String, ClientLoss> {
         loop {
             let line = self.next_line().await?;
             let Some(address) = line.strip_prefix("connect ") else {
@@ -120,20 +122,20 @@ impl Program {
             };
             let parts = address.split_once(' ');
             let Some((host, Ok(port))) = parts.map(|(host, port)| (host, port.parse())) else {
-                return Err(Stop::Crashed(format!(
+                return Err(ClientLoss::Crashed(format!(
                     "it has printed `{line:.80}` instead of `connect HOST PORT`"
                 )));
             };
             let other = self
                 .endpoint
                 .other(host, port)
-                .map_err(|error| Stop::Gone(error.to_string()))?;
+                .map_err(|error| ClientLoss::Gone(error.to_string()))?;
             self.send(&format!("{} {}\n", other.host, other.port))
                 .await?;
         }
     }
 
-    async fn next_line(&mut self) -> Result<String, Stop> {
+    async fn next_line(&mut self) -> Result<String, ClientLoss> {
         let excused = self.excused;
         let running = self.running()?;
         let mut line = Vec::new();
@@ -149,10 +151,10 @@ impl Program {
             ended = &mut running.ended => ended,
         };
         Err(match ended {
-            Ok(Ok(_)) => Stop::Crashed("it has ended before its input did".to_owned()),
-            Ok(Err(error)) if has_status(&error, excused) => Stop::Gone(error.to_string()),
-            Ok(Err(error)) => Stop::Crashed(error.to_string()),
-            Err(panic) => Stop::Crashed(panic.to_string()),
+            Ok(Ok(_)) => ClientLoss::Crashed("it has ended before its input did".to_owned()),
+            Ok(Err(error)) if has_status(&error, excused) => ClientLoss::Gone(error.to_string()),
+            Ok(Err(error)) => ClientLoss::Crashed(error.to_string()),
+            Err(panic) => ClientLoss::Crashed(panic.to_string()),
         })
     }
 }
@@ -166,13 +168,13 @@ fn has_status(error: &ProcessError, codes: &[i32]) -> bool {
 
 #[async_trait]
 impl AnyClient for Program {
-    async fn write(&mut self, number: u64) -> Result<Outcome, Stop> {
+    async fn write(&mut self, number: u64) -> Result<Outcome, ClientLoss> {
         self.send(&format!("write {number}\n")).await?;
         let line = self.receive().await?;
         outcome(&line).ok_or_else(|| unexpected(&line, "write", "`ok`, `refused` or `unknown`"))
     }
 
-    async fn read(&mut self) -> Result<Result<Vec<u64>, ReadError>, Stop> {
+    async fn read(&mut self) -> Result<Result<Vec<u64>, ReadError>, ClientLoss> {
         self.send("read\n").await?;
         let mut numbers = Vec::new();
         loop {
@@ -211,8 +213,8 @@ fn outcome(line: &str) -> Option<Outcome> {
     }
 }
 
-fn unexpected(line: &str, request: &str, expected: &str) -> Stop {
-    Stop::Crashed(format!(
+fn unexpected(line: &str, request: &str, expected: &str) -> ClientLoss {
+    ClientLoss::Crashed(format!(
         "it has answered `{request}` with `{line:.80}`, instead of {expected}. \
          Print one line for an error, and everything else to standard error"
     ))

@@ -7,7 +7,7 @@ use quorate_model::event::{EventKind, StaleRead, WriteOutcome};
 use quorate_model::{App, Obstacle};
 use tokio::time::sleep;
 
-use super::writer::{BACK_OFF, Unread, Writer};
+use super::writer::{BACK_OFF, ReadFailure, Writer};
 
 /// Lets a client read what the `writers` write. Returns only if it crashes.
 pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infallible, String> {
@@ -26,8 +26,8 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
         }
         let doubt = match read {
             Ok(_) => None,
-            Err(Unread::Doubt(doubt)) => Some(doubt),
-            Err(Unread::Crashed(why)) => return Err(why),
+            Err(ReadFailure::Doubt(doubt)) => Some(doubt),
+            Err(ReadFailure::Crashed(why)) => return Err(why),
         };
         recorder.record(match doubt {
             Some(doubt) if doubt.obstacle == Obstacle::Quorate => EventKind::Unsent {

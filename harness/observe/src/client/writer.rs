@@ -18,7 +18,7 @@ use quorate_model::text::format_duration;
 use quorate_model::{App, Doubt, MachineName, Obstacle};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use super::{AnyClient, ClientSpec, Endpoint, Factory, Outcome, Stop};
+use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};
 use crate::probe::chain;
 
 /// Acknowledged writes that follow an event within this many seconds get none.
@@ -55,7 +55,7 @@ pub struct Writer {
 }
 
 /// Why a client could not read.
-pub(super) enum Unread {
+pub(super) enum ReadFailure {
     Crashed(String),
     Doubt(Doubt),
 }
@@ -182,8 +182,8 @@ impl Writer {
                 let has_failed = !matches!(outcome, Outcome::Acknowledged { .. });
                 Ok((outcome, unreached.filter(|_| has_failed)))
             }
-            Some(Err(Stop::Gone(why))) => Ok((Outcome::Unknown(why.clone()), Some(why))),
-            Some(Err(Stop::Crashed(why))) => match unreached {
+            Some(Err(ClientLoss::Gone(why))) => Ok((Outcome::Unknown(why.clone()), Some(why))),
+            Some(Err(ClientLoss::Crashed(why))) => match unreached {
                 // The fault that has taken down its node would have taken it down too.
                 Some(unreached) => Ok((Outcome::Unknown(why), Some(unreached))),
                 None => Err(self.crash(&why)),
@@ -193,7 +193,7 @@ impl Writer {
     }
 
     /// Reads all numbers over a new connection, and sorts them.
-    pub(super) async fn read(&self) -> Result<Vec<u64>, Unread> {
+    pub(super) async fn read(&self) -> Result<Vec<u64>, ReadFailure> {
         let limit = self.timeout.max(READ_TIMEOUT * slowness());
         self.read_with(&mut *self.new_client(), limit).await
     }
@@ -203,19 +203,21 @@ impl Writer {
         &self,
         client: &mut dyn AnyClient,
         limit: Duration,
-    ) -> Result<Vec<u64>, Unread> {
+    ) -> Result<Vec<u64>, ReadFailure> {
         let (obstacle, why) = match self.call(limit, client.read()).await {
             (Some(Ok(Ok(mut numbers))), _) => {
                 numbers.sort_unstable();
                 return Ok(numbers);
             }
-            (_, Some(why)) | (Some(Err(Stop::Gone(why))), _) => (Obstacle::Quorate, why),
-            (Some(Err(Stop::Crashed(why))), _) => return Err(Unread::Crashed(self.crash(&why))),
+            (_, Some(why)) | (Some(Err(ClientLoss::Gone(why))), _) => (Obstacle::Quorate, why),
+            (Some(Err(ClientLoss::Crashed(why))), _) => {
+                return Err(ReadFailure::Crashed(self.crash(&why)));
+            }
             (Some(Ok(Err(error))), _) => (Obstacle::Cluster, chain(&*error)),
             (None, _) => (Obstacle::Cluster, too_late(limit)),
         };
         let reason = format!("{} cannot read: {}", self.name(), self.hide_password(&why));
-        Err(Unread::Doubt(Doubt::new(obstacle, reason)))
+        Err(ReadFailure::Doubt(Doubt::new(obstacle, reason)))
     }
 
     /// Awaits a call of a client within a time limit. Also returns the problem that its tunnel has

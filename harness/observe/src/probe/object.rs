@@ -20,7 +20,7 @@ pub struct Kind {
 
 /// Which objects of a kind are meant.
 #[derive(Debug, Clone)]
-pub enum Which {
+pub enum ObjectSelector {
     /// The one with this name.
     Named(String),
     /// Those that a label selector matches.
@@ -113,7 +113,7 @@ impl Kind {
         &self,
         client: &Client,
         namespace: &str,
-        which: &Which,
+        which: &ObjectSelector,
     ) -> Result<Vec<DynamicObject>, Doubt> {
         let api: Api<DynamicObject> = if self.is_namespaced {
             Api::namespaced_with(client.clone(), namespace, &self.resource)
@@ -121,8 +121,8 @@ impl Kind {
             Api::all_with(client.clone(), &self.resource)
         };
         Ok(match which {
-            Which::Named(name) => Vec::from_iter(ask(api.get_opt(name)).await?),
-            Which::Labeled(labels) => {
+            ObjectSelector::Named(name) => Vec::from_iter(ask(api.get_opt(name)).await?),
+            ObjectSelector::Labeled(labels) => {
                 ask(api.list(&ListParams::default().labels(labels)))
                     .await?
                     .items

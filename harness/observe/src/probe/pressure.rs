@@ -7,13 +7,13 @@ use quorate_model::event::{EventKind, PRESSURE_INTERVAL};
 use super::ObserverContext;
 
 /// For how long some task has waited since the host booted.
-struct Waited {
+struct StallTimes {
     at: Instant,
     cpu: Duration,
     io: Duration,
 }
 
-impl Waited {
+impl StallTimes {
     fn now() -> Option<Self> {
         Some(Self {
             at: Instant::now(),
@@ -40,7 +40,7 @@ impl Waited {
 /// Records the pressure until cancelled.
 pub(super) async fn record(context: ObserverContext) {
     let mut before = None;
-    while let Some(now) = Waited::now() {
+    while let Some(now) = StallTimes::now() {
         if let Some(before) = &before {
             context.recorder.record(now.pressure_since(before));
         }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
 use super::figure;
-pub use super::figure::{Allow, BaselineEntry, Worse};
+pub use super::figure::{Allow, BaselineEntry, WorseDirection};
 use crate::report::Summary;
 
 /// Version of the format. Increase it if older readers would misread the file.
@@ -238,11 +238,11 @@ mod tests {
             percent: 99.0,
             at_least: 9.0,
         };
-        old.figures[0].worse = Worse::Lower;
+        old.figures[0].worse = WorseDirection::Lower;
         let new = testing::baseline(&[1.0, 2.0], 2).with_bounds_of(&old);
         assert_eq!(
             (new.figures[0].allow, new.figures[0].worse),
-            (old.figures[0].allow, Worse::Lower)
+            (old.figures[0].allow, WorseDirection::Lower)
         );
         assert_eq!(new.figures[0].samples.0, [Some(1.0), Some(2.0)]);
     }

@@ -20,7 +20,7 @@ pub struct BaselineEntry {
     /// Unit of the samples.
     pub unit: Unit,
     /// The direction in which it gets worse.
-    pub worse: Worse,
+    pub worse: WorseDirection,
     /// How much worse it may get.
     pub allow: Allow,
     /// The value in each run; `null` if a run has none.
@@ -31,7 +31,7 @@ pub struct BaselineEntry {
 /// The direction in which a figure gets worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Worse {
+pub enum WorseDirection {
     /// Higher is worse.
     Higher,
     /// Lower is worse.
@@ -61,7 +61,7 @@ impl Allow {
 #[derive(Clone, Copy)]
 struct Rule {
     unit: Unit,
-    worse: Worse,
+    worse: WorseDirection,
     allow: Allow,
 }
 
@@ -69,7 +69,7 @@ impl Rule {
     const fn higher_is_worse(unit: Unit, percent: f64, at_least: f64) -> Self {
         Self {
             unit,
-            worse: Worse::Higher,
+            worse: WorseDirection::Higher,
             allow: Allow { percent, at_least },
         }
     }
@@ -90,7 +90,7 @@ impl Rule {
             // A node that becomes NotReady sooner is not better: shorter network problems would
             // then make it NotReady, too.
             Name::FaultToNotReady => Self {
-                worse: Worse::Either,
+                worse: WorseDirection::Either,
                 ..seconds(20.0, 3.0)
             },
             Name::HealToReady | Name::AllWellAgain => seconds(25.0, 3.0),

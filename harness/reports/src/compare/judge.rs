@@ -3,7 +3,7 @@
 use quorate_model::comparison::{Comparison, Conclusion, FigureResult, Side, Spread};
 use quorate_model::problem::Problem;
 
-use super::baseline::{Baseline, BaselineEntry, Worse};
+use super::baseline::{Baseline, BaselineEntry, WorseDirection};
 use super::permutation::{lowest_p_value, p_values};
 
 /// Highest accepted probability that a comparison reports a change where there is none.
@@ -122,11 +122,11 @@ pub(crate) fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
     after.iter().flat_map(each).collect()
 }
 
-fn judge(worse: Worse, change: f64, allowed: f64, significant: bool) -> Conclusion {
+fn judge(worse: WorseDirection, change: f64, allowed: f64, significant: bool) -> Conclusion {
     let worse = match worse {
-        Worse::Higher => change,
-        Worse::Lower => -change,
-        Worse::Either => change.abs(),
+        WorseDirection::Higher => change,
+        WorseDirection::Lower => -change,
+        WorseDirection::Either => change.abs(),
     };
     match (significant, worse > allowed) {
         (true, true) => Conclusion::Regressed,

@@ -179,7 +179,7 @@ mod tests {
     use quorate_model::comparison::Unit;
 
     use super::*;
-    use crate::compare::baseline::{Allow, Worse};
+    use crate::compare::baseline::{Allow, WorseDirection};
 
     fn column(values: &[f64]) -> Vec<Option<f64>> {
         values.iter().copied().map(Some).collect()
@@ -192,7 +192,7 @@ mod tests {
     ) -> Vec<f64> {
         let figures = columns.into_iter().enumerate().map(|(column, samples)| {
             let unit = Unit::Seconds;
-            let worse = Worse::Higher;
+            let worse = WorseDirection::Higher;
             let allow = Allow {
                 percent: 5.0,
                 at_least: 0.1,

@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_saphyr::FlowSeq;
 
-use super::baseline::{Allow, Baseline, BaselineEntry, FORMAT, Worse};
+use super::baseline::{Allow, Baseline, BaselineEntry, FORMAT, WorseDirection};
 
 /// Runs with these times for `bring-up`. `series` is a prefix for their ids.
 pub(super) fn baseline(bring_ups: &[f64], series: usize) -> Baseline {
@@ -27,7 +27,7 @@ pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], series: usize) -> Baselin
             (*id).to_owned(),
             BaselineEntry {
                 unit: Unit::Seconds,
-                worse: Worse::Higher,
+                worse: WorseDirection::Higher,
                 allow,
                 samples,
             },

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use quorate_model::event::{Crash, Event, EventKind, Verdict};
 
-use super::span::Fault;
+use super::span::FaultSummary;
 use super::summary::Summary;
 
 /// How many crashes are shown besides the cause.
@@ -54,19 +54,19 @@ pub(super) struct Crashed<'a> {
 
 impl Crashed<'_> {
     /// Whether the fault was active while the container ran.
-    fn ran_during(&self, fault: &Fault) -> bool {
+    fn ran_during(&self, fault: &FaultSummary) -> bool {
         fault.begun <= self.ended + SLACK && fault.over.is_none_or(|over| over > self.started)
     }
 
     /// Whether the container ran when the fault hit its machine.
-    fn was_hit_by(&self, fault: &Fault) -> bool {
+    fn was_hit_by(&self, fault: &FaultSummary) -> bool {
         fault.machine == self.crash.machine
             && (self.started..=self.ended + SLACK).contains(&fault.begun)
     }
 
     /// Whether the fault may be why the container crashed. Only etcd and kubelet keep running
     /// whatever happens to other machines.
-    fn is_explained_by(&self, fault: &Fault) -> bool {
+    fn is_explained_by(&self, fault: &FaultSummary) -> bool {
         self.ran_during(fault)
             && (fault.machine == self.crash.machine || !self.needs_no_other_machine())
     }
@@ -192,7 +192,7 @@ impl<'a> Symptom<'a> {
     }
 
     /// The faults that were injected before the failure was noticed.
-    fn injected(&self) -> impl DoubleEndedIterator<Item = &'a Fault> {
+    fn injected(&self) -> impl DoubleEndedIterator<Item = &'a FaultSummary> {
         self.summary
             .faults
             .iter()
@@ -200,13 +200,13 @@ impl<'a> Symptom<'a> {
     }
 
     /// The faults that were injected before the failure began.
-    fn suspects(&self) -> impl DoubleEndedIterator<Item = &'a Fault> {
+    fn suspects(&self) -> impl DoubleEndedIterator<Item = &'a FaultSummary> {
         self.injected()
             .filter(|fault| self.begun.is_none_or(|begun| fault.begun <= begun + SLACK))
     }
 
     /// The faults that were active when the failure was noticed.
-    pub(super) fn active(&self) -> Vec<&'a Fault> {
+    pub(super) fn active(&self) -> Vec<&'a FaultSummary> {
         self.suspects()
             .filter(|fault| fault.over.is_none_or(|over| over > self.at))
             .collect()
@@ -223,12 +223,12 @@ impl<'a> Symptom<'a> {
     /// about its machine.
     fn ended_fault(&self) -> Option<String> {
         let onset = self.begun.or_else(|| self.api_down_since());
-        let began_with = |fault: &&Fault| {
+        let began_with = |fault: &&FaultSummary| {
             onset.is_some_and(|onset| {
                 (fault.begun - SLACK..=fault.over.unwrap_or(self.at) + ONSET).contains(&onset)
             })
         };
-        let is_about = |fault: &&Fault| {
+        let is_about = |fault: &&FaultSummary| {
             self.begun.is_none()
                 && self.machines.contains(fault.machine.as_str())
                 && !self.was_changed_after(fault)
@@ -259,7 +259,7 @@ impl<'a> Symptom<'a> {
 
     /// Whether a procedure may have changed the machine of a fault later. It is then just as
     /// suspicious as the fault.
-    fn was_changed_after(&self, fault: &Fault) -> bool {
+    fn was_changed_after(&self, fault: &FaultSummary) -> bool {
         let mut later = self
             .events
             .iter()
@@ -287,7 +287,7 @@ impl<'a> Symptom<'a> {
     }
 
     /// The faults of one step, as they were at the time of the failure.
-    fn describe(&self, faults: &[&Fault]) -> String {
+    fn describe(&self, faults: &[&FaultSummary]) -> String {
         let fault = faults[0];
         // The title of a step names all its machines.
         let step = self

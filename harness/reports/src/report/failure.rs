@@ -14,7 +14,7 @@ use quorate_model::{Adaptation, paths};
 
 use super::cause::{Cause, Crashed, Symptom, machines_in};
 use super::describe::shorten;
-use super::span::{Fault, Outcome, Span, Step};
+use super::span::{FaultSummary, Outcome, Span, Step};
 use super::summary::{Always, Failure, Run, Summary, Violation};
 use super::words::{command, first_line, label};
 use super::{clients, regression};
@@ -463,7 +463,12 @@ fn warnings(symptom: &Symptom<'_>, from: f64) -> Vec<String> {
 
 /// The machine whose logs probably explain the failure: one with an active fault, or else one that
 /// the message names, or else one that had a fault.
-fn machine(events: &[Event], message: &str, active: &[&Fault], all: &[Fault]) -> Option<String> {
+fn machine(
+    events: &[Event],
+    message: &str,
+    active: &[&FaultSummary],
+    all: &[FaultSummary],
+) -> Option<String> {
     let names: Vec<&str> = message
         .split(|c: char| !c.is_alphanumeric() && c != '-')
         .collect();

@@ -6,7 +6,7 @@ use quorate_model::named::named;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::span::{Fault, Outcome, Span, leaders};
+use super::span::{FaultSummary, Outcome, Span, leaders};
 
 /// A duration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -68,11 +68,11 @@ impl Name {
 pub(super) fn numbers(
     end: Option<f64>,
     spans: &[Span],
-    faults: &[Fault],
+    faults: &[FaultSummary],
     history: &History,
 ) -> Vec<Number> {
     let mut numbers = Vec::new();
-    let mut add = |name, seconds: Option<f64>, fault: Option<&Fault>| {
+    let mut add = |name, seconds: Option<f64>, fault: Option<&FaultSummary>| {
         numbers.extend(seconds.map(|seconds| Number {
             name,
             machine: fault.map(|fault| fault.machine.clone()),
@@ -265,7 +265,7 @@ mod tests {
         let mut log = LogBuilder::new("together");
         for (machine, killed) in [("master1", 10.0), ("master2", 11.0)] {
             log.node(1.0, machine, Ready::True);
-            log.fault(killed, quorate_model::Verb::Kill, machine);
+            log.fault(killed, quorate_model::FaultAction::Kill, machine);
             log.node(50.0, machine, Ready::Unknown);
         }
         let numbers = Summary::of(&log.finish()).numbers;

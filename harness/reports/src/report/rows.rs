@@ -7,7 +7,7 @@ use super::applications::Application;
 use super::numbers::{Name, Number};
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
-use super::span::Fault;
+use super::span::FaultSummary;
 use super::summary::Summary;
 use super::words::{label, outage};
 
@@ -123,12 +123,12 @@ fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
 }
 
 /// A duration, with the machine and the step that it belongs to.
-fn duration(number: &Number, faults: &[Fault]) -> [String; 3] {
+fn duration(number: &Number, faults: &[FaultSummary]) -> [String; 3] {
     let mut details = number
         .step
         .map_or_else(String::new, |step| format!("step {}", step + 1));
     let is_its =
-        |it: &&Fault| it.step == number.step && Some(&it.machine) == number.machine.as_ref();
+        |it: &&FaultSummary| it.step == number.step && Some(&it.machine) == number.machine.as_ref();
     let led = faults.iter().find(is_its).map_or(&[][..], |it| &it.led);
     if number.name == Name::FaultToNotReady && !led.is_empty() {
         details += &format!(": it led {}", led.join(" and "));

@@ -5,9 +5,9 @@ use jiff::Timestamp;
 use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
 use quorate_model::history::History;
 use quorate_model::named::named;
-use quorate_model::{Service, Verb};
+use quorate_model::{FaultAction, Service};
 use quorate_steps::fault;
-use quorate_steps::fault::VerbExt;
+use quorate_steps::fault::FaultActionExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -104,7 +104,7 @@ pub struct Step {
 /// A fault that was injected or reverted on a machine.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Fault {
+pub struct FaultSummary {
     /// When it began.
     pub begun: f64,
     /// When the fault was over. Absent if it was still active at the end, and for reverts.
@@ -125,7 +125,7 @@ pub struct Fault {
     pub led: Vec<String>,
 }
 
-impl Fault {
+impl FaultSummary {
     /// Its description, with what the machine led.
     pub(crate) fn with_leadership(&self) -> String {
         match &self.led[..] {
@@ -162,7 +162,7 @@ fn led(history: &History, machine: &str, at: f64, wall: Timestamp) -> Vec<String
 }
 
 /// All faults and reverts, in the order in which they began.
-pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
+pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
     let fault = |event: &Event| {
         let EventKind::Fault {
             step,
@@ -180,7 +180,7 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
             .faults
             .iter()
             .find(|it| it.machine == *machine && it.begun == begun);
-        Some(Fault {
+        Some(FaultSummary {
             begun,
             over: same.filter(|_| !verb.reverts()).and_then(|same| same.over),
             step: *step,
@@ -195,17 +195,17 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<Fault> {
             },
         })
     };
-    let mut faults: Vec<Fault> = events.iter().filter_map(fault).collect();
+    let mut faults: Vec<FaultSummary> = events.iter().filter_map(fault).collect();
     faults.sort_by(|one, other| one.begun.total_cmp(&other.begun));
     faults
 }
 
 /// A description of a step that acts on a machine. `restore` can revert several kinds of faults, so
 /// it names the fault.
-pub(super) fn title(verb: &Verb, machine: &str, reverted: &[Verb]) -> String {
+pub(super) fn title(verb: &FaultAction, machine: &str, reverted: &[FaultAction]) -> String {
     let title = fault::describe(verb, &machine);
     match reverted {
-        [fault, ..] if *verb == Verb::Restore => {
+        [fault, ..] if *verb == FaultAction::Restore => {
             let subject = fault.spec().subject.map(|it| format!(" {it}"));
             let subject = subject.unwrap_or_default();
             format!("{title} from {}{subject}", fault.as_str())

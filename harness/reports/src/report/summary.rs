@@ -15,7 +15,7 @@ use super::applications::Application;
 use super::numbers::Number;
 use super::observed::Observed;
 use super::requests::{App, Requests};
-use super::span::{Fault, Span, Step};
+use super::span::{FaultSummary, Span, Step};
 use super::words::first_line;
 
 /// A run in numbers and messages. All times are seconds since the start of the run.
@@ -60,7 +60,7 @@ pub struct Summary {
     /// All tasks, in the order in which they started.
     pub spans: Vec<Span>,
     /// The faults that were injected and reverted, in the order in which they began.
-    pub faults: Vec<Fault>,
+    pub faults: Vec<FaultSummary>,
     /// Requests to the API through the balancer during the steps.
     pub api: Option<Requests>,
     /// The applications that the scenario watches, and the API as other clients use it.

@@ -13,7 +13,7 @@ use quorate_model::event::{
     Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, rounded,
 };
 use quorate_model::history::log;
-use quorate_model::{State, Verb};
+use quorate_model::{FaultAction, State};
 use quorate_steps::fault;
 
 /// Builds an event log. Events can be added in any order.
@@ -263,12 +263,12 @@ impl LogBuilder {
     }
 
     /// A step injects or reverts a fault.
-    pub(crate) fn fault(&mut self, at: f64, verb: Verb, machine: &str) {
+    pub(crate) fn fault(&mut self, at: f64, verb: FaultAction, machine: &str) {
         self.fault_since(at, at, verb, machine);
     }
 
     /// The same, but the fault began before it was confirmed.
-    pub(crate) fn fault_since(&mut self, begun: f64, at: f64, verb: Verb, machine: &str) {
+    pub(crate) fn fault_since(&mut self, begun: f64, at: f64, verb: FaultAction, machine: &str) {
         let machine = machine.to_owned();
         let proof = "seen".to_owned();
         self.add(
@@ -325,7 +325,7 @@ impl LogBuilder {
     pub(crate) fn finish(mut self) -> Vec<Event> {
         self.events
             .sort_by(|one, other| one.at.total_cmp(&other.at));
-        let mut active: Vec<(String, Verb)> = Vec::new();
+        let mut active: Vec<(String, FaultAction)> = Vec::new();
         for event in &mut self.events {
             let EventKind::Fault {
                 machine,

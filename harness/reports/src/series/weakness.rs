@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::report::Summary;
 use crate::report::numbers::Name;
 use crate::report::requests::Requests;
-use crate::report::span::Fault;
+use crate::report::span::FaultSummary;
 
 /// The most weaknesses on a page.
 const MOST: usize = 5;
@@ -273,7 +273,7 @@ fn lost_writes(summary: &Summary) -> Vec<Sign> {
 struct Incident<'a> {
     summary: &'a Summary,
     history: &'a History,
-    fault: &'a Fault,
+    fault: &'a FaultSummary,
     /// When its repair began, or the steps ended.
     until: f64,
 }
@@ -288,8 +288,9 @@ impl<'a> Incident<'a> {
             let next = later.find(|it| it.machine == fault.machine);
             let until = next.map_or(end, |it| it.begun.min(end));
             let until = until.min(fault.over.unwrap_or(until));
-            let overlaps =
-                |it: &&Fault| it.begun < until && it.over.is_none_or(|over| over > fault.begun);
+            let overlaps = |it: &&FaultSummary| {
+                it.begun < until && it.over.is_none_or(|over| over > fault.begun)
+            };
             if injected().filter(overlaps).count() == 1 {
                 all.push(Self {
                     summary,

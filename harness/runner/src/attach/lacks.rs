@@ -25,7 +25,7 @@ pub(crate) struct Needs {
 
 /// What of that is missing, with the reasons.
 #[derive(Debug, Default)]
-pub(crate) struct Lacks {
+pub(crate) struct UnmetNeeds {
     pub machines: BTreeMap<(MachineName, String), String>,
     pub(crate) workloads: BTreeSet<(&'static str, String)>,
 }
@@ -35,8 +35,8 @@ pub(crate) async fn lacks(
     topology: &Topology,
     needs: Needs,
     cancel: &CancellationToken,
-) -> Result<Lacks, Error> {
-    let mut lacks = Lacks::default();
+) -> Result<UnmetNeeds, Error> {
+    let mut lacks = UnmetNeeds::default();
     let Some(attachment) = topology.attachment() else {
         return Ok(lacks);
     };

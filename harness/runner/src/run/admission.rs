@@ -84,7 +84,7 @@ pub(super) fn refuse_or_note(problems: &Problems, recorder: &Recorder) -> Result
 /// Quorate may be unable to log in.
 fn candidates(testbed: &Testbed, target: &Target) -> Target {
     let topology = &testbed.scenario.topology;
-    let (Target::Part { .. }, Some(machines)) = (target, target.candidates(topology)) else {
+    let (Target::NewChoice { .. }, Some(machines)) = (target, target.candidates(topology)) else {
         return target.clone();
     };
     let history = testbed.monitor.history();

@@ -11,7 +11,7 @@ use quorate_engine::scenario::Scenario;
 use quorate_machines::machine::{Fleet, vagrant};
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
-use quorate_model::{Attachment, Machine, MachineName, Verb};
+use quorate_model::{Attachment, FaultAction, Machine, MachineName};
 use quorate_observe::probe::NAMESPACE;
 use quorate_steps::fault::active::Active;
 use tokio_util::sync::CancellationToken;
@@ -55,7 +55,7 @@ pub(super) async fn lock(
 }
 
 /// The active faults of a run, which are always in its ledger too.
-pub(super) fn active(folder: Folder, faults: Vec<(MachineName, Verb)>) -> Active {
+pub(super) fn active(folder: Folder, faults: Vec<(MachineName, FaultAction)>) -> Active {
     Active::saved(faults, move |faults| {
         folder
             .enter(&Entry::Faults {

@@ -18,7 +18,7 @@ use super::store::{Alive, Entry, Folder, StoreError};
 
 /// A cluster that a run holds. The run that built it counts as alive until this is dropped.
 #[derive(Debug)]
-pub struct Cluster {
+pub struct HeldCluster {
     /// The folder of the run that built it.
     pub(super) folder: Folder,
     /// Identifies what the cluster was built from: see [`fingerprint`].
@@ -32,7 +32,7 @@ pub struct Cluster {
 const ATTEMPTS: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(100);
 
-impl Cluster {
+impl HeldCluster {
     /// Takes a cluster that an earlier test left, if there is one on this network, or on any.
     /// Prefers one with this fingerprint. Any other one has to make room.
     pub(super) async fn find(
@@ -194,7 +194,7 @@ mod tests {
     async fn a_cluster_is_taken_once_and_can_be_left_again() {
         let temp = private_folder();
         let folders = left(temp.path(), &[11, 12]);
-        let find = |third| Cluster::find(folders.clone(), "", Some(network(third)));
+        let find = |third| HeldCluster::find(folders.clone(), "", Some(network(third)));
         assert!(find(13).await.unwrap().is_none());
         let taken = find(12).await.unwrap().unwrap();
         assert_eq!((taken.run(), taken.fingerprint.as_str()), ("12", "as 12"));
@@ -214,7 +214,7 @@ mod tests {
         let temp = private_folder();
         let folders = left(temp.path(), &[11, 12, 13]);
         for expected in ["12", "11", "13"] {
-            let found = Cluster::find(folders.clone(), "as 12", None)
+            let found = HeldCluster::find(folders.clone(), "as 12", None)
                 .await
                 .unwrap()
                 .unwrap();
@@ -224,7 +224,7 @@ mod tests {
             );
         }
         assert!(
-            Cluster::find(folders, "as 12", None)
+            HeldCluster::find(folders, "as 12", None)
                 .await
                 .unwrap()
                 .is_none()
@@ -241,13 +241,13 @@ mod tests {
         std::fs::write(temp.path().join("1").join(LEDGER), format!("{there}\n")).unwrap();
         std::fs::write(temp.path().join("2").join(LEDGER), "damaged\n").unwrap();
         assert!(
-            Cluster::find(Folder::all_in(temp.path()).unwrap(), "", None)
+            HeldCluster::find(Folder::all_in(temp.path()).unwrap(), "", None)
                 .await
                 .unwrap()
                 .is_none()
         );
         left(temp.path(), &[11]);
-        let found = Cluster::find(Folder::all_in(temp.path()).unwrap(), "", None)
+        let found = HeldCluster::find(Folder::all_in(temp.path()).unwrap(), "", None)
             .await
             .unwrap();
         assert_eq!(found.unwrap().run(), "11");
@@ -258,7 +258,7 @@ mod tests {
         let temp = private_folder();
         let folders = left(temp.path(), &[11]);
         let lock = folders[0].hold().unwrap();
-        let find = tokio::spawn(Cluster::find(folders, "", None));
+        let find = tokio::spawn(HeldCluster::find(folders, "", None));
         tokio::task::yield_now().await;
         drop(lock);
         assert!(find.await.unwrap().unwrap().is_some());

@@ -41,7 +41,7 @@ mod workload;
 mod world;
 
 pub use attach::changes;
-pub use cluster::{Cluster, can_share_cluster};
+pub use cluster::{HeldCluster, can_share_cluster};
 pub use code::{Link, Ready};
 use quorate_machines::artifact::Sources;
 pub use session::Session;

@@ -4,7 +4,7 @@
 use futures::future::join_all;
 use quorate_engine::failure::{Result, broken, unseen};
 use quorate_model::problem::Problem;
-use quorate_model::{Direction, MachineName, Obstacle, Verb};
+use quorate_model::{Direction, FaultAction, MachineName, Obstacle};
 use quorate_observe::Relay;
 use quorate_steps::check::reach;
 use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
@@ -13,7 +13,7 @@ use quorate_steps::fault;
 use super::testbed::Testbed;
 
 /// Requests from a pod to a pod on another machine.
-struct Path {
+struct PodPath {
     from: PodAddress,
     to: PodAddress,
 }
@@ -21,7 +21,7 @@ struct Path {
 /// Injects a fault, and fails if pods that it should separate still reach each other.
 pub(super) async fn verify(
     testbed: &Testbed,
-    verb: &Verb,
+    verb: &FaultAction,
     on: &[MachineName],
     inject: impl Future<Output = Result<()>>,
 ) -> Result<()> {
@@ -42,7 +42,7 @@ pub(super) async fn verify(
         let notice = format!("`{fault}` was not verified between pods: they were not connected");
         testbed.recorder.notice(notice);
     }
-    let Some(Path { from, to }) = open(testbed, verb, before).await?.into_iter().next() else {
+    let Some(PodPath { from, to }) = open(testbed, verb, before).await?.into_iter().next() else {
         return Ok(());
     };
     Err(broken(Problem::new(
@@ -55,7 +55,7 @@ pub(super) async fn verify(
 }
 
 /// The paths that a fault should cut.
-fn affected(testbed: &Testbed, verb: &Verb, on: &[MachineName]) -> Vec<Path> {
+fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<PodPath> {
     let topology = &testbed.scenario.topology;
     let history = testbed.monitor.history();
     let pods = history.pods.values();
@@ -75,15 +75,19 @@ fn affected(testbed: &Testbed, verb: &Verb, on: &[MachineName]) -> Vec<Path> {
         for outside in pods.iter().filter(|pod| !on.contains(&pod.machine)) {
             let role = topology.machines[&outside.machine].role;
             let (from, to) = match verb {
-                Verb::Partition { from, .. } if !from.include(&outside.machine, role) => continue,
-                Verb::Block {
+                FaultAction::Partition { from, .. } if !from.include(&outside.machine, role) => {
+                    continue;
+                }
+                FaultAction::Block {
                     direction: Direction::In,
                     ..
                 } => (outside, inside),
-                Verb::Partition { .. } | Verb::Block { .. } | Verb::Isolate => (inside, outside),
+                FaultAction::Partition { .. }
+                | FaultAction::Block { .. }
+                | FaultAction::Isolate => (inside, outside),
                 _ => continue,
             };
-            paths.push(Path {
+            paths.push(PodPath {
                 from: from.clone(),
                 to: to.clone(),
             });
@@ -93,13 +97,13 @@ fn affected(testbed: &Testbed, verb: &Verb, on: &[MachineName]) -> Vec<Path> {
 }
 
 /// The paths on which packets arrive.
-async fn open(testbed: &Testbed, verb: &Verb, paths: Vec<Path>) -> Result<Vec<Path>> {
+async fn open(testbed: &Testbed, verb: &FaultAction, paths: Vec<PodPath>) -> Result<Vec<PodPath>> {
     let blocked = match verb {
-        Verb::Block { ports, .. } => ports.first().copied(),
+        FaultAction::Block { ports, .. } => ports.first().copied(),
         _ => None,
     };
     let port = blocked.unwrap_or(reach::PORT);
-    let each = paths.iter().map(async |Path { from, to }| {
+    let each = paths.iter().map(async |PodPath { from, to }| {
         let pod = Relay::in_pod(&testbed.fleet, &from.machine, &from.address);
         match reach::request(&pod, &to.address, port).await {
             Ok(None) => Ok(true),

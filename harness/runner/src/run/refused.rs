@@ -16,7 +16,7 @@ const DEADLINE: Duration = Duration::from_secs(10);
 
 /// An entry of the set `refused` in fence.nft.
 #[derive(Debug, Deserialize)]
-struct Connection {
+struct RefusedConnection {
     from: String,
     to: String,
     protocol: String,
@@ -61,7 +61,7 @@ pub(super) async fn report(testbed: &Testbed) {
     let mut by_sender: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (
         machine,
-        Connection {
+        RefusedConnection {
             from,
             to,
             protocol,
@@ -84,7 +84,7 @@ pub(super) async fn report(testbed: &Testbed) {
 }
 
 /// `None` if the machine has no fence.
-fn parse(printed: &str) -> Option<Vec<Connection>> {
+fn parse(printed: &str) -> Option<Vec<RefusedConnection>> {
     let listed: Value = serde_json::from_str(printed).ok()?;
     let entries = listed["nftables"][1]["set"]["elem"]
         .as_array()
@@ -92,7 +92,7 @@ fn parse(printed: &str) -> Option<Vec<Connection>> {
         .flatten();
     Some(
         entries
-            .filter_map(|it| Connection::deserialize(&it["concat"]).ok())
+            .filter_map(|it| RefusedConnection::deserialize(&it["concat"]).ok())
             .collect(),
     )
 }

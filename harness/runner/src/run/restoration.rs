@@ -19,7 +19,7 @@ use quorate_machines::machine::{Fleet, vagrant};
 use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
-use quorate_model::{Attachment, Login, MachineName, State, Topology, Verb};
+use quorate_model::{Attachment, FaultAction, Login, MachineName, State, Topology};
 use quorate_steps::fault::{Ended, FaultContext};
 use quorate_syntax::Rendering;
 use tokio::time::timeout;
@@ -172,7 +172,11 @@ impl<'a> Restoration<'a> {
         for ended in join_all(hit.map(|it| self.switch_on(&context, it))).await {
             restored.add(ended);
         }
-        restored.add(context.end_all(|_, step| *step == Verb::Restore).await);
+        restored.add(
+            context
+                .end_all(|_, step| *step == FaultAction::Restore)
+                .await,
+        );
         restored
     }
 
@@ -183,7 +187,7 @@ impl<'a> Restoration<'a> {
             _ = self.fleet.connect_to(machine, LIMIT, &self.cancel).await;
         }
         context
-            .end_all(|it, step| it == machine && *step != Verb::Restore)
+            .end_all(|it, step| it == machine && *step != FaultAction::Restore)
             .await
     }
 

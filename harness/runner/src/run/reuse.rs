@@ -14,7 +14,7 @@ use quorate_engine::failure::{Result, broken, end, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
 use quorate_observe::probe::{CANARY, NAMESPACE};
-use quorate_steps::fault::VerbExt;
+use quorate_steps::fault::FaultActionExt;
 use serde::de::DeserializeOwned;
 
 use super::code;

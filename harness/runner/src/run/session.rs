@@ -20,9 +20,9 @@ use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
 
-use super::cluster::Cluster;
+use super::cluster::HeldCluster;
 use super::render::Workloads;
-use super::standing::Taken;
+use super::standing::BorrowedCluster;
 use super::store::{Entry, Folder, StoreError};
 use super::{Ending, Link, Options, images};
 
@@ -38,11 +38,11 @@ pub struct Session {
     /// The container images that its machines get.
     pub(super) images: Images,
     /// The cluster that this run builds, unless it reuses one. It also holds the run's lock.
-    pub(super) own: Cluster,
+    pub(super) own: HeldCluster,
     /// The cluster that an earlier run left, until it is removed.
-    pub(super) left: Option<Cluster>,
+    pub(super) left: Option<HeldCluster>,
     /// The cluster of `quorate up`, if the run has taken it.
-    pub(super) standing: Option<Taken>,
+    pub(super) standing: Option<BorrowedCluster>,
     pub(super) console: Option<Rc<dyn Console>>,
     /// The link to the code of a Rust test, until the test begins.
     pub(super) link: RefCell<Option<Link>>,
@@ -70,7 +70,7 @@ impl Session {
         let log = folder.path().join(EVENTS);
         let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
         let network = scenario.topology.network;
-        let own = Cluster {
+        let own = HeldCluster {
             folder,
             fingerprint: String::new(),
             network,
@@ -119,7 +119,7 @@ impl Session {
     /// `left` is the cluster of an earlier run. It is reused if it is healthy and identical to the
     /// one that this run would build, and removed otherwise. Returns the cluster that is left
     /// for the next run.
-    pub async fn run(mut self, left: Option<Cluster>) -> Option<Cluster> {
+    pub async fn run(mut self, left: Option<HeldCluster>) -> Option<HeldCluster> {
         self.left = left;
         self.announce();
         let stages = AssertUnwindSafe(self.stages()).catch_unwind().await;
@@ -158,7 +158,7 @@ impl Session {
     }
 
     /// Gives the cluster of `quorate up` back, without anything of this run in it.
-    async fn give_back(&self, taken: Taken) -> Result<()> {
+    async fn give_back(&self, taken: BorrowedCluster) -> Result<()> {
         images::add(&self.images, taken.folder()).map_err(broken)?;
         let span = self.recorder.span(Phase::CleanUp, "give the cluster back");
         let given = taken.give_back(self.is_intact.get()).boxed_local().await;

@@ -6,7 +6,7 @@ use quorate_machines::artifact::NodeImage;
 use quorate_model::{Attachment, Recipe};
 
 use super::session::Session;
-use super::standing::{self, Record, Taken};
+use super::standing::{self, BorrowedCluster, Record};
 use super::store::Folder;
 use super::testbed::{ClusterCondition, StandingCluster, Testbed};
 use super::{Ending, attach, build, reuse, workload};
@@ -25,7 +25,7 @@ pub(super) enum ClusterSource<'a> {
     /// `quorate up` has built one.
     Standing {
         recipe: &'a Recipe,
-        taken: &'a Taken,
+        taken: &'a BorrowedCluster,
     },
     /// Somebody else has built one.
     Attached(&'a Attachment),

@@ -23,7 +23,7 @@ use quorate_observe::probe::Observers;
 use quorate_steps::fault::active::Active;
 
 use super::clients::Applications;
-use super::cluster::{Cluster, fingerprint};
+use super::cluster::{HeldCluster, fingerprint};
 use super::lock::Lock;
 use super::render::Workloads;
 use super::session::Session;
@@ -127,11 +127,11 @@ impl Session {
         {
             let mut folders = Folder::all().map_err(broken)?;
             folders.retain(Folder::is_test);
-            self.left = Cluster::find(folders, &self.own.fingerprint, chosen)
+            self.left = HeldCluster::find(folders, &self.own.fingerprint, chosen)
                 .await
                 .map_err(broken)?;
         }
-        if let Some(Cluster {
+        if let Some(HeldCluster {
             folder,
             fingerprint,
             network,

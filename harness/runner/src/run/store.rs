@@ -17,7 +17,7 @@ use quorate_model::history::log;
 use quorate_model::named::named;
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
-use quorate_model::{MachineName, Object, Verb, paths};
+use quorate_model::{FaultAction, MachineName, Object, paths};
 use quorate_steps::fault;
 use serde::{Deserialize, Serialize};
 
@@ -54,7 +54,9 @@ pub enum Entry {
     /// A cluster that somebody else built, by its cluster file.
     Attached { file: PathBuf },
     /// The faults that are active there or in the cluster of `quorate up`, in the order in which they were injected.
-    Faults { active: Vec<(MachineName, Verb)> },
+    Faults {
+        active: Vec<(MachineName, FaultAction)>,
+    },
     /// Objects that the workload of the scenario creates there.
     Objects { objects: Vec<Object> },
     /// The UIDs that they have got.
@@ -503,7 +505,7 @@ fn whole_lines(bytes: &[u8]) -> usize {
 }
 
 /// The faults that are active in a cluster that outlives its runs.
-pub(super) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, Verb)> {
+pub(super) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, FaultAction)> {
     let latest = ledger.iter().rev().find_map(|entry| match entry {
         Entry::Faults { active } => Some(active.clone()),
         _ => None,
@@ -698,9 +700,9 @@ mod tests {
     async fn only_the_latest_list_of_active_faults_counts() {
         let (_temp, folder) = folder();
         for verbs in [
-            vec![Verb::Kill],
-            vec![Verb::Kill, Verb::Pause],
-            vec![Verb::Pause],
+            vec![FaultAction::Kill],
+            vec![FaultAction::Kill, FaultAction::Pause],
+            vec![FaultAction::Pause],
         ] {
             let active = verbs
                 .into_iter()

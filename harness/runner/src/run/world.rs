@@ -14,7 +14,7 @@ use quorate_machines::machine::capability::Capability;
 use quorate_model::event::Phase;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
-use quorate_model::{App, Doubt, MachineName, Obstacle, Selector, Verb};
+use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector};
 use quorate_observe::client::ClientSpec;
 use quorate_observe::probe;
 use quorate_observe::probe::locate::{Holder, RunningPod};
@@ -100,7 +100,7 @@ impl World for RealWorld<'_> {
         admission::supports(self.testbed, step).await
     }
 
-    async fn inject(&self, step: usize, verb: &Verb, on: &[MachineName]) -> Result<()> {
+    async fn inject(&self, step: usize, verb: &FaultAction, on: &[MachineName]) -> Result<()> {
         let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
         if self.testbed.monitor.history().faults.is_empty() {
             snapshot::record_first(self.testbed).await;
@@ -114,7 +114,7 @@ impl World for RealWorld<'_> {
         step: usize,
         on: &[MachineName],
         only: Option<&str>,
-        spared: &[Verb],
+        spared: &[FaultAction],
     ) -> Result<()> {
         let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
         faults.restore(on, only, spared).await.map_err(failure_of)

@@ -25,7 +25,7 @@ pub use store::{all, newest_runs, tidy};
 use tokio_util::sync::CancellationToken;
 
 use crate::run::store::{Folder, Owner};
-use crate::run::{Cluster, Session};
+use crate::run::{HeldCluster, Session};
 
 /// The runs of one command or test.
 #[derive(Debug)]
@@ -127,7 +127,7 @@ impl Series {
     pub async fn run(
         &mut self,
         mut open: impl FnMut(&Task) -> Result<Session, Box<dyn Error>>,
-        cluster: &mut Option<Cluster>,
+        cluster: &mut Option<HeldCluster>,
         mode: Mode,
         cancel: &CancellationToken,
     ) -> Result<(), Box<dyn Error>> {
@@ -147,7 +147,7 @@ impl Series {
         &mut self,
         task: Task,
         session: Session,
-        cluster: &mut Option<Cluster>,
+        cluster: &mut Option<HeldCluster>,
         mode: Mode,
     ) -> Result<(), Box<dyn Error>> {
         let folder = session.path().to_owned();

@@ -60,7 +60,7 @@ pub(super) fn check_of(probe: Probe, given: &CheckFields<'_>, problems: &mut Pro
                 Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
                     machines.clone()
                 }
-                Target::Chosen(_) | Target::Part { .. } => given.scope.of(NODES),
+                Target::Chosen(_) | Target::NewChoice { .. } => given.scope.of(NODES),
             };
             (
                 app::describe(&probe, from),

@@ -4,16 +4,15 @@
 mod canary;
 mod trial;
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
-use quorate_model::Topology;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::event::{Pod, Ready};
 use quorate_model::history::{History, between};
-use quorate_model::{Doubt, Judgement, Obstacle};
-use quorate_model::{Machine, Role, Service, Verb};
+use quorate_model::{Doubt, FaultAction, Judgement, Machine, Obstacle, Role, Service, Topology};
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
-use std::collections::BTreeMap;
 
 pub use self::trial::SERVICE_TARGETS;
 use self::trial::Trial;
@@ -118,7 +117,7 @@ fn survivors<'a>(topology: &'a Topology, history: &History) -> Vec<&'a Machine> 
         history
             .active_faults(node.name.as_str())
             .any(|fault| match &fault.verb {
-                Verb::Partition { from, .. } => topology
+                FaultAction::Partition { from, .. } => topology
                     .machines
                     .values()
                     .any(|it| from.include(&it.name, it.role) && !is_cut_off(it)),
@@ -248,7 +247,7 @@ mod tests {
 
     /// master1 was killed at 20 s, and the cluster noticed that at 60 s.
     fn survived() -> Story {
-        let story = Story::healthy().fault(20.0, 21.0, Verb::Kill, "master1");
+        let story = Story::healthy().fault(20.0, 21.0, FaultAction::Kill, "master1");
         let story = story.node(60.0, "master1", Ready::Unknown).listed(70.0);
         let story = story
             .lease(70.0, "master2", 70.0)
@@ -309,7 +308,7 @@ mod tests {
             true,
         );
         let story = pod(
-            story.fault(20.0, 21.0, Verb::Kill, "master1"),
+            story.fault(20.0, 21.0, FaultAction::Kill, "master1"),
             60.0,
             "b",
             "master1",
@@ -338,7 +337,7 @@ mod tests {
                 .fault(
                     20.0,
                     21.0,
-                    Verb::Partition {
+                    FaultAction::Partition {
                         from,
                         direction: Direction::Both,
                     },

@@ -107,7 +107,7 @@ mod tests {
     use std::time::Duration;
 
     use jiff::{SignedDuration, Timestamp};
-    use quorate_model::Verb;
+    use quorate_model::FaultAction;
     use quorate_model::event::{Event, EventKind, Exit};
 
     use super::*;
@@ -120,7 +120,7 @@ mod tests {
 
     /// Whether the end of a scheduler on master1 counts. The steps begin at 10.5 s, and the fault
     /// hits master1 from 20 s to 21 s.
-    fn counts(verb: Verb, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
+    fn counts(verb: FaultAction, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
         let fault = EventKind::Fault {
             step: Some(0),
             verb,
@@ -152,17 +152,17 @@ mod tests {
 
     #[test]
     fn a_crash_counts_from_the_second_in_which_the_steps_began() {
-        assert!(!counts(Verb::Isolate, 0..9, &[]));
-        assert!(counts(Verb::Isolate, 0..10, &[]));
-        assert!(counts(Verb::Isolate, 0..30, &[]));
+        assert!(!counts(FaultAction::Isolate, 0..9, &[]));
+        assert!(counts(FaultAction::Isolate, 0..10, &[]));
+        assert!(counts(FaultAction::Isolate, 0..30, &[]));
     }
 
     #[test]
     fn only_a_container_that_ran_when_the_power_went_off_has_not_crashed() {
-        assert!(!counts(Verb::Crash, 0..30, &[]));
-        assert!(counts(Verb::Crash, 0..15, &[]));
-        assert!(counts(Verb::Crash, 25..30, &[]));
-        assert!(counts(Verb::Pause, 0..30, &[]));
+        assert!(!counts(FaultAction::Crash, 0..30, &[]));
+        assert!(counts(FaultAction::Crash, 0..15, &[]));
+        assert!(counts(FaultAction::Crash, 25..30, &[]));
+        assert!(counts(FaultAction::Pause, 0..30, &[]));
     }
 
     #[test]
@@ -178,7 +178,7 @@ mod tests {
                 during: Some(During::LocalFault),
                 plus: Duration::from_secs(5),
             };
-            let verb = Verb::KillProcess { name: "a".into() };
+            let verb = FaultAction::KillProcess { name: "a".into() };
             assert_eq!(
                 counts(verb, 0..ended, &[except]),
                 expected,

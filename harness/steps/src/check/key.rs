@@ -2,10 +2,9 @@
 
 use quorate_model::text::quoted;
 use quorate_model::{Except, MachineName, Role, Target};
-use quorate_syntax::Scope;
 use quorate_syntax::table::{Field, Fields, Words};
 use quorate_syntax::yaml::Node;
-use quorate_syntax::{Problems, name, target};
+use quorate_syntax::{Problems, Scope, name, target};
 
 use super::statement::Check;
 
@@ -84,7 +83,7 @@ impl<'a> CheckFields<'a> {
         };
         let problem = match &target {
             Target::Chosen(_) => return Some(target),
-            Target::Part { .. } => "a check cannot choose machines".to_owned(),
+            Target::NewChoice { .. } => "a check cannot choose machines".to_owned(),
             Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
                 let is_wrong = |machine: &&MachineName| {
                     self.scope

@@ -9,7 +9,7 @@ use quorate_model::slowness::slowness;
 use quorate_model::{Doubt, Judgement, Machine, Obstacle, Role, Service, Topology};
 
 use super::evidence::is_older;
-use crate::fault::VerbExt;
+use crate::fault::FaultActionExt;
 
 /// How often a kubelet reports the changes of its pods, and by default renews its lease, in seconds.
 const PERIOD: f64 = 10.0;

@@ -15,7 +15,7 @@ use serde_json::{Value as Json, json};
 use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement};
 use super::key::{CheckFields, Key};
 use super::statement::Check;
-use crate::fault::VerbExt;
+use crate::fault::FaultActionExt;
 use crate::written;
 
 static COMPONENTS: Words<Service> = Words {

@@ -10,7 +10,7 @@ use kube::core::DynamicObject;
 use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings};
 use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, Topology};
 use quorate_observe::probe;
-use quorate_observe::probe::object::{Kind, Which};
+use quorate_observe::probe::object::{Kind, ObjectSelector};
 use quorate_syntax::table::{Field, number, number_schema, text_schema};
 use quorate_syntax::{Problems, name, selector};
 use serde::Deserialize;
@@ -66,7 +66,7 @@ fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
     let at_most = given.read("at-most", problems, |n, p| number(n, 0, MOST_OBJECTS, p));
     let (kind, which) = object?;
     if let Some(node) = given.get("at-most")
-        && (matches!(which, Which::Named(_)) || wanted == Some(Wanted::Delete))
+        && (matches!(which, ObjectSelector::Named(_)) || wanted == Some(Wanted::Delete))
     {
         problems
             .error(
@@ -86,15 +86,15 @@ fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
 }
 
 /// Reads `KIND/NAME` or `KIND SELECTOR`.
-fn parse(text: &str) -> Option<(String, Which)> {
+fn parse(text: &str) -> Option<(String, ObjectSelector)> {
     let (kind, rest) = text.split_at(text.find(['/', ' '])?);
     // Some kinds allow more than domain names, as in `clusterrole/system:node`.
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-.:_@".contains(letter);
     let is_name =
         |name: &&str| name.starts_with(char::is_alphanumeric) && name.chars().all(is_plain);
     let which = match rest.strip_prefix('/') {
-        Some(name) => Which::Named(Some(name).filter(is_name)?.to_owned()),
-        None => Which::Labeled(
+        Some(name) => ObjectSelector::Named(Some(name).filter(is_name)?.to_owned()),
+        None => ObjectSelector::Labeled(
             Some(rest.trim())
                 .filter(|it| selector::is_selector(it))?
                 .to_owned(),
@@ -108,7 +108,7 @@ fn parse(text: &str) -> Option<(String, Which)> {
 #[derive(Debug)]
 struct ObjectHas {
     kind: String,
-    which: Which,
+    which: ObjectSelector,
     namespace: String,
     wanted: Wanted,
     /// How many may have it, unless all must.
@@ -170,8 +170,8 @@ impl ObjectHas {
     fn subject(&self) -> String {
         let kind = &self.kind;
         let subject = match &self.which {
-            Which::Named(name) => format!("{kind}/{name}"),
-            Which::Labeled(labels) => format!("{kind} {labels}"),
+            ObjectSelector::Named(name) => format!("{kind}/{name}"),
+            ObjectSelector::Labeled(labels) => format!("{kind} {labels}"),
         };
         match self.namespace.as_str() {
             DEFAULT_NAMESPACE => subject,

@@ -3,10 +3,9 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use quorate_syntax::Scope;
-use quorate_syntax::table::{Choice, Field, Table};
+use quorate_syntax::table::{Field, Table, TableUnion};
 use quorate_syntax::yaml::Node;
-use quorate_syntax::{Problems, duration};
+use quorate_syntax::{Problems, Scope, duration};
 
 use super::clients;
 use super::key::{CheckFields, Key};
@@ -46,19 +45,19 @@ const FOR: Field = Field::required(
 );
 
 /// Checks with a time limit, for `expect`.
-pub static EXPECTED: LazyLock<Choice> =
+pub static EXPECTED: LazyLock<TableUnion> =
     LazyLock::new(|| choice("expect: { nodes: ready, within: 2m }", KEYS, Some(WITHIN)));
 
 /// Checks with a duration, for `hold`.
-pub static HELD: LazyLock<Choice> =
+pub static HELD: LazyLock<TableUnion> =
     LazyLock::new(|| choice("hold: { api: reachable, for: 30s }", KEYS, Some(FOR)));
 
 /// Checks without a time, for `always`.
-pub static INVARIANT: LazyLock<Choice> =
+pub static INVARIANT: LazyLock<TableUnion> =
     LazyLock::new(|| choice("api: { outage-below: 15s }", KEYS, None));
 
 /// The checks that `not` can negate: all but itself.
-static NEGATED: LazyLock<Choice> =
+static NEGATED: LazyLock<TableUnion> =
     LazyLock::new(|| choice("not: { nodes: ready }", &KEYS[..KEYS.len() - 1], None));
 
 static NOT: Key = Key {
@@ -75,12 +74,12 @@ static NOT: Key = Key {
     },
 };
 
-fn choice(example: &'static str, keys: &[&Key], time: Option<Field>) -> Choice {
+fn choice(example: &'static str, keys: &[&Key], time: Option<Field>) -> TableUnion {
     let tables = keys.iter().map(|key| Table {
         what: "a check",
         fields: [key.fields, time.as_slice()].concat().leak(),
     });
-    Choice {
+    TableUnion {
         what: "a check",
         example,
         tables: tables.collect(),
@@ -89,7 +88,7 @@ fn choice(example: &'static str, keys: &[&Key], time: Option<Field>) -> Choice {
 
 /// Reads a check and the time in which it must become true or for which it must stay true.
 pub fn decode_timed(
-    choice: &Choice,
+    choice: &TableUnion,
     time: &'static str,
     node: &Node,
     scope: &Scope,
@@ -103,7 +102,7 @@ pub fn decode_timed(
 
 /// Reads a check without a time.
 pub(crate) fn decode(
-    choice: &Choice,
+    choice: &TableUnion,
     node: &Node,
     scope: &Scope,
     problems: &mut Problems,
@@ -113,7 +112,7 @@ pub(crate) fn decode(
 }
 
 fn open<'a>(
-    choice: &Choice,
+    choice: &TableUnion,
     node: &'a Node,
     scope: &'a Scope,
     problems: &mut Problems,

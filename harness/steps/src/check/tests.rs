@@ -8,8 +8,8 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
 use quorate_model::{
-    Direction, Judgement, MachineName, Obstacle, Part, Peers, Replicated, Service, State, Target,
-    Verb,
+    ChoiceRule, Direction, FaultAction, Judgement, MachineName, Obstacle, Peers, Replicated,
+    Service, State, Target,
 };
 
 use super::invariant::Traffic;
@@ -30,10 +30,10 @@ use story::{MASTERS, PODS, Story, began, final_violation, name, topology, violat
 fn all_ready() -> Check {
     Check::new(NodesAre::ALL_READY)
 }
-const STOP_KUBELET: Verb = Verb::StopService {
+const STOP_KUBELET: FaultAction = FaultAction::StopService {
     service: Service::Kubelet,
 };
-const BLOCK: fn() -> Verb = || Verb::Block {
+const BLOCK: fn() -> FaultAction = || FaultAction::Block {
     ports: vec![6443],
     direction: Direction::Both,
 };
@@ -104,7 +104,7 @@ fn what_was_listed_before_the_step_does_not_count() {
 #[test]
 fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
     let killed = Story::healthy()
-        .fault(20.0, 20.5, Verb::Kill, "master2")
+        .fault(20.0, 20.5, FaultAction::Kill, "master2")
         .listed(21.0);
     let unheard =
         "nobody has heard from master2 since 9.0 s, but the API still reports it as Ready";
@@ -117,7 +117,7 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
         .lease(34.5, "master1", 34.0)
         .lease(34.5, "master3", 34.0);
     let started = started
-        .fault(30.0, 34.0, Verb::Start, "master2")
+        .fault(30.0, 34.0, FaultAction::Start, "master2")
         .listed(35.0);
     started.unknown(&all_ready(), 34.0, unheard);
     // A lease renewed before the start can only come from a request that was in flight when the
@@ -209,8 +209,8 @@ fn the_reason_names_all_nodes_that_are_not_ready() {
 #[test]
 fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
     let restarted = Story::healthy()
-        .fault(20.0, 20.5, Verb::Kill, "master2")
-        .fault(30.5, 34.0, Verb::Start, "master2")
+        .fault(20.0, 20.5, FaultAction::Kill, "master2")
+        .fault(30.5, 34.0, FaultAction::Start, "master2")
         .leases(34.5)
         .listed(35.0);
     restarted.misses(
@@ -489,7 +489,7 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
             11.0,
             EventKind::Choice {
                 step: 1,
-                part: Part::Minority,
+                part: ChoiceRule::Minority,
                 name: name.map(str::to_owned),
                 machines,
                 why: String::new(),
@@ -616,7 +616,9 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
         pods: 4,
         on: Some(Target::Machines(vec![name("master2")])),
     });
-    let mut moved = story.fault(20.0, 20.5, Verb::Kill, "master1").listed(21.0);
+    let mut moved = story
+        .fault(20.0, 20.5, FaultAction::Kill, "master1")
+        .listed(21.0);
     for pod in ["web-a", "web-b"] {
         moved = moved.deleted_pod("deployment/web", 80.0, pod, "master1");
     }
@@ -637,7 +639,7 @@ fn a_pod_that_started_in_the_same_second_as_the_reboot_does_not_count_as_restart
     let story = Story::healthy().pod(20.0, "sh-cgi-master2", Some("master2"), 20.0);
     // The pod started at 20.0 s, just before the reboot but in the same second.
     let rebooted = story
-        .fault(20.9, 27.0, Verb::Reboot, "master2")
+        .fault(20.9, 27.0, FaultAction::Reboot, "master2")
         .listed(27.5);
     rebooted.misses(&PODS(), 27.0, &["sh-cgi-master2", "before master2 booted"]);
     rebooted
@@ -652,18 +654,18 @@ const UNHEARD: &str = "nobody has heard from web-c, web-d on master2 since 9.0 s
 #[test]
 fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
     let (story, web) = web();
-    let partition = Verb::Partition {
+    let partition = FaultAction::Partition {
         from: Peers::Others,
         direction: Direction::Both,
     };
-    let kill_kubelet = Verb::KillProcess {
+    let kill_kubelet = FaultAction::KillProcess {
         name: "kubelet".into(),
     };
     for verb in [
-        Verb::Kill,
-        Verb::Stop,
-        Verb::Pause,
-        Verb::Isolate,
+        FaultAction::Kill,
+        FaultAction::Stop,
+        FaultAction::Pause,
+        FaultAction::Isolate,
         partition,
         BLOCK(),
         STOP_KUBELET,
@@ -703,12 +705,9 @@ fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
 #[test]
 fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
     let (story, web) = web();
-    let restored = story.fault(10.5, 11.0, Verb::Isolate, "master2").fault(
-        15.0,
-        15.2,
-        Verb::Restore,
-        "master2",
-    );
+    let restored = story
+        .fault(10.5, 11.0, FaultAction::Isolate, "master2")
+        .fault(15.0, 15.2, FaultAction::Restore, "master2");
     restored.unknown(&web, 10.0, UNHEARD);
     let back = restored.leases(17.0);
     back.holds(&all_ready(), 10.0);
@@ -722,10 +721,10 @@ fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
 
 #[test]
 fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
-    let stop = Verb::StopService {
+    let stop = FaultAction::StopService {
         service: Service::Containerd,
     };
-    let start = Verb::StartService {
+    let start = FaultAction::StartService {
         service: Service::Containerd,
     };
     let stopped = Story::healthy()
@@ -753,7 +752,7 @@ fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
 
 #[test]
 fn a_fault_on_the_balancer_cuts_off_all_kubelets() {
-    let partition = Verb::Partition {
+    let partition = FaultAction::Partition {
         from: Peers::Machines(vec![name("master3")]),
         direction: Direction::Both,
     };
@@ -816,7 +815,7 @@ fn a_kubelet_that_no_step_has_silenced_counts_for_twenty_seconds() {
 #[test]
 fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
     for by in [3600, -3600] {
-        let skew = Verb::SkewClock {
+        let skew = FaultAction::SkewClock {
             by: SignedDuration::from_secs(by),
         };
         let skewed = Story::healthy()

@@ -6,17 +6,17 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Pod;
-use quorate_model::{MachineName, Verb};
+use quorate_model::{FaultAction, MachineName};
 
 use super::error::FaultError;
-use super::registry::VerbExt;
+use super::registry::FaultActionExt;
 use super::rules::{conflict, inverse, is_selected, reverts};
 use super::tools::OtherFaults;
 
 /// Active faults, in the order in which they were injected. Plans, which may not know the machines
 /// yet, have other names for them.
 #[derive(Debug, Clone)]
-pub struct ActiveFaults<Name>(pub Vec<(Name, Verb)>);
+pub struct ActiveFaults<Name>(pub Vec<(Name, FaultAction)>);
 
 impl<Name> Default for ActiveFaults<Name> {
     fn default() -> Self {
@@ -26,7 +26,7 @@ impl<Name> Default for ActiveFaults<Name> {
 
 impl<Name: PartialEq> ActiveFaults<Name> {
     /// Adds the fault that a step injects. Returns whether it lasts.
-    pub fn add(&mut self, machine: Name, verb: &Verb) -> bool {
+    pub fn add(&mut self, machine: Name, verb: &FaultAction) -> bool {
         let lasts = inverse(verb).is_some();
         if lasts {
             self.0.push((machine, verb.clone()));
@@ -35,7 +35,7 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     }
 
     /// Removes the faults that a step reverts, and returns them.
-    pub fn revert(&mut self, machine: &Name, verb: &Verb) -> Vec<Verb> {
+    pub fn revert(&mut self, machine: &Name, verb: &FaultAction) -> Vec<FaultAction> {
         let reverted = self
             .0
             .extract_if(.., |(on, fault)| on == machine && reverts(verb, fault));
@@ -43,12 +43,12 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     }
 
     /// Removes one fault.
-    pub fn remove(&mut self, machine: &Name, fault: &Verb) {
+    pub fn remove(&mut self, machine: &Name, fault: &FaultAction) {
         self.0.retain(|(on, other)| on != machine || other != fault);
     }
 
     /// The faults of a machine.
-    pub fn on(&self, machine: &Name) -> impl DoubleEndedIterator<Item = &Verb> {
+    pub fn on(&self, machine: &Name) -> impl DoubleEndedIterator<Item = &FaultAction> {
         self.0
             .iter()
             .filter(move |(on, _)| on == machine)
@@ -58,13 +58,13 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     /// The faults that `restore` ends, the latest first. Each comes with the machines on which it
     /// ends at the same time. Wiped members come last, because etcd accepts a new member only if
     /// all others are running.
-    pub fn restored_by(&self, on: &[Name], only: Option<&str>) -> Vec<(Verb, Vec<Name>)>
+    pub fn restored_by(&self, on: &[Name], only: Option<&str>) -> Vec<(FaultAction, Vec<Name>)>
     where
         Name: Clone,
     {
         let mut faults: Vec<_> = self.0.iter().rev().collect();
         faults.retain(|(machine, fault)| on.contains(machine) && is_selected(fault, only));
-        faults.sort_by_key(|(_, fault)| *fault == Verb::Wipe);
+        faults.sort_by_key(|(_, fault)| *fault == FaultAction::Wipe);
         faults
             .chunk_by(|(_, one), (_, other)| one == other)
             .map(|same| {
@@ -75,12 +75,12 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     }
 
     /// Whether a machine has this fault.
-    pub fn has(&self, machine: &Name, fault: &Verb) -> bool {
+    pub fn has(&self, machine: &Name, fault: &FaultAction) -> bool {
         self.on(machine).any(|it| it == fault)
     }
 
     /// The fault that prevents a step from acting on a machine, if there is one.
-    pub(crate) fn conflict(&self, machine: &Name, next: &Verb) -> Option<&Verb> {
+    pub(crate) fn conflict(&self, machine: &Name, next: &FaultAction) -> Option<&FaultAction> {
         self.on(machine).find(|fault| conflict(fault, next))
     }
 
@@ -88,15 +88,15 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     pub(crate) fn awaiting(
         &self,
         machine: &Name,
-        verb: &Verb,
-    ) -> impl DoubleEndedIterator<Item = &Verb> {
+        verb: &FaultAction,
+    ) -> impl DoubleEndedIterator<Item = &FaultAction> {
         self.on(machine)
             .filter(move |fault| inverse(fault).as_ref() == Some(verb))
     }
 }
 
 /// Saves the active faults outside of Quorate, so that they can be reverted even if it is killed.
-type Save = Box<dyn Fn(&[(MachineName, Verb)]) -> Result<(), String> + Send + Sync>;
+type Save = Box<dyn Fn(&[(MachineName, FaultAction)]) -> Result<(), String> + Send + Sync>;
 
 /// The active faults of a run.
 #[derive(Default)]
@@ -111,18 +111,18 @@ struct Known {
     /// When a step last acted on a machine, and whether it still does.
     touched: BTreeMap<MachineName, (Instant, bool)>,
     /// What the look-ups of each fault have found since its injection.
-    found: Vec<(MachineName, Verb, BTreeSet<String>)>,
+    found: Vec<(MachineName, FaultAction, BTreeSet<String>)>,
     /// The faults that have had an effect on a machine, while they are still active on others.
-    effective: Vec<Verb>,
+    effective: Vec<FaultAction>,
     /// The pods that each fault in pods has hit, the latest fault last.
-    hit: Vec<(MachineName, Verb, Vec<Pod>)>,
+    hit: Vec<(MachineName, FaultAction, Vec<Pod>)>,
 }
 
 impl Active {
     /// Saves the active faults whenever they change. `faults` are active already.
     pub fn saved(
-        faults: Vec<(MachineName, Verb)>,
-        save: impl Fn(&[(MachineName, Verb)]) -> Result<(), String> + Send + Sync + 'static,
+        faults: Vec<(MachineName, FaultAction)>,
+        save: impl Fn(&[(MachineName, FaultAction)]) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
         let known = Known {
             faults: ActiveFaults(faults),
@@ -142,7 +142,7 @@ impl Active {
     }
 
     /// A step has given up before it changed a machine.
-    pub(super) fn give_up(&self, machine: &MachineName, verb: &Verb) {
+    pub(super) fn give_up(&self, machine: &MachineName, verb: &FaultAction) {
         self.touch([machine].into_iter(), false);
         self.forget(machine, verb);
     }
@@ -161,7 +161,7 @@ impl Active {
     }
 
     /// A step has acted on a machine. Returns the faults that it reverted.
-    pub(super) fn end(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
+    pub(super) fn end(&self, machine: &MachineName, verb: &FaultAction) -> Vec<FaultAction> {
         let mut known = self.known();
         known
             .touched
@@ -176,7 +176,7 @@ impl Active {
 
     /// Notes whether a fault that was just reverted on a machine had no effect there. Returns whether
     /// that was its last machine, and it had none on any.
-    pub(super) fn has_missed_everywhere(&self, fault: &Verb, has_missed: bool) -> bool {
+    pub(super) fn has_missed_everywhere(&self, fault: &FaultAction, has_missed: bool) -> bool {
         let mut known = self.known();
         known.effective.extend((!has_missed).then(|| fault.clone()));
         let is_over = known.faults.0.iter().all(|(_, it)| it != fault);
@@ -187,7 +187,7 @@ impl Active {
     pub(super) fn add_found(
         &self,
         machine: &MachineName,
-        verb: &Verb,
+        verb: &FaultAction,
         new: Vec<String>,
     ) -> BTreeSet<String> {
         let found = &mut self.known().found;
@@ -229,13 +229,15 @@ impl Active {
     /// Whether a step switched a machine off, or may be doing so.
     pub fn switched_off(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO)
-            || self.any(machine, |verb| matches!(verb, Verb::Kill | Verb::Stop))
+            || self.any(machine, |verb| {
+                matches!(verb, FaultAction::Kill | FaultAction::Stop)
+            })
     }
 
     /// Whether a step paused a machine, or may be doing so.
     pub fn paused(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO)
-            || self.any(machine, |verb| matches!(verb, Verb::Pause))
+            || self.any(machine, |verb| matches!(verb, FaultAction::Pause))
     }
 
     /// The faults that are active now.
@@ -253,18 +255,22 @@ impl Active {
         let known = self.known();
         let machines = known.faults.0.iter().map(|(machine, _)| machine);
         machines
-            .filter(|machine| !known.faults.on(machine).any(Verb::halts))
+            .filter(|machine| !known.faults.on(machine).any(FaultAction::halts))
             .cloned()
             .collect()
     }
 
     /// The active fault that prevents a step from acting on a machine, if there is one.
-    pub(super) fn conflict(&self, machine: &MachineName, next: &Verb) -> Option<Verb> {
+    pub(super) fn conflict(
+        &self,
+        machine: &MachineName,
+        next: &FaultAction,
+    ) -> Option<FaultAction> {
         self.known().faults.conflict(machine, next).cloned()
     }
 
     /// The active faults of a machine that this step reverts, the latest first.
-    pub(super) fn awaiting(&self, machine: &MachineName, verb: &Verb) -> Vec<Verb> {
+    pub(super) fn awaiting(&self, machine: &MachineName, verb: &FaultAction) -> Vec<FaultAction> {
         self.known()
             .faults
             .awaiting(machine, verb)
@@ -276,8 +282,8 @@ impl Active {
     /// The steps that revert all active faults, latest fault first, without duplicates. Machines
     /// with a wiped member come last, because etcd accepts a new member only if all others are
     /// running.
-    pub(super) fn inverses(&self) -> Vec<(MachineName, Verb)> {
-        let mut inverses: Vec<(MachineName, Verb)> = Vec::new();
+    pub(super) fn inverses(&self) -> Vec<(MachineName, FaultAction)> {
+        let mut inverses: Vec<(MachineName, FaultAction)> = Vec::new();
         for (machine, verb) in self.known().faults.0.iter().rev() {
             if let Some(inverse) = inverse(verb).map(|inverse| (machine.clone(), inverse))
                 && !inverses.contains(&inverse)
@@ -289,7 +295,7 @@ impl Active {
         inverses
     }
 
-    fn any(&self, machine: &MachineName, is_meant: impl Fn(&Verb) -> bool) -> bool {
+    fn any(&self, machine: &MachineName, is_meant: impl Fn(&FaultAction) -> bool) -> bool {
         self.known().faults.on(machine).any(is_meant)
     }
 
@@ -304,20 +310,20 @@ impl OtherFaults for Active {
     }
 
     fn wiped(&self, machine: &MachineName) -> bool {
-        self.any(machine, |fault| *fault == Verb::Wipe)
+        self.any(machine, |fault| *fault == FaultAction::Wipe)
     }
 
-    fn remember_hit(&self, machine: &MachineName, verb: &Verb, pods: Vec<Pod>) {
+    fn remember_hit(&self, machine: &MachineName, verb: &FaultAction, pods: Vec<Pod>) {
         self.known().hit.push((machine.clone(), verb.clone(), pods));
     }
 
-    fn hit_by(&self, machine: &MachineName, verb: &Verb) -> Vec<Pod> {
+    fn hit_by(&self, machine: &MachineName, verb: &FaultAction) -> Vec<Pod> {
         let hit = &self.known().hit;
         let last = hit.iter().rfind(|(on, it, _)| on == machine && it == verb);
         last.map(|(_, _, pods)| pods.clone()).unwrap_or_default()
     }
 
-    fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<(), FaultError> {
+    fn begin(&self, machine: &MachineName, verb: &FaultAction) -> Result<(), FaultError> {
         let mut known = self.known();
         // Nobody could revert it if Quorate were killed now.
         if known.faults.add(machine.clone(), verb)
@@ -334,7 +340,7 @@ impl OtherFaults for Active {
         Ok(())
     }
 
-    fn forget(&self, machine: &MachineName, verb: &Verb) {
+    fn forget(&self, machine: &MachineName, verb: &FaultAction) {
         let mut known = self.known();
         known.faults.remove(machine, verb);
         self.save_reverted(&known);
@@ -354,12 +360,12 @@ mod tests {
         for missed_first in [false, true] {
             machines
                 .iter()
-                .for_each(|it| active.begin(it, &Verb::Isolate).unwrap());
-            active.forget(&machines[0], &Verb::Isolate);
-            assert!(!active.has_missed_everywhere(&Verb::Isolate, missed_first));
-            active.forget(&machines[1], &Verb::Isolate);
+                .for_each(|it| active.begin(it, &FaultAction::Isolate).unwrap());
+            active.forget(&machines[0], &FaultAction::Isolate);
+            assert!(!active.has_missed_everywhere(&FaultAction::Isolate, missed_first));
+            active.forget(&machines[1], &FaultAction::Isolate);
             assert_eq!(
-                active.has_missed_everywhere(&Verb::Isolate, true),
+                active.has_missed_everywhere(&FaultAction::Isolate, true),
                 missed_first
             );
         }
@@ -369,45 +375,52 @@ mod tests {
     fn active_faults_are_reverted_once_and_the_latest_first() {
         let active = Active::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
-        let stop = Verb::StopService {
+        let stop = FaultAction::StopService {
             service: Service::Etcd,
         };
         for (machine, verb) in [
             (&one, &stop),
-            (&one, &Verb::Kill),
-            (&two, &Verb::Pause),
-            (&two, &Verb::Reboot),
+            (&one, &FaultAction::Kill),
+            (&two, &FaultAction::Pause),
+            (&two, &FaultAction::Reboot),
         ] {
             active.begin(machine, verb).unwrap();
             active.end(machine, verb);
         }
         let expected = [
-            (two.clone(), Verb::Resume),
-            (one.clone(), Verb::Start),
+            (two.clone(), FaultAction::Resume),
+            (one.clone(), FaultAction::Start),
             (
                 one.clone(),
-                Verb::StartService {
+                FaultAction::StartService {
                     service: Service::Etcd,
                 },
             ),
         ];
         assert_eq!(active.inverses(), expected);
 
-        assert_eq!(active.conflict(&one, &Verb::Isolate), None);
-        active.begin(&two, &Verb::Isolate).unwrap();
-        active.begin(&two, &Verb::Wipe).unwrap();
+        assert_eq!(active.conflict(&one, &FaultAction::Isolate), None);
+        active.begin(&two, &FaultAction::Isolate).unwrap();
+        active.begin(&two, &FaultAction::Wipe).unwrap();
         assert_eq!(
-            active.awaiting(&two, &Verb::Restore),
-            [Verb::Wipe, Verb::Isolate]
+            active.awaiting(&two, &FaultAction::Restore),
+            [FaultAction::Wipe, FaultAction::Isolate]
         );
-        assert_eq!(active.conflict(&two, &Verb::Kill), Some(Verb::Isolate));
-        assert!(active.inverses().contains(&(two.clone(), Verb::Restore)));
-        active.forget(&two, &Verb::Wipe);
-        active.forget(&two, &Verb::Isolate);
+        assert_eq!(
+            active.conflict(&two, &FaultAction::Kill),
+            Some(FaultAction::Isolate)
+        );
+        assert!(
+            active
+                .inverses()
+                .contains(&(two.clone(), FaultAction::Restore))
+        );
+        active.forget(&two, &FaultAction::Wipe);
+        active.forget(&two, &FaultAction::Isolate);
 
-        active.end(&two, &Verb::Resume);
+        active.end(&two, &FaultAction::Resume);
         assert!(active.has_fault(&one) && !active.has_fault(&two));
-        active.begin(&one, &Verb::Kill).unwrap();
+        active.begin(&one, &FaultAction::Kill).unwrap();
         assert_eq!(active.inverses(), expected[1..]);
     }
 
@@ -415,11 +428,11 @@ mod tests {
     fn a_wiped_member_is_replaced_after_the_other_members_are_back() {
         let active = Active::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
-        active.begin(&one, &Verb::Kill).unwrap();
-        active.begin(&two, &Verb::Wipe).unwrap();
+        active.begin(&one, &FaultAction::Kill).unwrap();
+        active.begin(&two, &FaultAction::Wipe).unwrap();
         assert_eq!(
             active.inverses(),
-            [(one, Verb::Start), (two, Verb::Restore)]
+            [(one, FaultAction::Start), (two, FaultAction::Restore)]
         );
     }
 
@@ -427,7 +440,7 @@ mod tests {
     fn a_fault_that_cannot_be_recorded_is_not_active() {
         let active = Active::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
         active
-            .begin(&MachineName("master1".to_owned()), &Verb::Kill)
+            .begin(&MachineName("master1".to_owned()), &FaultAction::Kill)
             .unwrap_err();
         assert_eq!(active.inverses(), []);
     }
@@ -437,13 +450,13 @@ mod tests {
         let active = Active::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
         for (machine, verb) in [
-            (&one, &Verb::Isolate),
-            (&one, &Verb::FillEtcd),
-            (&two, &Verb::Isolate),
+            (&one, &FaultAction::Isolate),
+            (&one, &FaultAction::FillEtcd),
+            (&two, &FaultAction::Isolate),
         ] {
             active.begin(machine, verb).unwrap();
         }
-        active.forget(&one, &Verb::Isolate);
+        active.forget(&one, &FaultAction::Isolate);
         assert_eq!(
             active.described(),
             ["`fill-etcd master1`", "`isolate master2`"]
@@ -452,11 +465,11 @@ mod tests {
 
     #[test]
     fn a_machine_that_boots_starts_its_units_but_not_its_stopped_static_pods() {
-        for starts in [Verb::Start, Verb::Reboot] {
+        for starts in [FaultAction::Start, FaultAction::Reboot] {
             let active = Active::default();
             let one = MachineName("master1".to_owned());
-            let [kubelet, etcd] =
-                [Service::Kubelet, Service::Etcd].map(|service| Verb::StopService { service });
+            let [kubelet, etcd] = [Service::Kubelet, Service::Etcd]
+                .map(|service| FaultAction::StopService { service });
             for verb in [&etcd, &kubelet, &starts] {
                 active.begin(&one, verb).unwrap();
                 active.end(&one, verb);
@@ -464,7 +477,7 @@ mod tests {
             assert_eq!(
                 active.awaiting(
                     &one,
-                    &Verb::StartService {
+                    &FaultAction::StartService {
                         service: Service::Kubelet
                     }
                 ),
@@ -474,7 +487,7 @@ mod tests {
                 active.inverses(),
                 [(
                     one,
-                    Verb::StartService {
+                    FaultAction::StartService {
                         service: Service::Etcd
                     }
                 )]
@@ -491,15 +504,15 @@ mod tests {
                 && !active.paused(&one)
                 && !active.touched(&one, Duration::MAX)
         );
-        active.begin(&one, &Verb::Reboot).unwrap();
+        active.begin(&one, &FaultAction::Reboot).unwrap();
         assert!(
             active.switched_off(&one) && active.paused(&one),
             "a reboot is under way"
         );
-        active.end(&one, &Verb::Reboot);
+        active.end(&one, &FaultAction::Reboot);
         assert!(!active.switched_off(&one) && active.touched(&one, Duration::MAX));
-        active.begin(&one, &Verb::Pause).unwrap();
-        active.end(&one, &Verb::Pause);
+        active.begin(&one, &FaultAction::Pause).unwrap();
+        active.end(&one, &FaultAction::Pause);
         assert!(!active.switched_off(&one) && active.paused(&one));
     }
 }

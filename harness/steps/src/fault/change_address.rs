@@ -2,7 +2,7 @@
 //! with DHCP.
 
 use quorate_machines::machine::capability::Capability;
-use quorate_model::{Service, Verb};
+use quorate_model::{FaultAction, Service};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
@@ -12,8 +12,8 @@ use crate::written;
 pub(super) static KEY: Key = Key::machines(
     "change-address: master2",
     "Give machines another address on the private network",
-    Verb::ChangeAddress,
-    |verb| (*verb == Verb::ChangeAddress).then(spec),
+    FaultAction::ChangeAddress,
+    |verb| (*verb == FaultAction::ChangeAddress).then(spec),
 );
 
 fn spec() -> FaultSpec {

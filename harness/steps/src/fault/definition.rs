@@ -5,7 +5,7 @@ use std::fmt::Display;
 use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
 use quorate_machines::machine::capability::Capability;
-use quorate_model::{MachineName, Selector, Service, Verb};
+use quorate_model::{FaultAction, MachineName, Selector, Service};
 
 use super::error::Result;
 use super::tools::FaultTools;
@@ -20,7 +20,7 @@ pub struct FaultSpec {
     /// Its other parameters, to be read after the machine's name.
     pub details: String,
     /// The step that reverts it. Without one, it is over as soon as it has happened.
-    pub inverse: Option<Verb>,
+    pub inverse: Option<FaultAction>,
     /// What it changes until then, for the owner of the cluster.
     pub changes: Option<Changes>,
     /// Whether it can stay active while its machine is switched off and on, although it needs
@@ -48,7 +48,7 @@ pub struct FaultSpec {
     pub(crate) without_kubeadm: Option<&'static str>,
     /// The script that injects it into a machine and reverts it. Without one, `inject` and
     /// `restore` do that.
-    pub(super) script: Option<Prepare>,
+    pub(super) script: Option<ScriptFn>,
     /// Asks the API for more arguments of the script, just before it injects the fault.
     pub(super) look_up: Option<LookUp>,
     /// The same while the fault lasts. The script gets all that was found when it reverts the fault.
@@ -58,36 +58,37 @@ pub struct FaultSpec {
     /// Bash that comes before the script when it injects the fault.
     pub(super) input: Option<Input>,
     /// Injects it into a machine.
-    pub(super) inject: Option<Act>,
+    pub(super) inject: Option<ActionFn>,
     /// Reverts it on a machine, as a part of `restore`.
-    pub(super) restore: Option<Act>,
+    pub(super) restore: Option<ActionFn>,
     /// Fails if the rest of the cluster lacks what the revert needs. It runs before the fault is
     /// injected, and changes nothing.
-    pub(super) look: Option<Look>,
+    pub(super) look: Option<PreconditionFn>,
     /// Whether a step cannot act on the machine while this fault is active, for a reason that the
     /// other fields do not give.
-    pub(super) excludes: Option<fn(&Verb) -> bool>,
+    pub(super) excludes: Option<fn(&FaultAction) -> bool>,
 }
 
 /// Acts on a machine, and reads back what it has done.
-type Act = for<'a> fn(
+type ActionFn = for<'a> fn(
     &'a FaultTools<'a>,
     &'a MachineName,
-    &'a Verb,
+    &'a FaultAction,
 ) -> LocalBoxFuture<'a, Result<Confirmation>>;
 
 /// Looks at the cluster before a fault is injected into these machines.
-type Look = for<'a> fn(&'a FaultTools<'a>, &'a [MachineName]) -> LocalBoxFuture<'a, Result<()>>;
+type PreconditionFn =
+    for<'a> fn(&'a FaultTools<'a>, &'a [MachineName]) -> LocalBoxFuture<'a, Result<()>>;
 
 /// Finds arguments for the script on a machine.
 type LookUp = for<'a> fn(
     &'a FaultTools<'a>,
     &'a MachineName,
-    &'a Verb,
+    &'a FaultAction,
 ) -> LocalBoxFuture<'a, Result<Vec<String>>>;
 
 /// Prepares the script for a machine.
-type Prepare = Box<dyn Fn(&FaultTools<'_>, &MachineName) -> Script + Send + Sync>;
+type ScriptFn = Box<dyn Fn(&FaultTools<'_>, &MachineName) -> Script + Send + Sync>;
 
 /// Prepares the input of a script, from the Bash that sets the variables of the user's commands.
 type Input = Box<dyn Fn(&str) -> String + Send + Sync>;
@@ -117,7 +118,7 @@ impl FaultSpec {
             ends_itself: true,
         });
         Self {
-            inverse: Some(Verb::Restore),
+            inverse: Some(FaultAction::Restore),
             changes,
             ..Self::brief(name)
         }
@@ -130,7 +131,7 @@ impl FaultSpec {
             ends_itself: false,
         });
         Self {
-            inverse: Some(Verb::Restore),
+            inverse: Some(FaultAction::Restore),
             changes,
             ..Self::brief(name)
         }

@@ -5,7 +5,9 @@ use futures::FutureExt;
 use kube::ResourceExt;
 use quorate_machines::machine::capability::Capability;
 use quorate_model::text::format_size;
-use quorate_model::{ETCD_DISK, MachineName, Of, Selector, Service, Target, Verb};
+use quorate_model::{
+    ChoiceArgument, ETCD_DISK, FaultAction, MachineName, Selector, Service, Target,
+};
 use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, size, text_schema};
 use serde_json::json;
@@ -47,7 +49,7 @@ pub(super) static FILL: Key = Key {
     ],
     value: Shape::Mapping(decode_fill),
     spec: |verb| match verb {
-        Verb::FillDisk { leave, pods } => Some(on_disk_of(pods.as_ref(), fill(*leave))),
+        FaultAction::FillDisk { leave, pods } => Some(on_disk_of(pods.as_ref(), fill(*leave))),
         _ => None,
     },
 };
@@ -69,7 +71,7 @@ pub(super) static SLOW: Key = Key {
     ],
     value: Shape::Mapping(decode_slow),
     spec: |verb| match verb {
-        Verb::SlowDisk { rate, pods } => Some(on_disk_of(pods.as_ref(), slow(*rate))),
+        FaultAction::SlowDisk { rate, pods } => Some(on_disk_of(pods.as_ref(), slow(*rate))),
         _ => None,
     },
 };
@@ -87,8 +89,8 @@ fn decode_pods(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Selec
         }
         (
             Some(on),
-            Some(Target::Part {
-                of: Some(Of::Pods(pods)),
+            Some(Target::NewChoice {
+                of: Some(ChoiceArgument::Pods(pods)),
                 ..
             }),
         ) => {
@@ -125,16 +127,16 @@ fn on_disk_of(pods: Option<&Selector>, of_etcd: FaultSpec) -> FaultSpec {
 async fn pod_ids(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &Verb,
+    verb: &FaultAction,
 ) -> Result<Vec<String>> {
-    let (Verb::FillDisk { pods, .. } | Verb::SlowDisk { pods, .. }) = verb else {
+    let (FaultAction::FillDisk { pods, .. } | FaultAction::SlowDisk { pods, .. }) = verb else {
         unreachable!("only verbs of this module get here");
     };
     let pods = pod::find(tools, machine, pods.clone()).await?;
     Ok(pods.iter().filter_map(ResourceExt::uid).collect())
 }
 
-fn decode_fill(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_fill(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let pods = decode_pods(given, problems);
     let leave = given
         .fields
@@ -151,10 +153,10 @@ fn decode_fill(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb>
         "write less than `leave: 384MiB`",
         problems,
     )?;
-    Some(Verb::FillDisk { leave, pods })
+    Some(FaultAction::FillDisk { leave, pods })
 }
 
-fn decode_slow(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_slow(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let pods = decode_pods(given, problems);
     let rate = given.fields.read("rate", problems, size::decode)?;
     let problem = format!("{}/s is too fast to slow anything down", format_size(rate));
@@ -165,7 +167,7 @@ fn decode_slow(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb>
         "write at most `rate: 128MiB`",
         problems,
     )?;
-    Some(Verb::SlowDisk { rate, pods })
+    Some(FaultAction::SlowDisk { rate, pods })
 }
 
 fn fill(leave: u64) -> FaultSpec {
@@ -188,7 +190,12 @@ fn fill(leave: u64) -> FaultSpec {
             undo: args(&[&tools.layout.manifests, &"free"]),
         })),
         // A machine remembers one such fault, and `slow-disk` measures the disk with a file.
-        excludes: Some(|next| matches!(next, Verb::FillDisk { .. } | Verb::SlowDisk { .. })),
+        excludes: Some(|next| {
+            matches!(
+                next,
+                FaultAction::FillDisk { .. } | FaultAction::SlowDisk { .. }
+            )
+        }),
         ..FaultSpec::on_machine(
             FILL.name(),
             "creates the file `quorate-fill` beside etcd's data",
@@ -209,7 +216,7 @@ fn slow(rate: u64) -> FaultSpec {
             inject: args(&[&tools.layout.manifests, &"add", &rate]),
             undo: args(&[&tools.layout.manifests, &"remove"]),
         })),
-        excludes: Some(|next| matches!(next, Verb::SlowDisk { .. })),
+        excludes: Some(|next| matches!(next, FaultAction::SlowDisk { .. })),
         ..FaultSpec::on_machine(SLOW.name(), "limits the control group of etcd's container")
     }
 }

@@ -8,10 +8,9 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
-use quorate_model::{MachineName, Service, Verb};
+use quorate_model::{FaultAction, MachineName, Service};
 use quorate_observe::probe;
 use quorate_syntax::{Field, Problems, duration, target};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
@@ -41,16 +40,16 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Short("on", decode),
-    spec: |verb| matches!(verb, Verb::Drain { .. }).then(spec),
+    spec: |verb| matches!(verb, FaultAction::Drain { .. }).then(spec),
 };
 
-fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let within = given.fields.read("within", problems, duration::decode);
     let within = within.unwrap_or(EVICTION_TIMEOUT);
     let problem = "a drain may take at most 5m";
     let fix = "write `within: 5m` or less";
     given.check("within", within <= EVICTION_TIMEOUT, problem, fix, problems)?;
-    Some(Verb::Drain { within })
+    Some(FaultAction::Drain { within })
 }
 
 fn spec() -> FaultSpec {
@@ -63,8 +62,12 @@ fn spec() -> FaultSpec {
     }
 }
 
-async fn drain(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Confirmation> {
-    let Verb::Drain { within } = verb else {
+async fn drain(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &FaultAction,
+) -> Result<Confirmation> {
+    let FaultAction::Drain { within } = verb else {
         unreachable!("only `drain` gets here");
     };
     let within = tools.fleet.timeout(*within);

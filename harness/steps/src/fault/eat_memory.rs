@@ -1,6 +1,6 @@
 //! `eat-memory`: the machine has hardly any memory left.
 
-use quorate_model::Verb;
+use quorate_model::FaultAction;
 use quorate_model::text::format_size;
 use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, size};
@@ -30,12 +30,12 @@ pub(super) static KEY: Key = Key {
     ],
     value: Shape::Mapping(decode),
     spec: |verb| match verb {
-        Verb::EatMemory { leave } => Some(spec(*leave)),
+        FaultAction::EatMemory { leave } => Some(spec(*leave)),
         _ => None,
     },
 };
 
-fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let leave = given.fields.read("leave", problems, size::decode)?;
     let problem = format!(
         "Quorate may be unable to revert this with only {} of memory",
@@ -48,7 +48,7 @@ fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
         "write at least `leave: 64MiB`",
         problems,
     )?;
-    Some(Verb::EatMemory { leave })
+    Some(FaultAction::EatMemory { leave })
 }
 
 fn spec(leave: u64) -> FaultSpec {

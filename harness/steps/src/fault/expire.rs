@@ -1,6 +1,6 @@
 //! `expire`: a certificate of the control plane has expired.
 
-use quorate_model::{Certificate, MachineName, Role, Service, Verb};
+use quorate_model::{Certificate, FaultAction, MachineName, Role, Service};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
@@ -35,12 +35,12 @@ pub(super) static KEY: Key = Key {
     ],
     value: Shape::Mapping(decode),
     spec: |verb| match verb {
-        Verb::Expire { certificate } => Some(spec(*certificate)),
+        FaultAction::Expire { certificate } => Some(spec(*certificate)),
         _ => None,
     },
 };
 
-fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let certificate = given
         .fields
         .read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;
@@ -54,7 +54,7 @@ fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
         "let a certificate of the API servers expire",
         problems,
     )?;
-    Some(Verb::Expire { certificate })
+    Some(FaultAction::Expire { certificate })
 }
 
 /// Checks that the API servers can start again, which they do only if their etcd works.
@@ -103,7 +103,7 @@ fn spec(certificate: Certificate) -> FaultSpec {
             }
         })),
         // The program could not start with two certificates that have expired.
-        excludes: Some(|next| matches!(next, Verb::Expire { .. })),
+        excludes: Some(|next| matches!(next, FaultAction::Expire { .. })),
         ..FaultSpec::on_machine(
             KEY.name(),
             "replaces the certificate, and restarts the program that uses it",

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use jiff::Timestamp;
-use quorate_model::{MachineName, Service, Verb};
+use quorate_model::{FaultAction, MachineName, Service};
 use serde_json::{Value as Json, json};
 
 use super::definition::{Confirmation, FaultSpec};
@@ -16,8 +16,8 @@ use crate::written;
 pub(super) static KEY: Key = Key::machines(
     "fill-etcd: master2",
     "Fill etcd's database to its quota, which raises the alarm `NOSPACE`",
-    Verb::FillEtcd,
-    |verb| (*verb == Verb::FillEtcd).then(spec),
+    FaultAction::FillEtcd,
+    |verb| (*verb == FaultAction::FillEtcd).then(spec),
 );
 
 /// The keys that use up the quota.

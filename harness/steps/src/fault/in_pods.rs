@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use futures::FutureExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use quorate_model::{MachineName, Peers, Selector, Service, Verb};
+use quorate_model::{FaultAction, MachineName, Peers, Selector, Service};
 use quorate_observe::probe::locate;
 use quorate_observe::probe::locate::RunningPod;
 use quorate_syntax::{Field, Problems, target, text_schema};
@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::api::{has_ended, is_static};
 use super::definition::{FaultSpec, Script, args};
 use super::error::{FaultError, Result};
-use super::key::{FaultFields, Specify};
+use super::key::{FaultFields, SpecFn};
 use super::pod;
 use super::tools::FaultTools;
 
@@ -39,12 +39,12 @@ pub(super) const PODS: Field = Field::optional(
 
 /// Confines a fault to the pods of its step, if that names any.
 pub(super) fn decode(
-    fault: Verb,
+    fault: FaultAction,
     given: &FaultFields<'_>,
     problems: &mut Problems,
-) -> Option<Verb> {
+) -> Option<FaultAction> {
     if given.fields.get("pods").is_some() {
-        return Some(Verb::InPods {
+        return Some(FaultAction::InPods {
             pods: given.pods(problems)?,
             fault: Box::new(fault),
         });
@@ -60,8 +60,8 @@ pub(super) fn decode(
 }
 
 /// The spec of a fault in pods or on machines, given that of the latter.
-pub(super) fn spec(verb: &Verb, on_machines: Specify) -> Option<FaultSpec> {
-    let Verb::InPods { pods, fault } = verb else {
+pub(super) fn spec(verb: &FaultAction, on_machines: SpecFn) -> Option<FaultSpec> {
+    let FaultAction::InPods { pods, fault } = verb else {
         return on_machines(verb);
     };
     let FaultSpec {
@@ -72,8 +72,8 @@ pub(super) fn spec(verb: &Verb, on_machines: Specify) -> Option<FaultSpec> {
         ..
     } = on_machines(fault)?;
     let (how, programs, requires): (_, &[_], _) = match **fault {
-        Verb::Pause => ("stops the processes of the pods with SIGSTOP", &[], None),
-        Verb::Slow { .. } => (
+        FaultAction::Pause => ("stops the processes of the pods with SIGSTOP", &[], None),
+        FaultAction::Slow { .. } => (
             "adds a queueing discipline to the interfaces of the pods",
             &["tc", "ping"],
             requires,
@@ -107,20 +107,20 @@ pub(super) fn spec(verb: &Verb, on_machines: Specify) -> Option<FaultSpec> {
 async fn look_up(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &Verb,
+    verb: &FaultAction,
 ) -> Result<Vec<String>> {
-    let Verb::InPods { pods, fault } = verb else {
+    let FaultAction::InPods { pods, fault } = verb else {
         unreachable!("only faults in pods get here");
     };
     let mut arguments = match &**fault {
-        Verb::Partition { from, .. } => partition(tools, machine, pods, from).await?,
-        Verb::Slow { .. } => args(&[&tools.address(machine)]),
+        FaultAction::Partition { from, .. } => partition(tools, machine, pods, from).await?,
+        FaultAction::Slow { .. } => args(&[&tools.address(machine)]),
         _ => Vec::new(),
     };
     arguments.push("--".to_owned());
     let here = pod::find(tools, machine, Some(pods.clone())).await?;
     for pod in &here {
-        arguments.push(argument(pod, **fault != Verb::Pause)?);
+        arguments.push(argument(pod, **fault != FaultAction::Pause)?);
     }
     tools.active.remember_hit(machine, verb, here);
     Ok(arguments)
@@ -217,7 +217,7 @@ async fn machines_with_their_pods(
 async fn current_peers(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &Verb,
+    verb: &FaultAction,
 ) -> Result<Vec<String>> {
     let peers = match verb.clone().peers_mut() {
         Some(Peers::Pods(peers)) => addresses(peer_pods(tools, peers).await?),

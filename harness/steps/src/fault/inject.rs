@@ -9,11 +9,11 @@ use futures::FutureExt;
 use jiff::Timestamp;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
-use quorate_machines::machine::power::Together;
+use quorate_machines::machine::power::PowerCutBarrier;
 use quorate_model::event::EventKind;
 use quorate_model::record::Recorder;
 use quorate_model::text::format_duration;
-use quorate_model::{Layout, MachineName, Verb};
+use quorate_model::{FaultAction, Layout, MachineName};
 use quorate_observe::probe::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -21,7 +21,7 @@ use super::active::Active;
 use super::definition::Confirmation;
 use super::error::{FaultError, Result};
 use super::network;
-use super::registry::VerbExt;
+use super::registry::FaultActionExt;
 use super::rules::describe;
 use super::tools::{FaultTools, LIMIT, OtherFaults};
 
@@ -76,7 +76,7 @@ pub struct Ended {
 
 impl FaultContext<'_> {
     /// Does what a step other than `restore` says, to all of its machines at once.
-    pub async fn inject(&self, verb: &Verb, on: &[MachineName]) -> Result<()> {
+    pub async fn inject(&self, verb: &FaultAction, on: &[MachineName]) -> Result<()> {
         let verb = &network::resolved(verb, self.fleet, on);
         for machine in on {
             if let Some(other) = self.active.conflict(machine, verb) {
@@ -94,7 +94,7 @@ impl FaultContext<'_> {
         // it was changed.
         let each = on
             .iter()
-            .zip(vec![Together::default(); on.len()])
+            .zip(vec![PowerCutBarrier::default(); on.len()])
             .map(|(machine, together)| self.inject_into(machine, verb, on, together));
         let results = futures::future::join_all(each).await;
         results.into_iter().collect()
@@ -103,9 +103,9 @@ impl FaultContext<'_> {
     async fn inject_into(
         &self,
         machine: &MachineName,
-        verb: &Verb,
+        verb: &FaultAction,
         step_machines: &[MachineName],
-        together: Together,
+        together: PowerCutBarrier,
     ) -> Result<()> {
         // Before anything changes on the machine: what fails or is killed halfway may have
         // happened.
@@ -143,7 +143,7 @@ impl FaultContext<'_> {
         &self,
         on: &[MachineName],
         only: Option<&str>,
-        spared: &[Verb],
+        spared: &[FaultAction],
     ) -> Result<()> {
         let mut faults = self.active.faults().restored_by(on, only);
         faults.retain(|(fault, _)| !spared.contains(fault));
@@ -156,7 +156,11 @@ impl FaultContext<'_> {
         for (fault, mut machines) in faults {
             // A machine that was started has also started its units.
             machines.retain(|machine| self.active.faults().has(machine, &fault));
-            match fault.spec().inverse.filter(|it| *it != Verb::Restore) {
+            match fault
+                .spec()
+                .inverse
+                .filter(|it| *it != FaultAction::Restore)
+            {
                 Some(inverse) => results.push(self.inject(&inverse, &machines).boxed_local().await),
                 // One after the other, because etcd accepts only one new member at a time.
                 None => {
@@ -177,15 +181,15 @@ impl FaultContext<'_> {
 
     /// Reverts a fault without a verb of its own for that. If that fails, it is tried again at the end of the
     /// run.
-    async fn restore_one(&self, machine: &MachineName, fault: &Verb) -> Result<()> {
-        self.active.begin(machine, &Verb::Restore)?;
+    async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<()> {
+        self.active.begin(machine, &FaultAction::Restore)?;
         let (done, gone) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
         let has_missed = self
             .active
             .has_missed_everywhere(fault, done.proof.contains(DROPPED_NOTHING));
-        self.record(machine, &Verb::Restore, vec![fault.clone()], done);
+        self.record(machine, &FaultAction::Restore, vec![fault.clone()], done);
         self.active.touch([machine].into_iter(), false);
         gone?;
         if has_missed {
@@ -208,7 +212,7 @@ impl FaultContext<'_> {
         &self,
         tools: FaultTools<'_>,
         machine: &MachineName,
-        verb: &Verb,
+        verb: &FaultAction,
         restores: bool,
     ) -> Result<Confirmation> {
         let spec = verb.spec();
@@ -291,7 +295,7 @@ impl FaultContext<'_> {
     /// Brings machines back to what they were, whatever has happened to their faults, the latest
     /// fault first. Each may take as long as a step. `chosen` gets each machine with the step that
     /// would revert a fault of it.
-    pub async fn end_all(&self, chosen: impl Fn(&MachineName, &Verb) -> bool) -> Ended {
+    pub async fn end_all(&self, chosen: impl Fn(&MachineName, &FaultAction) -> bool) -> Ended {
         let mut ended = Ended::default();
         for (machine, verb) in self
             .active
@@ -303,7 +307,7 @@ impl FaultContext<'_> {
             for fault in self.active.awaiting(&machine, &verb) {
                 let revert = async {
                     match verb {
-                        Verb::Restore => self.restore_one(&machine, &fault).await,
+                        FaultAction::Restore => self.restore_one(&machine, &fault).await,
                         _ => self.inject(&verb, std::slice::from_ref(&machine)).await,
                     }
                 };
@@ -324,7 +328,7 @@ impl FaultContext<'_> {
                     )),
                 }
                 // Every other step reverts all of its faults at once.
-                if verb != Verb::Restore {
+                if verb != FaultAction::Restore {
                     break;
                 }
             }
@@ -335,8 +339,8 @@ impl FaultContext<'_> {
     pub(super) fn record(
         &self,
         machine: &MachineName,
-        verb: &Verb,
-        reverted: Vec<Verb>,
+        verb: &FaultAction,
+        reverted: Vec<FaultAction>,
         done: Confirmation,
     ) {
         let Confirmation { begun, proof } = done;

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use quorate_machines::machine::capability::Capability;
-use quorate_model::{MachineName, Service, Verb};
+use quorate_model::{FaultAction, MachineName, Service};
 use quorate_syntax::Field;
 use serde_json::json;
 
@@ -22,9 +22,9 @@ pub(super) static KEY: Key = Key {
     what: "`isolate`",
     fields: &[in_pods::ON, in_pods::PODS],
     value: Shape::Short("on", |given, problems| {
-        in_pods::decode(Verb::Isolate, given, problems)
+        in_pods::decode(FaultAction::Isolate, given, problems)
     }),
-    spec: |verb| in_pods::spec(verb, |verb| (*verb == Verb::Isolate).then(spec)),
+    spec: |verb| in_pods::spec(verb, |verb| (*verb == FaultAction::Isolate).then(spec)),
 };
 
 fn spec() -> FaultSpec {

@@ -1,7 +1,9 @@
 //! How faults are written in a scenario: what their modules have in common.
 
 use quorate_model::source::Place;
-use quorate_model::{Except, MachineName, Of, Part, Selector, Service, Target, Verb};
+use quorate_model::{
+    ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Selector, Service, Target,
+};
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table};
 use quorate_syntax::yaml::Node;
@@ -17,13 +19,13 @@ pub struct Key {
     pub(super) what: &'static str,
     pub(super) fields: &'static [Field],
     pub(super) value: Shape,
-    pub(super) spec: Specify,
+    pub(super) spec: SpecFn,
 }
 
 /// The value of a step's key.
 pub(super) enum Shape {
     /// Machines: `kill: master2`.
-    Machines(Verb),
+    Machines(FaultAction),
     /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`. The fault's
     /// own module reads these.
     Mapping(Decode),
@@ -32,10 +34,10 @@ pub(super) enum Shape {
 }
 
 /// What Quorate knows about a verb, if it is the verb of this step.
-pub(super) type Specify = fn(&Verb) -> Option<FaultSpec>;
+pub(super) type SpecFn = fn(&FaultAction) -> Option<FaultSpec>;
 
 /// Reads the parameters of a fault.
-pub(super) type Decode = fn(&FaultFields<'_>, &mut Problems) -> Option<Verb>;
+pub(super) type Decode = fn(&FaultFields<'_>, &mut Problems) -> Option<FaultAction>;
 
 /// A mapping whose machines were read.
 pub(super) struct FaultFields<'a> {
@@ -50,8 +52,8 @@ impl Key {
     pub(super) const fn machines(
         example: &'static str,
         doc: &'static str,
-        verb: Verb,
-        spec: Specify,
+        verb: FaultAction,
+        spec: SpecFn,
     ) -> Self {
         Self {
             field: Field::required(example, doc, target::schema),
@@ -98,7 +100,7 @@ impl Key {
         node: &Node,
         scope: &Scope,
         problems: &mut Problems,
-    ) -> Option<(Verb, Target)> {
+    ) -> Option<(FaultAction, Target)> {
         let node = match self.value {
             Shape::Short(key, _) => &node.or_value_of(key),
             _ => node,
@@ -166,9 +168,9 @@ impl<'a> FaultFields<'a> {
 
 /// The target `node-of`.
 pub(super) fn nodes_of(pods: Selector) -> Target {
-    Target::Part {
-        part: Part::NodeOf,
-        of: Some(Of::Pods(pods)),
+    Target::NewChoice {
+        part: ChoiceRule::NodeOf,
+        of: Some(ChoiceArgument::Pods(pods)),
         name: None,
     }
 }
@@ -188,8 +190,8 @@ fn runs(
     let (wrong, fix) = match on {
         Target::Machines(machines)
         | Target::Except(Except { machines, .. })
-        | Target::Part {
-            of: Some(Of::Rest(Except { machines, .. })),
+        | Target::NewChoice {
+            of: Some(ChoiceArgument::Rest(Except { machines, .. })),
             ..
         } => {
             let runs = |machine: &&MachineName| {
@@ -202,7 +204,7 @@ fn runs(
                 .map(MachineName::as_str);
             (listed(wrong), format!("it runs on {}", listed(able)))
         }
-        Target::Part { part, .. } => {
+        Target::NewChoice { part, .. } => {
             let among = part.roles(scope.roles());
             let wrong = if among.iter().any(|role| roles.contains(role)) {
                 String::new()

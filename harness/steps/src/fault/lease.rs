@@ -5,12 +5,12 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_model::{MachineName, Verb};
+use quorate_model::{FaultAction, MachineName};
 
 use super::definition::Script;
 use super::error::{FaultError, Result};
 use super::inject::FaultContext;
-use super::registry::VerbExt;
+use super::registry::FaultActionExt;
 use super::tools::COMMON;
 
 /// How long a fault goes on without Quorate.
@@ -28,7 +28,7 @@ impl FaultContext<'_> {
     pub(super) async fn take_lease(
         &self,
         machine: &MachineName,
-        verb: &Verb,
+        verb: &FaultAction,
         script: &Script,
     ) -> Result<()> {
         let seconds = LEASE.as_secs().to_string();
@@ -41,7 +41,7 @@ impl FaultContext<'_> {
     }
 
     /// The fault was reverted.
-    pub(super) async fn end_lease(&self, machine: &MachineName, verb: &Verb) {
+    pub(super) async fn end_lease(&self, machine: &MachineName, verb: &FaultAction) {
         if let Err(error) = self.lease(machine, &["end", &name(verb)]).await {
             tracing::debug!(%error, "the lease of a fault did not end");
         }
@@ -84,7 +84,7 @@ impl FaultContext<'_> {
 }
 
 /// One word for each fault that can be active on a machine at the same time.
-fn name(verb: &Verb) -> String {
+fn name(verb: &FaultAction) -> String {
     [
         verb.as_str(),
         verb.spec().subject.as_deref().unwrap_or_default(),

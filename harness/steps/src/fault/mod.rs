@@ -2,7 +2,7 @@
 //!
 //! Every fault has a module with all that Quorate knows about it: how it is written in a scenario
 //! and in Rust, and how it is injected, proven and reverted. Similar faults share one. A new fault
-//! is such a module, its `mod` line here, a line in `registry::KEYS`, and a variant of `Verb`.
+//! is such a module, its `mod` line here, a line in `registry::KEYS`, and a variant of `FaultAction`.
 //!
 //! `inject` injects and reverts faults, `active` remembers them, and `rules` says which of them
 //! exclude each other.
@@ -41,7 +41,7 @@ pub use definition::Changes;
 pub use error::FaultError;
 pub use inject::{Ended, FaultContext};
 pub use lease::LEASE;
-pub use registry::{KEYS, VerbExt};
+pub use registry::{FaultActionExt, KEYS};
 pub use rules::{conflict, describe, impossible, inverse, reverts, short_name};
 pub use step::{Fault, decode};
 pub use tools::LIMIT;

@@ -2,7 +2,7 @@
 //! ports.
 
 use quorate_machines::machine::Fleet;
-use quorate_model::{Direction, MachineName, Peers, Role, Target, Verb};
+use quorate_model::{Direction, FaultAction, MachineName, Peers, Role, Target};
 use quorate_syntax::table::{Field, Words, list, number, number_schema};
 use quorate_syntax::{Problems, target};
 use serde_json::json;
@@ -51,7 +51,7 @@ pub(super) static PARTITION: Key = Key {
     value: Shape::Mapping(decode_partition),
     spec: |verb| {
         in_pods::spec(verb, |verb| match verb {
-            Verb::Partition { from, direction } => Some(partition(from, *direction)),
+            FaultAction::Partition { from, direction } => Some(partition(from, *direction)),
             _ => None,
         })
     },
@@ -81,13 +81,13 @@ pub(super) static BLOCK: Key = Key {
     value: Shape::Mapping(decode_block),
     spec: |verb| {
         in_pods::spec(verb, |verb| match verb {
-            Verb::Block { ports, direction } => Some(block(ports, *direction)),
+            FaultAction::Block { ports, direction } => Some(block(ports, *direction)),
             _ => None,
         })
     },
 };
 
-fn decode_partition(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_partition(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let FaultFields { fields, scope, .. } = given;
     let from = fields
         .read("from", problems, |n, p| target::decode_peers(n, scope, p))
@@ -121,10 +121,10 @@ fn decode_partition(given: &FaultFields<'_>, problems: &mut Problems) -> Option<
             problems,
         )?;
     }
-    in_pods::decode(Verb::Partition { from, direction }, given, problems)
+    in_pods::decode(FaultAction::Partition { from, direction }, given, problems)
 }
 
-fn decode_block(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_block(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let direction = given
         .fields
         .read("direction", problems, |n, p| DIRECTION.decode(n, p))
@@ -144,7 +144,7 @@ fn decode_block(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb
         .map(|item| number(item, 1, u16::MAX.into(), problems))
         .collect();
     let ports = ports.into_iter().collect::<Option<_>>()?;
-    in_pods::decode(Verb::Block { ports, direction }, given, problems)
+    in_pods::decode(FaultAction::Block { ports, direction }, given, problems)
 }
 
 /// Whether there is another machine to be cut off from, as far as this is known.
@@ -163,15 +163,15 @@ fn has_peers(given: &FaultFields<'_>, from: &Peers) -> bool {
 
 /// A partition with its peers by name, as it is injected into the machines `on`. Returns other
 /// verbs unchanged.
-pub(super) fn resolved(verb: &Verb, fleet: &Fleet, on: &[MachineName]) -> Verb {
-    let Verb::Partition { from, direction } = verb else {
+pub(super) fn resolved(verb: &FaultAction, fleet: &Fleet, on: &[MachineName]) -> FaultAction {
+    let FaultAction::Partition { from, direction } = verb else {
         return verb.clone();
     };
     let peers = fleet
         .machines()
         .filter(|machine| !on.contains(&machine.name) && from.include(&machine.name, machine.role));
     let from = Peers::Machines(peers.map(|machine| machine.name.clone()).collect());
-    Verb::Partition {
+    FaultAction::Partition {
         from,
         direction: *direction,
     }

@@ -9,10 +9,9 @@ use std::time::Duration;
 
 use quorate_model::source::Source;
 use quorate_model::text::quoted;
-use quorate_model::{OwnFault, Verb};
+use quorate_model::{FaultAction, OwnFault};
 use quorate_syntax::command::Runs;
 use quorate_syntax::{Field, Node, Problems, command, name, target, text_schema};
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
@@ -64,7 +63,7 @@ pub(super) static KEY: Key = Key {
     ],
     value: Shape::Mapping(decode),
     spec: |verb| match verb {
-        Verb::Own(fault) => Some(spec(fault.clone())),
+        FaultAction::Own(fault) => Some(spec(fault.clone())),
         _ => None,
     },
 };
@@ -86,7 +85,7 @@ fn input(fault: &OwnFault, exports: &str) -> String {
     format!("exports={exports}\nfiles=({})\n", words.join(" "))
 }
 
-fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = given.fields.read("name", problems, |node, problems| {
         name::decode_label(node, "a fault", problems)
     });
@@ -106,7 +105,7 @@ fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
         revert: revert?,
         files,
     };
-    Some(Verb::Own(fault))
+    Some(FaultAction::Own(fault))
 }
 
 /// Reads the file that a word of a command names. If there is none, the command may create it.

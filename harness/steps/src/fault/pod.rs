@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
-use quorate_model::{MachineName, Selector, Service, Verb};
+use quorate_model::{FaultAction, MachineName, Selector, Service};
 use quorate_observe::probe::locate;
 use quorate_syntax::{Field, target, text_schema};
 use serde_json::{Value as Json, json};
@@ -41,12 +41,12 @@ pub(super) static DELETE: Key = Key {
     what: "`delete-pod`",
     fields: FIELDS,
     value: Shape::Short("pods", |given, problems| {
-        Some(Verb::DeletePod {
+        Some(FaultAction::DeletePod {
             pods: given.pods(problems)?,
         })
     }),
     spec: |verb| {
-        let Verb::DeletePod { pods } = verb else {
+        let FaultAction::DeletePod { pods } = verb else {
             return None;
         };
         Some(FaultSpec {
@@ -65,12 +65,12 @@ pub(super) static KILL: Key = Key {
     what: "`kill-pod`",
     fields: FIELDS,
     value: Shape::Short("pods", |given, problems| {
-        Some(Verb::KillPod {
+        Some(FaultAction::KillPod {
             pods: given.pods(problems)?,
         })
     }),
     spec: |verb| {
-        let Verb::KillPod { pods } = verb else {
+        let FaultAction::KillPod { pods } = verb else {
             return None;
         };
         Some(FaultSpec {
@@ -94,9 +94,9 @@ fn spec(key: &Key, pods: &Selector) -> FaultSpec {
     }
 }
 
-fn pods_of(verb: &Verb) -> Option<Selector> {
+fn pods_of(verb: &FaultAction) -> Option<Selector> {
     match verb {
-        Verb::DeletePod { pods } | Verb::KillPod { pods } => Some(pods.clone()),
+        FaultAction::DeletePod { pods } | FaultAction::KillPod { pods } => Some(pods.clone()),
         _ => None,
     }
 }
@@ -139,7 +139,7 @@ pub(super) async fn locate(
 async fn delete(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &Verb,
+    verb: &FaultAction,
 ) -> Result<Confirmation> {
     let pods = find(tools, machine, pods_of(verb)).await?;
     if let Some(pod) = pods.iter().find(|pod| is_static(pod)) {
@@ -185,7 +185,11 @@ async fn delete(
     }
 }
 
-async fn kill(tools: &FaultTools<'_>, machine: &MachineName, verb: &Verb) -> Result<Confirmation> {
+async fn kill(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &FaultAction,
+) -> Result<Confirmation> {
     let pods = find(tools, machine, pods_of(verb)).await?;
     let containers: Vec<String> = pods.iter().flat_map(running_containers).collect();
     if containers.is_empty() {

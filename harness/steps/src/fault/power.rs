@@ -9,47 +9,46 @@ use quorate_machines::machine::MachineError;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::power::MachineState;
 use quorate_machines::process::ProcessError;
-use quorate_model::{MachineName, Service, State, Verb};
+use quorate_model::{FaultAction, MachineName, Service, State};
 use quorate_syntax::Field;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
-use super::in_pods;
 use super::key::{Key, Shape};
-use super::restore;
 use super::tools::FaultTools;
+use super::{in_pods, restore};
 use crate::written;
 
 pub(super) static KILL: Key = Key::machines(
     "kill: master2",
     "Cut the power to machines",
-    Verb::Kill,
+    FaultAction::Kill,
     spec,
 );
 pub(super) static STOP: Key = Key::machines(
     "stop: master2",
     "Shut machines down cleanly",
-    Verb::Stop,
+    FaultAction::Stop,
     spec,
 );
 pub(super) static START: Key = Key::machines(
     "start: master2",
     "Power machines on after `kill` or `stop`",
-    Verb::Start,
+    FaultAction::Start,
     spec,
 );
 pub(super) static REBOOT: Key = Key::machines(
     "reboot: master2",
     "Shut machines down cleanly and power them on again",
-    Verb::Reboot,
+    FaultAction::Reboot,
     spec,
 );
 pub(super) static CRASH: Key = Key::machines(
     "crash: master2",
     "Restart machines at once, as after a crash: nothing is shut down, and files may be incomplete",
-    Verb::Crash,
+    FaultAction::Crash,
     spec,
 );
 pub(super) static PAUSE: Key = Key {
@@ -61,7 +60,7 @@ pub(super) static PAUSE: Key = Key {
     what: "`pause`",
     fields: &[in_pods::ON, in_pods::PODS],
     value: Shape::Short("on", |given, problems| {
-        in_pods::decode(Verb::Pause, given, problems)
+        in_pods::decode(FaultAction::Pause, given, problems)
     }),
     spec: |verb| in_pods::spec(verb, spec),
 };
@@ -72,19 +71,19 @@ const SETTLE: Duration = Duration::from_secs(30);
 const GONE_AFTER: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(250);
 
-fn spec(verb: &Verb) -> Option<FaultSpec> {
+fn spec(verb: &FaultAction) -> Option<FaultSpec> {
     let off = |key: &Key| {
         let how = "switches the machine off through its provider or your own commands";
         FaultSpec {
-            inverse: Some(Verb::Start),
+            inverse: Some(FaultAction::Start),
             disables: Service::all(),
             ..FaultSpec::from_outside(key.name(), how)
         }
     };
     let (requires, spec) = match verb {
-        Verb::Kill => (Capability::Power, off(&KILL)),
-        Verb::Stop => (Capability::Power, off(&STOP)),
-        Verb::Pause => {
+        FaultAction::Kill => (Capability::Power, off(&KILL)),
+        FaultAction::Stop => (Capability::Power, off(&STOP)),
+        FaultAction::Pause => {
             let lasting = FaultSpec::from_outside(
                 PAUSE.name(),
                 "freezes the machine through its provider; `restore` corrects its clock",
@@ -92,16 +91,16 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
             (
                 Capability::Pause,
                 FaultSpec {
-                    inverse: Some(Verb::Resume),
+                    inverse: Some(FaultAction::Resume),
                     disables: Service::all(),
                     ..lasting
                 },
             )
         }
-        Verb::Resume => (Capability::Pause, restore::spec()),
-        Verb::Reboot => (Capability::Restart, FaultSpec::brief(REBOOT.name())),
-        Verb::Crash => (Capability::Restart, FaultSpec::brief(CRASH.name())),
-        Verb::Start => (Capability::Power, FaultSpec::brief(START.name())),
+        FaultAction::Resume => (Capability::Pause, restore::spec()),
+        FaultAction::Reboot => (Capability::Restart, FaultSpec::brief(REBOOT.name())),
+        FaultAction::Crash => (Capability::Restart, FaultSpec::brief(CRASH.name())),
+        FaultAction::Start => (Capability::Power, FaultSpec::brief(START.name())),
         _ => return None,
     };
     Some(FaultSpec {
@@ -115,22 +114,22 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
 async fn switch(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &Verb,
+    verb: &FaultAction,
 ) -> Result<Confirmation> {
     let name = spec(verb).expect("only verbs of this module get here").name;
-    let restarts = matches!(verb, Verb::Reboot | Verb::Crash);
+    let restarts = matches!(verb, FaultAction::Reboot | FaultAction::Crash);
     if restarts && !tools.fleet.can([machine], Capability::Power).await {
         return restart_from_inside(tools, machine, verb).await;
     }
     let (from, to) = match verb {
-        Verb::Start => (State::Stopped, State::Running),
-        Verb::Resume => (State::Paused, State::Running),
-        Verb::Pause => (State::Running, State::Paused),
-        Verb::Reboot | Verb::Crash => (State::Running, State::Running),
+        FaultAction::Start => (State::Stopped, State::Running),
+        FaultAction::Resume => (State::Paused, State::Running),
+        FaultAction::Pause => (State::Running, State::Paused),
+        FaultAction::Reboot | FaultAction::Crash => (State::Running, State::Running),
         _ => (State::Running, State::Stopped),
     };
     let before = match (verb, tools.step) {
-        (Verb::Start, None) => state_after_shutdown(tools, machine).await?,
+        (FaultAction::Start, None) => state_after_shutdown(tools, machine).await?,
         _ => tools
             .fleet
             .state(machine, tools.cancel)
@@ -149,11 +148,11 @@ async fn switch(
     let begun = Timestamp::now();
     if restarts {
         // If this ends halfway, the machine is off.
-        tools.active.begin(machine, &Verb::Kill)?;
+        tools.active.begin(machine, &FaultAction::Kill)?;
     }
     let switched = tell_provider(tools, machine, verb).await;
     if restarts && switched.is_ok() {
-        tools.active.forget(machine, &Verb::Kill);
+        tools.active.forget(machine, &FaultAction::Kill);
     }
     // What failed or was interrupted may have happened halfway.
     let uncancelled = CancellationToken::new();
@@ -190,27 +189,30 @@ async fn switch(
 async fn tell_provider(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &Verb,
+    verb: &FaultAction,
 ) -> Result<Option<String>, MachineError> {
     let fleet = tools.fleet;
     let cancel = tools.cancel;
     let mut proof = None;
     match verb {
-        Verb::Kill | Verb::Crash => {
+        FaultAction::Kill | FaultAction::Crash => {
             proof = fleet.kill(machine, tools.together.take(), cancel).await?;
         }
-        Verb::Stop | Verb::Reboot => fleet.halt(machine, cancel).await?,
-        Verb::Pause => fleet.pause(machine, cancel).await?,
-        Verb::Resume => fleet.resume(machine, cancel).await?,
+        FaultAction::Stop | FaultAction::Reboot => fleet.halt(machine, cancel).await?,
+        FaultAction::Pause => fleet.pause(machine, cancel).await?,
+        FaultAction::Resume => fleet.resume(machine, cancel).await?,
         _ => {}
     }
     // Checks must know that the machine is off while the step is still under way.
-    if matches!(verb, Verb::Reboot | Verb::Crash)
+    if matches!(verb, FaultAction::Reboot | FaultAction::Crash)
         && let Ok(off) = fleet.state(machine, cancel).await
     {
         fleet.record_state(machine, off);
     }
-    if matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash) {
+    if matches!(
+        verb,
+        FaultAction::Start | FaultAction::Reboot | FaultAction::Crash
+    ) {
         fleet.start(machine, cancel).await?;
     }
     Ok(proof)
@@ -263,13 +265,13 @@ async fn settled(
 async fn restart_from_inside(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &Verb,
+    verb: &FaultAction,
 ) -> Result<Confirmation> {
     // In a container, only the first process is new.
     let read = r#"echo "boot $(cat /proc/sys/kernel/random/boot_id), first process $(cut -d ' ' -f 22 /proc/1/stat)""#;
     let before = tools.script(machine, "look at the boot", read, &[]).await?;
     let restart: &[&str] = match verb {
-        Verb::Crash => &["reboot", "--force", "--force", "--no-sync"],
+        FaultAction::Crash => &["reboot", "--force", "--force", "--no-sync"],
         _ => &["systemctl", "reboot"],
     };
     tools.together.take().ready().await;

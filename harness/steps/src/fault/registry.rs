@@ -1,6 +1,6 @@
 //! The list of all faults, and how to find one in it.
 
-use quorate_model::Verb;
+use quorate_model::FaultAction;
 
 use super::definition::FaultSpec;
 use super::key::Key;
@@ -36,8 +36,8 @@ pub static KEYS: &[&Key] = &[
     &super::restore::KEY,
 ];
 
-/// What the modules of the faults say about a [`Verb`].
-pub trait VerbExt {
+/// What the modules of the faults say about a [`FaultAction`].
+pub trait FaultActionExt {
     /// What Quorate knows about it.
     fn spec(&self) -> FaultSpec;
 
@@ -45,7 +45,7 @@ pub trait VerbExt {
     fn as_str(&self) -> &str;
 }
 
-impl VerbExt for Verb {
+impl FaultActionExt for FaultAction {
     fn spec(&self) -> FaultSpec {
         KEYS.iter()
             .find_map(|key| (key.spec)(self))

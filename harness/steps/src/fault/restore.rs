@@ -1,6 +1,6 @@
 //! `restore`: the step that ends any fault.
 
-use quorate_model::Verb;
+use quorate_model::FaultAction;
 use quorate_syntax::{Field, text_schema};
 use serde_json::json;
 
@@ -23,8 +23,8 @@ pub(super) static KEY: Key = Key {
             text_schema,
         ),
     ],
-    value: Shape::Short("on", |_, _| Some(Verb::Restore)),
-    spec: |verb| (*verb == Verb::Restore).then(spec),
+    value: Shape::Short("on", |_, _| Some(FaultAction::Restore)),
+    spec: |verb| (*verb == FaultAction::Restore).then(spec),
 };
 
 /// The spec of a verb that is a part of `restore`.

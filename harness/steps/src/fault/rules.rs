@@ -3,46 +3,49 @@
 use std::fmt;
 
 use quorate_model::problem::Problem;
-use quorate_model::{Layout, Service, Supervisor, Verb};
+use quorate_model::{FaultAction, Layout, Service, Supervisor};
 
 use super::definition::FaultSpec;
-use super::registry::VerbExt;
+use super::registry::FaultActionExt;
 
 /// What `restore` calls a fault: the stopped service, the name of the user's own fault, or else its
 /// step.
-pub fn short_name(fault: &Verb) -> String {
+pub fn short_name(fault: &FaultAction) -> String {
     let is_named = ["stop-service", "fault"].contains(&fault.as_str());
     let subject = fault.spec().subject.filter(|_| is_named);
     subject.unwrap_or_else(|| fault.as_str().to_owned())
 }
 
 /// Whether `restore` ends a fault, given the value of its key `only`.
-pub(super) fn is_selected(fault: &Verb, only: Option<&str>) -> bool {
+pub(super) fn is_selected(fault: &FaultAction, only: Option<&str>) -> bool {
     only.is_none_or(|only| {
         only == fault.as_str() || only.trim_end_matches(".service") == short_name(fault)
     })
 }
 
 /// The verb that reverts a fault. Without one, the fault is over as soon as it has happened.
-pub fn inverse(verb: &Verb) -> Option<Verb> {
+pub fn inverse(verb: &FaultAction) -> Option<FaultAction> {
     verb.spec().inverse
 }
 
 /// Whether a step reverts an active fault of the same machine. A machine that boots also starts its
 /// systemd units.
-pub fn reverts(verb: &Verb, active: &Verb) -> bool {
-    let boots = matches!(verb, Verb::Start | Verb::Reboot | Verb::Crash);
+pub fn reverts(verb: &FaultAction, active: &FaultAction) -> bool {
+    let boots = matches!(
+        verb,
+        FaultAction::Start | FaultAction::Reboot | FaultAction::Crash
+    );
     let is_unit = active
         .service()
         .is_some_and(|service| service.supervisor() == Supervisor::Unit);
-    let is_unit = is_unit || matches!(active, Verb::StopUnit { .. });
+    let is_unit = is_unit || matches!(active, FaultAction::StopUnit { .. });
     (boots && is_unit) || inverse(active).as_ref() == Some(verb)
 }
 
 /// Whether `next` cannot be done to a machine on which `active` is active: it would do nothing,
 /// fail, or revert it unnoticed.
-pub fn conflict(active: &Verb, next: &Verb) -> bool {
-    use Verb::*;
+pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
+    use FaultAction::*;
     let spec = active.spec();
     let other = next.spec();
     let uses = |service| next.service() == Some(service) || other.needs.contains(&service);
@@ -90,7 +93,7 @@ pub fn conflict(active: &Verb, next: &Verb) -> bool {
 }
 
 /// Why a fault cannot be injected into a cluster with this layout, and what to do instead.
-pub fn impossible(verb: &Verb, layout: &Layout) -> Option<Problem> {
+pub fn impossible(verb: &FaultAction, layout: &Layout) -> Option<Problem> {
     let name = layout.name;
     if let Some(service) = verb.service()
         && let Supervisor::Part(unit) = layout.supervisor(service)
@@ -126,7 +129,7 @@ pub fn impossible(verb: &Verb, layout: &Layout) -> Option<Problem> {
 
 /// A step as a person says it: `kill master2`, `stop-service etcd on master2`, `partition master1
 /// from master2, master3`.
-pub fn describe(verb: &Verb, on: &impl fmt::Display) -> String {
+pub fn describe(verb: &FaultAction, on: &impl fmt::Display) -> String {
     let name = verb.as_str();
     let FaultSpec {
         subject,

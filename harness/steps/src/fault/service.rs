@@ -2,7 +2,7 @@
 //! systemd. `kill-process` is for programs that are neither.
 
 use quorate_model::text::quoted;
-use quorate_model::{Service, Supervisor, Verb};
+use quorate_model::{FaultAction, Service, Supervisor};
 use quorate_syntax::Problems;
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, text};
@@ -23,13 +23,13 @@ pub(super) static STOP: Key = on_service(
     "Stop a service and keep it down",
     |given, problems| {
         Some(match service(given, problems)? {
-            ServiceName::Known(service) => Verb::StopService { service },
+            ServiceName::Known(service) => FaultAction::StopService { service },
             ServiceName::Unit(unit) => {
                 let is_ssh = matches!(unit.trim_end_matches(".socket"), "ssh" | "sshd");
                 let problem = "without ssh, Quorate could not end this fault".to_owned();
                 let fix = "write `isolate` to cut the machine off";
                 given.check("service", !is_ssh, problem, fix, problems)?;
-                Verb::StopUnit { unit }
+                FaultAction::StopUnit { unit }
             }
         })
     },
@@ -39,8 +39,8 @@ pub(super) static KILL: Key = on_service(
     "Kill the processes of a service; kubelet or systemd restarts them",
     |given, problems| {
         Some(match service(given, problems)? {
-            ServiceName::Known(service) => Verb::KillService { service },
-            ServiceName::Unit(unit) => Verb::KillUnit { unit },
+            ServiceName::Known(service) => FaultAction::KillService { service },
+            ServiceName::Unit(unit) => FaultAction::KillUnit { unit },
         })
     },
 );
@@ -49,8 +49,8 @@ pub(super) static RESTART: Key = on_service(
     "Stop a service and start it again",
     |given, problems| {
         Some(match service(given, problems)? {
-            ServiceName::Known(service) => Verb::RestartService { service },
-            ServiceName::Unit(unit) => Verb::RestartUnit { unit },
+            ServiceName::Known(service) => FaultAction::RestartService { service },
+            ServiceName::Unit(unit) => FaultAction::RestartUnit { unit },
         })
     },
 );
@@ -72,7 +72,7 @@ pub(super) static KILL_PROCESS: Key = Key {
     ],
     value: Shape::Mapping(decode_process),
     spec: |verb| match verb {
-        Verb::KillProcess { name } => Some(kill_process(name)),
+        FaultAction::KillProcess { name } => Some(kill_process(name)),
         _ => None,
     },
 };
@@ -136,7 +136,7 @@ fn unit(name: &str, given: &FaultFields<'_>, problems: &mut Problems) -> Option<
     Some(name.strip_suffix(".service").unwrap_or(name).to_owned())
 }
 
-fn decode_process(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode_process(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = given.fields.read("name", problems, text)?.to_owned();
     let is_good = name
         .chars()
@@ -144,24 +144,24 @@ fn decode_process(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Ve
     let problem = format!("{} is not the file name of a program", quoted(&name));
     let fix = "write it without its folder and arguments: `name: calico-node`";
     given.check("name", is_good, problem, fix, problems)?;
-    Some(Verb::KillProcess { name })
+    Some(FaultAction::KillProcess { name })
 }
 
-fn spec(verb: &Verb) -> Option<FaultSpec> {
+fn spec(verb: &FaultAction) -> Option<FaultSpec> {
     let name = match verb {
-        Verb::StopUnit { unit }
-        | Verb::StartUnit { unit }
-        | Verb::KillUnit { unit }
-        | Verb::RestartUnit { unit } => unit,
+        FaultAction::StopUnit { unit }
+        | FaultAction::StartUnit { unit }
+        | FaultAction::KillUnit { unit }
+        | FaultAction::RestartUnit { unit } => unit,
         _ => verb.service()?.as_str(),
     };
     let (action, spec) = match verb {
-        Verb::StopService { service } => {
+        FaultAction::StopService { service } => {
             let lasting = FaultSpec::on_machine(
                 STOP.name(),
                 "stops the unit, or moves the manifest of the static pod away",
             );
-            let inverse = Some(Verb::StartService { service: *service });
+            let inverse = Some(FaultAction::StartService { service: *service });
             (
                 "stop",
                 FaultSpec {
@@ -171,8 +171,8 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
                 },
             )
         }
-        Verb::StopUnit { unit } => {
-            let inverse = Some(Verb::StartUnit { unit: unit.clone() });
+        FaultAction::StopUnit { unit } => {
+            let inverse = Some(FaultAction::StartUnit { unit: unit.clone() });
             let is_unit = |service: &Service| {
                 service.supervisor() == Supervisor::Unit && service.as_str() == unit
             };
@@ -186,8 +186,10 @@ fn spec(verb: &Verb) -> Option<FaultSpec> {
                 },
             )
         }
-        Verb::KillService { .. } | Verb::KillUnit { .. } => ("kill", FaultSpec::brief(KILL.name())),
-        Verb::RestartService { .. } | Verb::RestartUnit { .. } => {
+        FaultAction::KillService { .. } | FaultAction::KillUnit { .. } => {
+            ("kill", FaultSpec::brief(KILL.name()))
+        }
+        FaultAction::RestartService { .. } | FaultAction::RestartUnit { .. } => {
             ("restart", FaultSpec::brief(RESTART.name()))
         }
         _ => ("start", restore::spec()),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 use quorate_machines::machine::capability::Capability;
-use quorate_model::Verb;
+use quorate_model::FaultAction;
 use quorate_model::text::format_duration;
 use quorate_syntax::duration;
 use quorate_syntax::table::Field;
@@ -30,12 +30,12 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(|given, problems| {
-        Some(Verb::SkewClock {
+        Some(FaultAction::SkewClock {
             by: given.fields.read("by", problems, duration::decode_signed)?,
         })
     }),
     spec: |verb| match verb {
-        Verb::SkewClock { by } => Some(spec(*by)),
+        FaultAction::SkewClock { by } => Some(spec(*by)),
         _ => None,
     },
 };
@@ -51,7 +51,7 @@ fn spec(by: SignedDuration) -> FaultSpec {
             undo: args(&[&"right"]),
         })),
         // `resume` would correct the clock.
-        excludes: Some(|next| *next == Verb::Pause),
+        excludes: Some(|next| *next == FaultAction::Pause),
         ..FaultSpec::on_machine(
             KEY.name(),
             "sets the clock and stops the service that corrects it",

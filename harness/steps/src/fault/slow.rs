@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_machines::machine::capability::Capability;
-use quorate_model::Verb;
+use quorate_model::FaultAction;
 use quorate_model::text::format_duration;
 use quorate_syntax::rate::format_rate;
 use quorate_syntax::table::Field;
@@ -43,7 +43,7 @@ pub(super) static KEY: Key = Key {
     value: Shape::Mapping(decode),
     spec: |verb| {
         in_pods::spec(verb, |verb| match verb {
-            Verb::Slow { rate, delay, loss } => Some(spec(*rate, *delay, *loss)),
+            FaultAction::Slow { rate, delay, loss } => Some(spec(*rate, *delay, *loss)),
             _ => None,
         })
     },
@@ -56,7 +56,7 @@ fn schema() -> Json {
     schema
 }
 
-fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
+fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let FaultFields { node, fields, .. } = given;
     let rate = fields.read("rate", problems, rate::decode);
     let delay = fields.read("delay", problems, duration::decode);
@@ -85,7 +85,7 @@ fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<Verb> {
         fix,
         problems,
     )?;
-    in_pods::decode(Verb::Slow { rate, delay, loss }, given, problems)
+    in_pods::decode(FaultAction::Slow { rate, delay, loss }, given, problems)
 }
 
 fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultSpec {

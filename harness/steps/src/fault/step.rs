@@ -2,20 +2,19 @@
 
 use std::fmt;
 
-use quorate_model::{Target, Verb};
-use quorate_syntax::Scope;
+use quorate_model::{FaultAction, Target};
 use quorate_syntax::yaml::Node;
-use quorate_syntax::{Problems, text};
+use quorate_syntax::{Problems, Scope, text};
 
 use super::key::nodes_of;
-use super::registry::{KEYS, VerbExt};
+use super::registry::{FaultActionExt, KEYS};
 use super::rules::{describe, inverse, short_name};
 
 /// A step that injects or reverts a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
     /// What it does.
-    pub verb: Verb,
+    pub verb: FaultAction,
     /// On which machines.
     pub on: Target,
     /// For `restore`: the name of the fault to end, unless it ends all.
@@ -26,8 +25,8 @@ impl Fault {
     /// The step that ends just this fault on these machines, unless it ends by itself.
     pub fn revert_on(&self, on: Target) -> Option<Self> {
         let (verb, only) = match inverse(&self.verb)? {
-            Verb::Start => (Verb::Start, None),
-            _ => (Verb::Restore, Some(short_name(&self.verb))),
+            FaultAction::Start => (FaultAction::Start, None),
+            _ => (FaultAction::Restore, Some(short_name(&self.verb))),
         };
         Some(Self { verb, on, only })
     }

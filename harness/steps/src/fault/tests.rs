@@ -4,13 +4,13 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load;
-use quorate_model::{Direction, OwnFault, Peers, Verb};
+use quorate_model::{Direction, FaultAction, OwnFault, Peers};
 use serde_json::json;
 
 use super::*;
 
 /// What the examples of all steps do, in the order of the reference.
-pub(super) fn all() -> Vec<Verb> {
+pub(super) fn all() -> Vec<FaultAction> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("scenario.yaml");
     let steps: String = KEYS
@@ -33,7 +33,10 @@ pub(super) fn all() -> Vec<Verb> {
 #[test]
 fn every_step_has_the_name_of_its_verb() {
     let steps: Vec<&str> = KEYS.iter().map(|key| key.name()).collect();
-    assert_eq!(steps, all().iter().map(Verb::as_str).collect::<Vec<_>>());
+    assert_eq!(
+        steps,
+        all().iter().map(FaultAction::as_str).collect::<Vec<_>>()
+    );
     assert_eq!(steps.iter().collect::<BTreeSet<_>>().len(), steps.len());
 }
 
@@ -54,16 +57,16 @@ fn every_fault_is_reverted_by_a_step_that_reverts_it() {
 #[test]
 fn verbs_are_written_to_events_and_read_back() {
     let others = [
-        Verb::Partition {
+        FaultAction::Partition {
             from: Peers::Others,
             direction: Direction::In,
         },
-        Verb::Slow {
+        FaultAction::Slow {
             rate: None,
             delay: Some(Duration::from_millis(1500)),
             loss: Some(5),
         },
-        Verb::SkewClock {
+        FaultAction::SkewClock {
             by: SignedDuration::from_mins(-5),
         },
     ];
@@ -73,17 +76,21 @@ fn verbs_are_written_to_events_and_read_back() {
             text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())),
             "{text}"
         );
-        if let Verb::Own(fault) = &mut verb {
+        if let FaultAction::Own(fault) = &mut verb {
             *fault = OwnFault {
                 name: fault.name.clone(),
                 ..OwnFault::default()
             };
         }
-        assert_eq!(serde_json::from_str::<Verb>(&text).unwrap(), verb, "{text}");
+        assert_eq!(
+            serde_json::from_str::<FaultAction>(&text).unwrap(),
+            verb,
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn a_known_verb_without_its_parameters_is_an_error() {
-    assert!(serde_json::from_value::<Verb>(json!({ "verb": "stop-service" })).is_err());
+    assert!(serde_json::from_value::<FaultAction>(json!({ "verb": "stop-service" })).is_err());
 }

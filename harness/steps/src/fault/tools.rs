@@ -7,9 +7,9 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
-use quorate_machines::machine::power::Together;
+use quorate_machines::machine::power::PowerCutBarrier;
 use quorate_machines::process::ProcessError;
-use quorate_model::{Layout, MachineName, Verb};
+use quorate_model::{FaultAction, Layout, MachineName};
 use tokio_util::sync::CancellationToken;
 
 use super::error::{FaultError, Result};
@@ -55,7 +55,7 @@ pub struct FaultTools<'a> {
     /// All machines that the step injects its fault into.
     pub(super) step_machines: &'a [MachineName],
     /// Waits for the other machines of the step.
-    pub(super) together: Cell<Together>,
+    pub(super) together: Cell<PowerCutBarrier>,
 }
 
 /// What one fault needs to know about the others that are active. It is a trait so that the modules
@@ -68,16 +68,16 @@ pub(super) trait OtherFaults {
     fn wiped(&self, machine: &MachineName) -> bool;
 
     /// Remembers the pods that a fault hits. Their labels may change afterwards.
-    fn remember_hit(&self, machine: &MachineName, verb: &Verb, pods: Vec<Pod>);
+    fn remember_hit(&self, machine: &MachineName, verb: &FaultAction, pods: Vec<Pod>);
 
     /// The pods that a fault hit when it was last injected.
-    fn hit_by(&self, machine: &MachineName, verb: &Verb) -> Vec<Pod>;
+    fn hit_by(&self, machine: &MachineName, verb: &FaultAction) -> Vec<Pod>;
 
     /// A step is about to act on a machine.
-    fn begin(&self, machine: &MachineName, verb: &Verb) -> Result<()>;
+    fn begin(&self, machine: &MachineName, verb: &FaultAction) -> Result<()>;
 
     /// One fault of a machine was reverted.
-    fn forget(&self, machine: &MachineName, verb: &Verb);
+    fn forget(&self, machine: &MachineName, verb: &FaultAction);
 }
 
 impl FaultTools<'_> {

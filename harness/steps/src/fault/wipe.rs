@@ -2,7 +2,7 @@
 //! member.
 
 use jiff::Timestamp;
-use quorate_model::{MachineName, Service, Verb};
+use quorate_model::{FaultAction, MachineName, Service};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -16,8 +16,8 @@ use crate::written;
 pub(super) static KEY: Key = Key::machines(
     "wipe: master2",
     "Stop etcd members and delete their data",
-    Verb::Wipe,
-    |verb| (*verb == Verb::Wipe).then(spec),
+    FaultAction::Wipe,
+    |verb| (*verb == FaultAction::Wipe).then(spec),
 );
 
 /// Another machine with a healthy member, which can change the members.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::{SCENARIO, load};
-use quorate_model::Part;
+use quorate_model::ChoiceRule;
 use quorate_syntax::Rendering;
 use serde_json::{Value as Json, json};
 
@@ -295,8 +295,8 @@ fn every_choice_and_group_is_a_target() {
         Target::holder_of("operators/my-lease"),
         Target::Masters.except(Target::EtcdLeader),
     ];
-    assert_eq!(choices.len(), Part::WORDS.len());
-    for (choice, (word, _)) in choices.into_iter().zip(Part::WORDS) {
+    assert_eq!(choices.len(), ChoiceRule::WORDS.len());
+    for (choice, (word, _)) in choices.into_iter().zip(ChoiceRule::WORDS) {
         assert!(choice.to_string().split(' ').any(|it| it == *word));
         assert_valid(&Fault::kill(choice.named("victim")));
     }

@@ -67,7 +67,7 @@ const LEFT_OUT: [(&str, &str); 7] = [
 ];
 
 /// The cluster that a file is adapted to.
-pub(super) struct Cluster<'a> {
+pub(super) struct TargetCluster<'a> {
     pub(super) topology: &'a Topology,
     pub(super) settings: &'a LoadBalancer,
     /// The port on which clients reach the API.
@@ -78,7 +78,7 @@ pub(super) struct Cluster<'a> {
     pub(super) address: Ipv4Addr,
 }
 
-impl Cluster<'_> {
+impl TargetCluster<'_> {
     /// The program that answers at the virtual address.
     pub(super) fn server(&self) -> Service {
         self.settings.program.unwrap_or(Service::KubeApiserver)
@@ -109,7 +109,7 @@ pub(super) fn adapt(
     own: &KeepalivedFile,
     is_shared: bool,
     machine: &Machine,
-    cluster: &Cluster<'_>,
+    cluster: &TargetCluster<'_>,
 ) -> Result<Keepalived, Refusal> {
     let mut draft = Draft::new(&own.file);
     let top = blocks::parse(&own.file.text, Dialect::Keepalived, &draft)?;
@@ -270,7 +270,7 @@ fn adapt_one(directive: &Directive<'_>, draft: &mut Draft) -> Result<(), Refusal
 fn adapt_instance(
     instance: &Directive<'_>,
     machine: &Machine,
-    cluster: &Cluster<'_>,
+    cluster: &TargetCluster<'_>,
     draft: &mut Draft,
 ) -> Result<(), Refusal> {
     const PEERS: &str = "the addresses of the test cluster's balancers";
@@ -359,7 +359,7 @@ impl Keepalived {
         files: Vec<ConfigFile>,
         instance: &Directive<'_>,
         tracked: &BTreeMap<usize, &Directive<'_>>,
-        cluster: &Cluster<'_>,
+        cluster: &TargetCluster<'_>,
     ) -> Self {
         let describe = |script: &&Directive<'_>| {
             let [interval, fall] = ["interval", "fall"].map(|it| script.get(it).unwrap_or("1"));

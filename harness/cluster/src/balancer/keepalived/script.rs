@@ -11,7 +11,7 @@ use std::sync::Arc;
 use quorate_model::source::Source;
 use quorate_model::{API_PORT, KeepalivedFile, Machine, Role};
 
-use super::{Cluster, INTERFACE};
+use super::{INTERFACE, TargetCluster};
 use crate::balancer::blocks::{Directive, is_among};
 use crate::balancer::draft::{ConfigFile, Draft, Refusal, Setting};
 
@@ -45,7 +45,7 @@ pub(super) struct Scripts<'a> {
     addresses: Vec<&'a str>,
     interface: Option<&'a str>,
     machine: &'a Machine,
-    cluster: &'a Cluster<'a>,
+    cluster: &'a TargetCluster<'a>,
     /// The adapted files.
     pub(super) files: Vec<ConfigFile>,
 }
@@ -66,7 +66,7 @@ impl<'a> Scripts<'a> {
         own: &'a KeepalivedFile,
         instance: &Directive<'a>,
         machine: &'a Machine,
-        cluster: &'a Cluster<'a>,
+        cluster: &'a TargetCluster<'a>,
     ) -> Self {
         let addresses = instance.all("virtual_ipaddress").flat_map(|it| &it.block);
         Self {

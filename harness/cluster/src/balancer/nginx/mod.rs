@@ -54,7 +54,7 @@ const LEFT_OUT: [(&str, &str); 7] = [
 ];
 
 /// The directives that decide how nginx treats a dead master.
-struct Api<'a, 'b> {
+struct ApiUpstream<'a, 'b> {
     /// The block `stream`.
     stream: &'a [Directive<'b>],
     server: &'a Directive<'b>,
@@ -68,7 +68,7 @@ pub(super) fn adapt(source: &Arc<Source>, topology: &Topology) -> Result<Proxy, 
     let top = blocks::parse(&source.text, Dialect::Nginx, &draft)?;
     let named = |name: &str| top.iter().find(|it| it.name() == name);
     let stream = named("stream");
-    let api = Api::find(stream.map_or(&top, |it| &it.block), &top, &draft)?;
+    let api = ApiUpstream::find(stream.map_or(&top, |it| &it.block), &top, &draft)?;
     let port = api.adapt(topology, &mut draft)?;
     let mut ports = BTreeSet::from([port]);
     draft.edit(0..0, PREAMBLE);
@@ -144,7 +144,7 @@ fn adapt_one(directive: &Directive<'_>, draft: &mut Draft) -> Result<(), Refusal
     Err(draft.refuse(&directive.range, problem, fix))
 }
 
-impl<'a, 'b> Api<'a, 'b> {
+impl<'a, 'b> ApiUpstream<'a, 'b> {
     /// Finds the server that passes connections to the usual port of API servers, or the only one.
     fn find(
         stream: &'a [Directive<'b>],

@@ -7,8 +7,8 @@ use quorate_model::Program;
 
 use super::rule::{
     DEFAULT, HARDWARE, NO_APPROVER, NO_CLOUD, OUTSIDE, OWN_ADDRESS, OWN_CERTIFICATES, OWN_CGROUPS,
-    OWN_DNS, OWN_ETCD, OWN_IMAGES, OWN_NAME, OWN_RESOLVER, OWN_RUNTIME, Rule, Section,
-    Surroundings, TAINTS, listening,
+    OWN_DNS, OWN_ETCD, OWN_IMAGES, OWN_NAME, OWN_RESOLVER, OWN_RUNTIME, Rule, RuleContext, Section,
+    TAINTS, listening,
 };
 
 /// The kind of a document.
@@ -53,7 +53,7 @@ impl DocumentKind {
 
     /// The rule for any other field. `value` is empty for a list or a mapping. The fields of a
     /// mapping that is taken have rules of their own.
-    pub(super) fn rule(self, path: &str, value: &str, surroundings: &Surroundings) -> Rule {
+    pub(super) fn rule(self, path: &str, value: &str, surroundings: &RuleContext) -> Rule {
         match self {
             Self::Cluster | Self::Unnamed => cluster(path, value, surroundings),
             Self::Init | Self::Join => node(path, value),
@@ -64,7 +64,7 @@ impl DocumentKind {
 }
 
 /// The rule for a request to do without kube-proxy.
-pub(super) fn without_proxy(surroundings: &Surroundings) -> Rule {
+pub(super) fn without_proxy(surroundings: &RuleContext) -> Rule {
     Rule::LeaveOut(NEEDS_PROXY).unless(!surroundings.needs_proxy)
 }
 
@@ -93,7 +93,7 @@ fn cluster_section(path: &str) -> Option<Section> {
     }
 }
 
-fn cluster(path: &str, value: &str, surroundings: &Surroundings) -> Rule {
+fn cluster(path: &str, value: &str, surroundings: &RuleContext) -> Rule {
     match path {
         "controlPlaneEndpoint" => Rule::Replace("the address of the balancer"),
         "apiServer.certSANs" | "etcd.local.serverCertSANs" | "etcd.local.peerCertSANs" => {
@@ -145,7 +145,7 @@ fn node(path: &str, value: &str) -> Rule {
     }
 }
 
-fn kubelet(path: &str, value: &str, surroundings: &Surroundings) -> Rule {
+fn kubelet(path: &str, value: &str, surroundings: &RuleContext) -> Rule {
     match path.split_once('.') {
         Some(("evictionHard", "nodefs.available" | "nodefs.inodesFree" | "imagefs.available")) => {
             return Rule::TakeUnlessContainer;

@@ -7,8 +7,8 @@ use quorate_syntax::duration::parse_duration;
 
 use super::rule::{
     DEFAULT, HARDWARE, NO_APPROVER, NO_CLOUD, OUTSIDE, OWN_ADDRESS, OWN_CERTIFICATES, OWN_CGROUPS,
-    OWN_DNS, OWN_ETCD, OWN_IMAGES, OWN_NAME, OWN_RESOLVER, OWN_RUNTIME, Rule, SHARED_DISK,
-    Surroundings, TAINTS, listening,
+    OWN_DNS, OWN_ETCD, OWN_IMAGES, OWN_NAME, OWN_RESOLVER, OWN_RUNTIME, Rule, RuleContext,
+    SHARED_DISK, TAINTS, listening,
 };
 
 /// The flags that tune etcd, and that all of its supported releases know.
@@ -43,7 +43,7 @@ pub(super) const ETCD_TUNING: [&str; 27] = [
 ];
 
 /// The rule for a flag, unless Quorate brings the file that it names.
-pub(super) fn rule(program: Program, name: &str, value: &str, surroundings: &Surroundings) -> Rule {
+pub(super) fn rule(program: Program, name: &str, value: &str, surroundings: &RuleContext) -> Rule {
     let own = match program {
         Program::Etcd => return etcd(name, value),
         Program::ApiServer => api_server(name, value),
@@ -135,7 +135,7 @@ fn controllers(name: &str, value: &str) -> Option<Rule> {
     })
 }
 
-fn kubelet(name: &str, value: &str, surroundings: &Surroundings) -> Option<Rule> {
+fn kubelet(name: &str, value: &str, surroundings: &RuleContext) -> Option<Rule> {
     Some(match name {
         "node-ip" | "address" => OWN_ADDRESS,
         "hostname-override" => OWN_NAME,

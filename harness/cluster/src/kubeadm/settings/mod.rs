@@ -22,7 +22,7 @@ use quorate_model::text::quoted;
 use quorate_model::{Adaptation, Kubeadm, Program, Treatment, WrittenSetting, merge_documents};
 use quorate_syntax::{Node, Problems, Value, file, text_schema, yaml};
 use rule::Rule;
-pub(crate) use rule::Surroundings;
+pub(crate) use rule::RuleContext;
 use serde_json::{Value as Json, json};
 
 use crate::foreign;
@@ -40,7 +40,7 @@ pub(crate) struct Configuration {
 
 /// Collects a configuration from its documents.
 struct Reader<'a> {
-    surroundings: &'a Surroundings,
+    surroundings: &'a RuleContext,
     found: Configuration,
     /// They win over all documents.
     kubelet_patches: Json,
@@ -55,7 +55,7 @@ pub(crate) fn schema() -> Json {
 /// Reads the path of a file, one document, or a list of these.
 pub(crate) fn decode(
     node: &Node,
-    surroundings: &Surroundings,
+    surroundings: &RuleContext,
     problems: &mut Problems,
 ) -> Option<Configuration> {
     let mut documents = Vec::new();

@@ -7,7 +7,7 @@ use super::address;
 
 /// What the topology says that decides about a setting.
 #[derive(Debug)]
-pub(crate) struct Surroundings {
+pub(crate) struct RuleContext {
     /// The network of the machines.
     pub(crate) network: Ipv4Net,
     /// The memory in bytes and the CPUs of each node.
@@ -84,7 +84,7 @@ pub(super) fn listening(value: &str) -> Rule {
     DEFAULT.unless(address::of_another_machine(value).is_none())
 }
 
-impl Surroundings {
+impl RuleContext {
     /// The rule for an amount of a resource that pods cannot use, such as `500Mi` of `memory`.
     pub(super) fn reservation(&self, resource: &str, amount: &str) -> Rule {
         let nodes = self.nodes.iter();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Periods, Request, between};
 use quorate_model::text::{format_duration, time};
-use quorate_model::{MachineName, Part, Service, Topology, Verb};
+use quorate_model::{ChoiceRule, FaultAction, MachineName, Service, Topology};
 use quorate_syntax::flow;
 
 use super::Item;
@@ -277,7 +277,7 @@ impl Aftermath<'_> {
             .step
             .fault()
             .map(|it| &it.verb)
-            .filter(|it| Verb::lasts(it))?;
+            .filter(|it| FaultAction::lasts(it))?;
         let times: Option<Vec<f64>> = machines.iter().map(|it| self.turn(it, false)).collect();
         let check = format!("node: {}, is: not-ready", written(machines));
         Some(Sight::new(
@@ -316,8 +316,8 @@ impl Aftermath<'_> {
     /// A lease moves in the next run too only if the step chooses its holder.
     fn lease(&self) -> Option<Sight> {
         let component = match self.change.choices.last()?.0 {
-            Part::SchedulerLeader => Service::KubeScheduler,
-            Part::ControllerManagerLeader => Service::KubeControllerManager,
+            ChoiceRule::SchedulerLeader => Service::KubeScheduler,
+            ChoiceRule::ControllerManagerLeader => Service::KubeControllerManager,
             _ => return None,
         };
         let holder = |seconds: u32| {

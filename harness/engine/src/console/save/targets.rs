@@ -126,7 +126,7 @@ fn meaning(node: &Node, entry: Option<&Entry>) -> Option<Vec<MachineName>> {
     }
     match target::decode(node, &entry.scope, &mut Problems::default())? {
         Target::Machines(machines) => Some(machines),
-        Target::Part { part, .. } => entry
+        Target::NewChoice { part, .. } => entry
             .choices
             .iter()
             .rfind(|it| it.0 == part)

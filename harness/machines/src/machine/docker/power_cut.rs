@@ -6,7 +6,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Docker, docker};
-use crate::machine::power::{Power, Switch, Together};
+use crate::machine::power::{Power, PowerCutBarrier, Switch};
 use crate::machine::{MachineError, cannot};
 
 const SCRIPT: &str = include_str!("power-cut.pl");
@@ -15,7 +15,7 @@ const SCRIPT: &str = include_str!("power-cut.pl");
 pub(super) async fn cut(
     id: &str,
     network: Ipv4Net,
-    together: Together,
+    together: PowerCutBarrier,
 ) -> Result<String, MachineError> {
     let (script, socket) = docker(["exec", "--interactive", id, "perl", "-e", SCRIPT])
         .arg(network.to_string())

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use rustix::process::{Gid, getegid, geteuid, getgroups};
 
-use super::Engine;
+use super::SetupProvider;
 
 /// The variable with the group that Quorate has tried to enter. It never tries that twice.
 const ENTERED: &str = "QUORATE_ENTERED_GROUP";
@@ -77,13 +77,13 @@ pub fn enter_new_groups() {
 /// The group of the provider, if the user has joined it, but this process does not have it. On some
 /// systems, `sg` can add only one.
 fn new_group() -> Option<&'static str> {
-    let libvirt = Engine::Libvirt.name();
+    let libvirt = SetupProvider::Libvirt.name();
     let mut words = std::env::args_os().chain(std::env::var_os("QUORATE_PROVIDER"));
     let wants_libvirt = words.any(|it| it == libvirt || it == "--provider=libvirt");
     let name = if wants_libvirt {
         libvirt
     } else {
-        Engine::Docker.name()
+        SetupProvider::Docker.name()
     };
     if geteuid().is_root() || std::env::var_os(ENTERED).is_some_and(|it| it == name) {
         return None;

@@ -29,7 +29,7 @@ const STARTED_DOCKER: &str = "/run/quorate-docker";
 
 /// A provider that Quorate can prepare a host for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Engine {
+pub enum SetupProvider {
     /// Machines are containers.
     Docker,
     /// Machines are virtual, with KVM.
@@ -38,7 +38,7 @@ pub enum Engine {
     VirtualBox,
 }
 
-impl Engine {
+impl SetupProvider {
     /// The name of the provider, and of the group whose members can use it. VirtualBox needs none.
     pub fn name(self) -> &'static str {
         match self {
@@ -52,7 +52,7 @@ impl Engine {
 /// What has to change on a host, in this order.
 #[derive(Debug)]
 pub struct Plan {
-    engine: Engine,
+    engine: SetupProvider,
     /// One tool of each package that is missing.
     packages: Vec<Tool>,
     downloads_vagrant: bool,
@@ -64,7 +64,11 @@ pub struct Plan {
 
 impl Plan {
     /// Finds out what a host lacks. Fails if Quorate cannot install that here.
-    pub async fn new(host: &Host, engine: Engine, user: Option<&User>) -> Result<Self, Problem> {
+    pub async fn new(
+        host: &Host,
+        engine: SetupProvider,
+        user: Option<&User>,
+    ) -> Result<Self, Problem> {
         let system = System::of(host);
         let mut plan = Self {
             engine,
@@ -73,7 +77,7 @@ impl Plan {
             builds_plugin: false,
             starts_docker: false,
             joins: user
-                .filter(|user| engine != Engine::VirtualBox && !user.is_in(engine.name()))
+                .filter(|user| engine != SetupProvider::VirtualBox && !user.is_in(engine.name()))
                 .map(|user| user.name.clone()),
         };
         let common = [tools::MACHINES, tools::TREE, tools::IMAGE, tools::DEBIAN];
@@ -81,9 +85,9 @@ impl Plan {
             plan.need(host, tools);
         }
         match engine {
-            Engine::Docker => plan.need_docker(host, user).await?,
-            Engine::Libvirt => plan.need_libvirt(host, system).await,
-            Engine::VirtualBox => plan.need(host, tools::BOX),
+            SetupProvider::Docker => plan.need_docker(host, user).await?,
+            SetupProvider::Libvirt => plan.need_libvirt(host, system).await,
+            SetupProvider::VirtualBox => plan.need(host, tools::BOX),
         }
         // Runs prefer VirtualBox.
         if host.has("VBoxManage") {
@@ -105,7 +109,8 @@ impl Plan {
             plan.need(host, &[tools::USERMOD]);
         }
         if plan.joins.is_some()
-            || engine == Engine::Docker && matches!(Daemon::ask(host).await, Daemon::Forbidden)
+            || engine == SetupProvider::Docker
+                && matches!(Daemon::ask(host).await, Daemon::Forbidden)
         {
             plan.need(
                 host,

@@ -32,7 +32,7 @@ impl Fake {
         self.write(&format!("bin/{name}"), &format!("#!/bin/sh\n{script}\n"));
     }
 
-    async fn plan(&self, engine: Engine, groups: &[&str]) -> Result<Plan, Problem> {
+    async fn plan(&self, engine: SetupProvider, groups: &[&str]) -> Result<Plan, Problem> {
         let user = User {
             name: "ada".to_owned(),
             groups: groups.iter().map(ToString::to_string).collect(),
@@ -47,12 +47,12 @@ impl Fake {
 async fn a_bare_host_gets_all_that_its_provider_needs() {
     let mut text = String::new();
     for (release, engine) in [
-        (DEBIAN, Engine::Docker),
-        (DEBIAN, Engine::Libvirt),
-        (DEBIAN, Engine::VirtualBox),
-        (UBUNTU, Engine::Docker),
-        (UBUNTU, Engine::Libvirt),
-        ("ID=fedora\n", Engine::Docker),
+        (DEBIAN, SetupProvider::Docker),
+        (DEBIAN, SetupProvider::Libvirt),
+        (DEBIAN, SetupProvider::VirtualBox),
+        (UBUNTU, SetupProvider::Docker),
+        (UBUNTU, SetupProvider::Libvirt),
+        ("ID=fedora\n", SetupProvider::Docker),
     ] {
         text += &format!("# {}, {}\n", release.lines().next().unwrap(), engine.name());
         text += &match Fake::bare(release).plan(engine, &[]).await {
@@ -81,23 +81,26 @@ async fn only_what_is_missing_is_changed() {
     }
     fake.program("docker", "echo 28.5.2");
     assert!(
-        fake.plan(Engine::Docker, &["docker"])
+        fake.plan(SetupProvider::Docker, &["docker"])
             .await
             .unwrap()
             .is_empty()
     );
 
     fake.program("docker", "echo permission denied >&2; exit 1");
-    let plan = fake.plan(Engine::Docker, &[]).await.unwrap();
+    let plan = fake.plan(SetupProvider::Docker, &[]).await.unwrap();
     assert!(matches!(&plan.lines()[..], [only] if only.starts_with("add ")));
 
     // A client alone proves nothing.
     fake.program("docker", "echo Cannot connect >&2; exit 1");
-    let problem = fake.plan(Engine::Docker, &["docker"]).await.unwrap_err();
+    let problem = fake
+        .plan(SetupProvider::Docker, &["docker"])
+        .await
+        .unwrap_err();
     assert!(problem.what.contains("docker.io"), "{problem}");
 
     fake.program("dockerd", "");
-    let plan = fake.plan(Engine::Docker, &["docker"]).await.unwrap();
+    let plan = fake.plan(SetupProvider::Docker, &["docker"]).await.unwrap();
     assert!(matches!(&plan.lines()[..], [only] if only.starts_with("start ")));
 }
 
@@ -105,6 +108,10 @@ async fn only_what_is_missing_is_changed() {
 async fn a_host_with_virtualbox_gets_what_its_box_needs() {
     let fake = Fake::bare(DEBIAN);
     fake.program("VBoxManage", "");
-    let plan = fake.plan(Engine::Docker, &[]).await.unwrap().to_string();
+    let plan = fake
+        .plan(SetupProvider::Docker, &[])
+        .await
+        .unwrap()
+        .to_string();
     assert!(plan.contains("qemu-utils"), "{plan}");
 }

@@ -153,12 +153,12 @@ fn direction_and_limit_decide_what_a_change_means() {
         assert_eq!(judged(&before, &after).judgement, expected, "{after:?}");
     }
     for (worse, change, expected) in [
-        (Worse::Higher, -5.0, Conclusion::Improved),
-        (Worse::Lower, -5.0, Conclusion::Regressed),
-        (Worse::Lower, 5.0, Conclusion::Improved),
-        (Worse::Either, -5.0, Conclusion::Regressed),
-        (Worse::Either, 0.5, Conclusion::Tolerated),
-        (Worse::Higher, 0.0, Conclusion::Same),
+        (WorseDirection::Higher, -5.0, Conclusion::Improved),
+        (WorseDirection::Lower, -5.0, Conclusion::Regressed),
+        (WorseDirection::Lower, 5.0, Conclusion::Improved),
+        (WorseDirection::Either, -5.0, Conclusion::Regressed),
+        (WorseDirection::Either, 0.5, Conclusion::Tolerated),
+        (WorseDirection::Higher, 0.0, Conclusion::Same),
     ] {
         assert_eq!(
             judge(worse, change, 1.0, true),

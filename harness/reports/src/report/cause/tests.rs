@@ -1,7 +1,7 @@
 //! Timelines of runs that fail after 100 s, and the cause that the report names.
 
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
-use quorate_model::{Service, State, Verb};
+use quorate_model::{FaultAction, Service, State};
 
 use crate::report::Summary;
 use crate::report::summary::Failure;
@@ -9,17 +9,17 @@ use crate::report::testing::{LogBuilder, Work, wall, work};
 
 const MEMBER: &str = "the etcd member on master2 is unhealthy";
 const API: &str = "the API does not answer through the balancer";
-const KILL_ETCD: Verb = Verb::KillService {
+const KILL_ETCD: FaultAction = FaultAction::KillService {
     service: Service::Etcd,
 };
-const STOP_ETCD: Verb = Verb::StopService {
+const STOP_ETCD: FaultAction = FaultAction::StopService {
     service: Service::Etcd,
 };
-const START_ETCD: Verb = Verb::StartService {
+const START_ETCD: FaultAction = FaultAction::StartService {
     service: Service::Etcd,
 };
 
-fn log(faults: &[(f64, Verb, &str)]) -> LogBuilder {
+fn log(faults: &[(f64, FaultAction, &str)]) -> LogBuilder {
     let mut log = LogBuilder::new("cause");
     for machine in ["master1", "master2", "master3"] {
         log.machine(1.0, machine, State::Running);
@@ -62,7 +62,7 @@ fn failed(mut log: LogBuilder, message: &str) -> Failure {
     Summary::of(&log.finish()).failure.unwrap()
 }
 
-fn failed_with(faults: &[(f64, Verb, &str)], crash: Crash, message: &str) -> Failure {
+fn failed_with(faults: &[(f64, FaultAction, &str)], crash: Crash, message: &str) -> Failure {
     let mut log = log(faults);
     log.add(101.0, EventKind::Crash(crash));
     failed(log, message)
@@ -103,7 +103,11 @@ fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
 
 #[test]
 fn a_fault_on_another_machine_does_not_explain_a_crash_of_etcd() {
-    let failure = failed_with(&[(50.0, Verb::Isolate, "master3")], crash("etcd"), MEMBER);
+    let failure = failed_with(
+        &[(50.0, FaultAction::Isolate, "master3")],
+        crash("etcd"),
+        MEMBER,
+    );
     assert_eq!(cause(&failure), Some("master2: etcd panics"));
 }
 
@@ -180,7 +184,7 @@ fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
 fn a_fault_that_has_ended_is_the_cause_only_on_the_machine_of_the_failure() {
     let faults = [
         (20.0, KILL_ETCD, "master2"),
-        (50.0, Verb::Reboot, "master3"),
+        (50.0, FaultAction::Reboot, "master3"),
     ];
     assert_eq!(
         cause(&failed(log(&faults), MEMBER)),
@@ -211,7 +215,7 @@ fn a_fault_that_has_ended_is_the_cause_only_on_the_machine_of_the_failure() {
 #[test]
 fn a_fault_that_has_ended_is_the_cause_if_the_api_went_down_with_it() {
     for (down, expected) in [(21, Some("reboot master3")), (70, None), (100, None)] {
-        let mut log = log(&[(20.0, Verb::Reboot, "master3")]);
+        let mut log = log(&[(20.0, FaultAction::Reboot, "master3")]);
         for second in 10..100 {
             log.sample(f64::from(second), second < down, 5.0);
         }
@@ -222,10 +226,10 @@ fn a_fault_that_has_ended_is_the_cause_if_the_api_went_down_with_it() {
 #[test]
 fn a_fault_is_not_the_cause_of_an_outage_that_began_before_it_or_long_after_it() {
     for (at, verb, expected) in [
-        (80.0, Verb::Kill, Some("kill master1")),
-        (80.0, Verb::Reboot, Some("reboot master1")),
-        (90.0, Verb::Kill, None),
-        (30.0, Verb::Reboot, None),
+        (80.0, FaultAction::Kill, Some("kill master1")),
+        (80.0, FaultAction::Reboot, Some("reboot master1")),
+        (90.0, FaultAction::Kill, None),
+        (30.0, FaultAction::Reboot, None),
     ] {
         let mut log = log(&[(at, verb, "master1")]);
         let invariant = "API outages stay below 20s".to_owned();

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quorate_model::event::{Artifact, Event, FileRole, Phase, Provider, Verdict};
 use quorate_model::history::log;
-use quorate_model::{State, Verb};
+use quorate_model::{FaultAction, State};
 
 use super::*;
 use crate::report::testing;
@@ -168,7 +168,7 @@ fn text_from_events_cannot_become_markup() {
         Some(EVIL),
         None,
     );
-    log.fault(1.5, Verb::Kill, EVIL);
+    log.fault(1.5, FaultAction::Kill, EVIL);
     log.work(&testing::work(Phase::Scenario, EVIL, 1.0, 3.0));
     log.end(9.0, Verdict::Failed, &format!("{EVIL}\n{EVIL}"));
     let page = page(log.finish());

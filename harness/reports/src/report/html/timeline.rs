@@ -7,7 +7,7 @@ use quorate_diagnosis::Wait;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
 use quorate_model::history::{History, Outage, Periods, Request, between, idle, longest_break};
 use quorate_model::text::time;
-use quorate_model::{State, Verb};
+use quorate_model::{FaultAction, State};
 use quorate_steps::fault;
 use serde::Serialize;
 
@@ -479,9 +479,9 @@ fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
     let cut_off = history
         .active_faults(machine)
         .find_map(|fault| match fault.verb {
-            Verb::Isolate => Some("isolated"),
-            Verb::ChangeAddress => Some("at another address"),
-            Verb::Partition { .. } => Some("partitioned"),
+            FaultAction::Isolate => Some("isolated"),
+            FaultAction::ChangeAddress => Some("at another address"),
+            FaultAction::Partition { .. } => Some("partitioned"),
             _ => None,
         });
     let (class, label) = match (history.machines.get(machine)?, cut_off) {
@@ -712,9 +712,9 @@ mod tests {
     fn a_running_machine_is_isolated_until_the_fault_is_reverted() {
         let mut log = LogBuilder::new("isolated");
         log.machine(1.0, "m1", State::Running);
-        log.fault(2.0, Verb::Isolate, "m1");
-        log.fault(4.0, Verb::Restore, "m1");
-        log.fault(5.0, Verb::Isolate, "m1");
+        log.fault(2.0, FaultAction::Isolate, "m1");
+        log.fault(4.0, FaultAction::Restore, "m1");
+        log.fault(5.0, FaultAction::Isolate, "m1");
         log.machine(6.0, "m1", State::Stopped);
         log.end(9.0, quorate_model::event::Verdict::Passed, "");
         let states = [

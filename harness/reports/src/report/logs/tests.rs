@@ -4,7 +4,7 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use quorate_model::Verb;
+use quorate_model::FaultAction;
 use quorate_model::event::Ready;
 
 use super::*;
@@ -53,7 +53,7 @@ fn evidence(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
         std::fs::write(folder.join(name), content).unwrap();
     }
     let mut log = LogBuilder::new("kill-master2");
-    log.fault_since(70.1, 70.4, Verb::Kill, "master2");
+    log.fault_since(70.1, 70.4, FaultAction::Kill, "master2");
     log.node(116.0, "master2", Ready::Unknown);
     (
         temp,

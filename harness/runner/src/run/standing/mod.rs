@@ -43,7 +43,7 @@ pub struct Held {
 
 /// The cluster while a run uses it.
 #[derive(Debug)]
-pub(super) struct Taken {
+pub(super) struct BorrowedCluster {
     held: Held,
     pub(super) record: Record,
     _serving: Alive,
@@ -112,12 +112,12 @@ impl Held {
     }
 
     /// Takes it for a run, with all machines running and without faults. Returns what that took.
-    pub(super) async fn take(self) -> Result<(Taken, Vec<String>), Error> {
+    pub(super) async fn take(self) -> Result<(BorrowedCluster, Vec<String>), Error> {
         let record = self.record().ok_or("the cluster is gone")?;
         self.folder.restore_sockets()?;
         self.folder.enter(&Entry::Taken)?;
         let _serving = lock(&self.folder, SERVING).await?;
-        let taken = Taken {
+        let taken = BorrowedCluster {
             held: self,
             record,
             _serving,
@@ -130,7 +130,7 @@ impl Held {
     }
 }
 
-impl Taken {
+impl BorrowedCluster {
     pub(super) fn folder(&self) -> &Folder {
         &self.held.folder
     }

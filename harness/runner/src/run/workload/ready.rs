@@ -70,13 +70,13 @@ impl Pods {
 
 /// Why a part is not ready.
 #[derive(Debug)]
-pub(super) struct Lack {
+pub(super) struct NotReadyReason {
     reason: String,
     /// Whether waiting cannot help.
     pub(super) is_final: bool,
 }
 
-impl fmt::Display for Lack {
+impl fmt::Display for NotReadyReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.reason)
     }
@@ -88,7 +88,7 @@ pub(super) async fn lack(
     rendered: &Rendered,
     pods: Pods,
     may_be_gone: bool,
-) -> kube::Result<Option<Lack>> {
+) -> kube::Result<Option<NotReadyReason>> {
     // With a cluster to look at, Helm may install other objects than it has rendered.
     let is_chart = matches!(rendered.part.source, WorkloadSource::Chart(_));
     let objects = rendered.manifest.objects.iter();
@@ -106,7 +106,7 @@ pub(super) async fn lack(
         let troubled = troubled_pods(client, |pod| belongs_to(pod, object)).await?;
         let troubles: String = troubled.iter().map(|(_, why)| format!("; {why}")).collect();
         let has_failed = found.is_none_or(|it| has_condition(&it.data["status"], "Failed"));
-        return Ok(Some(Lack {
+        return Ok(Some(NotReadyReason {
             reason: format!("{object} {lacking}{troubles}"),
             is_final: object.kind == "Job" && has_failed,
         }));
@@ -116,7 +116,7 @@ pub(super) async fn lack(
     }
     let is_meant = |pod: &Pod| pods.include(pod, rendered) && !has_ended(pod);
     let troubled = troubled_pods(client, is_meant).await?;
-    Ok(troubled.into_iter().next().map(|(_, why)| Lack {
+    Ok(troubled.into_iter().next().map(|(_, why)| NotReadyReason {
         reason: format!("the pod {why}"),
         is_final: false,
     }))

@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const REQUESTS_PER_MASTER: usize = 3;
 
 /// Fails with the judgement of a part that does not work, or could not be tried.
-type Part<T = ()> = Result<T, Judgement>;
+type PartResult<T = ()> = Result<T, Judgement>;
 
 pub(super) struct Trial<'a> {
     context: &'a TestContext<'a>,
@@ -74,7 +74,7 @@ impl<'a> Trial<'a> {
         (judgement, json!({ "untried": self.untried }))
     }
 
-    async fn all_parts(&self) -> Part {
+    async fn all_parts(&self) -> PartResult {
         self.ask_api_from_outside().await?;
         self.on_each_node(async |node| self.avoids_lost_machines(node).await)
             .await?;
@@ -109,14 +109,14 @@ impl<'a> Trial<'a> {
     }
 
     /// Repeats a part until it works. Only the time limit of the trial ends this otherwise.
-    async fn repeat(&self, part: impl AsyncFn() -> Part) {
+    async fn repeat(&self, part: impl AsyncFn() -> PartResult) {
         while let Err(judgement) = part().await {
             self.pending.replace(judgement);
             sleep(PAUSE).await;
         }
     }
 
-    async fn on_each_node(&self, part: impl AsyncFn(&Machine) -> Part) -> Part {
+    async fn on_each_node(&self, part: impl AsyncFn(&Machine) -> PartResult) -> PartResult {
         let results = join_all(self.survivors.iter().map(|it| part(it))).await;
         match Judgement::all(results.into_iter().filter_map(Result::err)) {
             Judgement::True => Ok(()),
@@ -129,7 +129,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Reads from etcd through the balancer, each time over a new connection.
-    async fn ask_api_from_outside(&self) -> Part {
+    async fn ask_api_from_outside(&self) -> PartResult {
         let each = (0..self.requests()).map(async |_| {
             let client = self.context.access.through_balancer().await;
             let client =
@@ -146,7 +146,7 @@ impl<'a> Trial<'a> {
             .try_for_each(|it| it.map(drop))
     }
 
-    async fn avoids_lost_machines(&self, node: &Machine) -> Part {
+    async fn avoids_lost_machines(&self, node: &Machine) -> PartResult {
         if self.lost.is_empty() {
             return Ok(());
         }
@@ -191,7 +191,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The DaemonSet of Quorate's own pods. A cluster of somebody else may not let them start.
-    async fn observers(&self) -> Part<Option<DaemonSet>> {
+    async fn observers(&self) -> PartResult<Option<DaemonSet>> {
         let is_built = self.context.fleet.is_built();
         let namespace = if is_built { "kube-system" } else { NAMESPACE };
         let api = Api::namespaced(self.context.observers.balancer().clone(), namespace);
@@ -210,7 +210,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The name of the Service, or its address if the cluster has no DNS.
-    async fn host_of(&self, canary: &Canary) -> Part<String> {
+    async fn host_of(&self, canary: &Canary) -> PartResult<String> {
         let services = Api::<Service>::all(self.context.observers.balancer().clone());
         let dns = ListParams::default().labels("k8s-app=kube-dns");
         if ask("a request to the API failed", services.list_metadata(&dns))
@@ -227,7 +227,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Sends requests from the pod on a node. `what` is their destination in words.
-    async fn send(&self, node: &Machine, to: &Destination, what: &str) -> Part {
+    async fn send(&self, node: &Machine, to: &Destination, what: &str) -> PartResult {
         let node = &node.name;
         let errors = failures(
             &self.pods[node],

@@ -85,7 +85,7 @@ fn a_kubelet_depends_on_other_masters_only_if_they_share_a_virtual_address() {
     alone
         .machines
         .retain(|_, machine| machine.role == Role::Master);
-    let story = Story::healthy().fault(10.5, 11.0, Verb::Kill, "master2");
+    let story = Story::healthy().fault(10.5, 11.0, FaultAction::Kill, "master2");
     let judged =
         |topology: &Topology| judge(&is("master1", NodeState::Ready), topology, &story.0, 10.0);
     assert!(matches!(judged(&sharing), Judgement::Unknown(_)));
@@ -136,7 +136,7 @@ fn an_api_server_that_is_ready_counts_a_few_seconds_after_a_fault() {
     });
     for (at, expected) in [(15.25, Some(TooEarly)), (15.5, None)] {
         let story = Story::default()
-            .fault(10.0, 10.0, Verb::Kill, "master3")
+            .fault(10.0, 10.0, FaultAction::Kill, "master3")
             .readyz(at, "master1", None);
         assert_eq!(story.obstacle(&check, 10.0), expected, "{at}");
     }

@@ -3,7 +3,7 @@
 use quorate_model::event::{EventKind, Ready, Test};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
 use quorate_model::history::ObjectReading;
-use quorate_model::{Direction, Judgement, Peers, Selector, State, Verb};
+use quorate_model::{Direction, FaultAction, Judgement, Peers, Selector, State};
 use serde_json::json;
 
 use super::story::{MASTERS, PODS, Story, topology, wall};
@@ -17,16 +17,17 @@ const STARTED: f64 = 8.0;
 const NOW: f64 = 100.0;
 
 /// What the observers have seen 80 s after a fault.
-fn after(verb: &Verb) -> Story {
+fn after(verb: &FaultAction) -> Story {
     let story = Story::healthy().fault(20.0, 21.0, verb.clone(), VICTIM);
     let reporting = |story: Story| story.lease(90.0, VICTIM, 90.0).lease(NOW, VICTIM, NOW);
     let mut story = match verb {
-        Verb::Kill | Verb::Stop => story.machine(21.0, VICTIM, State::Stopped),
-        Verb::Pause => story.machine(21.0, VICTIM, State::Paused),
-        Verb::Isolate | Verb::ChangeAddress | Verb::Partition { .. } | Verb::Block { .. } => {
-            story.node(70.0, VICTIM, Ready::Unknown)
-        }
-        Verb::InPods { .. } => reporting(story.add(
+        FaultAction::Kill | FaultAction::Stop => story.machine(21.0, VICTIM, State::Stopped),
+        FaultAction::Pause => story.machine(21.0, VICTIM, State::Paused),
+        FaultAction::Isolate
+        | FaultAction::ChangeAddress
+        | FaultAction::Partition { .. }
+        | FaultAction::Block { .. } => story.node(70.0, VICTIM, Ready::Unknown),
+        FaultAction::InPods { .. } => reporting(story.add(
             21.0,
             EventKind::PodsHit {
                 machine: VICTIM.into(),
@@ -82,24 +83,24 @@ fn all_checks_agree_on_whether_a_pod_runs() {
     // The answers are those of `daemonset`, `object`, and `object` with `at-most: 2`.
     // The last column is the number of pods that `pods: connected` demands an answer from.
     for (verb, liveness, answers, connected) in [
-        (Verb::Kill, Dead, "nny", 2),
-        (Verb::Stop, Dead, "nny", 2),
-        (Verb::Reboot, Dead, "nny", 3),
-        (Verb::Crash, Dead, "nny", 3),
-        (Verb::Pause, Frozen, "nnn", 2),
+        (FaultAction::Kill, Dead, "nny", 2),
+        (FaultAction::Stop, Dead, "nny", 2),
+        (FaultAction::Reboot, Dead, "nny", 3),
+        (FaultAction::Crash, Dead, "nny", 3),
+        (FaultAction::Pause, Frozen, "nnn", 2),
         (
-            Verb::InPods {
+            FaultAction::InPods {
                 pods,
-                fault: Verb::Pause.into(),
+                fault: FaultAction::Pause.into(),
             },
             Frozen,
             "nnn",
             3,
         ),
-        (Verb::Isolate, Unconfirmed, "??n", 3),
-        (Verb::ChangeAddress, Unconfirmed, "??n", 3),
+        (FaultAction::Isolate, Unconfirmed, "??n", 3),
+        (FaultAction::ChangeAddress, Unconfirmed, "??n", 3),
         (
-            Verb::Partition {
+            FaultAction::Partition {
                 from: Peers::Others,
                 direction,
             },
@@ -108,7 +109,7 @@ fn all_checks_agree_on_whether_a_pod_runs() {
             3,
         ),
         (
-            Verb::Block {
+            FaultAction::Block {
                 ports: vec![6443],
                 direction,
             },
@@ -117,7 +118,7 @@ fn all_checks_agree_on_whether_a_pod_runs() {
             3,
         ),
         (
-            Verb::Slow {
+            FaultAction::Slow {
                 rate: Some(1 << 20),
                 delay: None,
                 loss: None,

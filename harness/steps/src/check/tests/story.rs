@@ -7,7 +7,7 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{Etcd, EtcdHash, Event, EventKind, Pod, Ready, Silence, Window, names};
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, MachineName, Placement, State, Topology, Verb};
+use quorate_model::{Doubt, FaultAction, Judgement, MachineName, Placement, State, Topology};
 
 use crate::check::{Always, Check, DaemonSet, Invariant, Limit, judge};
 use crate::fault::reverts;
@@ -350,7 +350,13 @@ impl Story {
     }
 
     /// A step that acted on a machine from `begun` until `at`.
-    pub(in crate::check) fn fault(self, begun: f64, at: f64, verb: Verb, machine: &str) -> Self {
+    pub(in crate::check) fn fault(
+        self,
+        begun: f64,
+        at: f64,
+        verb: FaultAction,
+        machine: &str,
+    ) -> Self {
         let active = self
             .0
             .faults

@@ -7,7 +7,7 @@ use crate::fault::tools::{COMMON, REFUSED};
 
 /// Injects a fault into two machines that are off, and returns the faults that the end of the run
 /// would revert. The second machine takes longer to say so.
-async fn active_after(verb: Verb, cancel: &CancellationToken) -> Vec<String> {
+async fn active_after(verb: FaultAction, cancel: &CancellationToken) -> Vec<String> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path();
     let file = path.join("cluster.yaml");
@@ -47,14 +47,14 @@ machines:
 #[tokio::test]
 async fn a_machine_that_refuses_after_another_one_is_not_reverted() {
     assert_eq!(
-        active_after(Verb::Kill, &CancellationToken::new()).await,
+        active_after(FaultAction::Kill, &CancellationToken::new()).await,
         [""; 0]
     );
 }
 
 #[tokio::test]
 async fn a_fault_whose_lease_cannot_be_taken_is_not_reverted() {
-    let verb = Verb::StopService {
+    let verb = FaultAction::StopService {
         service: Service::Kubelet,
     };
     assert_eq!(active_after(verb, &CancellationToken::new()).await, [""; 0]);
