@@ -5,9 +5,7 @@ description: |
   its etcd stops and starts again.
 
   A failure means that one master or one etcd member is a single point of failure, or that Calico does not recover.
-topology:
-  extends: stacked-3
-  kubernetes: { network-plugin: calico }
+topology: { extends: stacked-3, kubernetes: { network-plugin: calico } }
 always:
   - api: { outage-below: 20s }
   - writes: { none-lost: true }

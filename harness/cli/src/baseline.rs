@@ -16,7 +16,7 @@ use crate::{Exit, which};
 
 /// `path` is a file, or a folder that gets one for each scenario.
 pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
-    if !path.to_string_lossy().ends_with('/') {
+    if !path.is_dir() && !path.to_string_lossy().ends_with('/') {
         return save_file(path, runs);
     }
     let mut by_scenario: BTreeMap<String, Vec<String>> = BTreeMap::new();

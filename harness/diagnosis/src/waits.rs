@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Range;
 
 use quorate_model::event::{Event, EventKind, rounded};
-use quorate_model::history::{History, Outage};
+use quorate_model::history::{History, Outage, Periods};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +45,7 @@ impl fmt::Display for ApiOutage {
 
 /// The long outages of the API during this time of a run, the longest first.
 pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec<ApiOutage> {
-    let recoveries = recoveries_of_api_servers(events);
+    let unready = without_api_server(events);
     let mut outages = Outage::among(&history.requests, time.start, time.end);
     outages.retain(|it| it.seconds() >= LONG);
     outages.sort_by(|one, other| other.seconds().total_cmp(&one.seconds()));
@@ -62,7 +62,11 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec
             .iter()
             .map(|it| it.at)
             .rfind(|at| gap.contains(at));
-        let ready = recoveries.iter().copied().rfind(|at| gap.contains(at));
+        let ready = unready
+            .iter()
+            .map(|it| it.end)
+            .filter(|at| gap.contains(at))
+            .reduce(f64::max);
         let moved = history
             .moves
             .iter()
@@ -79,6 +83,7 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec
             (moved, "until the virtual address had moved (`advert_int`)"),
         ];
         let rest = match ready {
+            _ if unready.overlaps(gap.end, gap.end) => "without a ready API server",
             Some(_) if !outage.open => "until the balancer used it (`inter`, `rise`)",
             _ => "not explained",
         };
@@ -91,21 +96,26 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec
     each.collect()
 }
 
-/// The times at which an API server became ready while no other was.
-fn recoveries_of_api_servers(events: &[Event]) -> Vec<f64> {
+/// The times in which no API server was ready.
+fn without_api_server(events: &[Event]) -> Periods {
     let mut ready = BTreeSet::new();
-    let mut recoveries = Vec::new();
+    let mut periods = Vec::new();
+    let mut since = 0.0;
     for event in events {
-        match &event.what {
-            EventKind::Readyz(server) if server.ready => {
-                recoveries.extend(ready.is_empty().then_some(event.at));
-                ready.insert(&server.machine);
-            }
-            EventKind::Readyz(server) => _ = ready.remove(&server.machine),
-            _ => {}
+        let EventKind::Readyz(server) = &event.what else {
+            continue;
+        };
+        periods.extend(ready.is_empty().then_some(since..event.at));
+        since = event.at;
+        if server.ready {
+            ready.insert(&server.machine);
+        } else {
+            ready.remove(&server.machine);
         }
     }
-    recoveries
+    // Without any report, nothing is known.
+    periods.extend((ready.is_empty() && since > 0.0).then_some(since..f64::INFINITY));
+    periods.into_iter().collect()
 }
 
 /// Splits a time at those of the moments that were observed. `rest` names what follows the last one.

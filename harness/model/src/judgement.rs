@@ -143,20 +143,4 @@ mod tests {
                 .into()
         );
     }
-
-    #[test]
-    fn the_answers_in_old_and_new_logs_can_be_read() {
-        let read = |text: &str| serde_json::from_str::<Judgement>(text).unwrap();
-        assert_eq!(read(r#"{"result":"holds"}"#), Judgement::True);
-        assert_eq!(
-            read(r#"{"result":"not-yet","reason":"no"}"#),
-            Judgement::False("no".to_owned())
-        );
-        assert_eq!(
-            read(r#"{"result":"unknown","reason":"wait"}"#),
-            Judgement::unknown(Obstacle::TooEarly, "wait")
-        );
-        let new = Judgement::unknown(Obstacle::Quorate, "no ssh");
-        assert_eq!(read(&serde_json::to_string(&new).unwrap()), new);
-    }
 }

@@ -124,7 +124,11 @@ fn an_unexpectedly_acknowledged_write_is_named(bench: Bench) {
     let run = assert_fails(
         &bench,
         "writes-not-stopped.yaml",
-        &["step 2", "no write to the API acknowledged", "sent at"],
+        &[
+            "step 2",
+            "no write to the API acknowledged",
+            "into the step",
+        ],
     );
     run.assert_reason(&["write ", " was acknowledged"]);
 }

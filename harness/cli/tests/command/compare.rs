@@ -193,7 +193,7 @@ fn clean_deletes_old_runs_only_on_request() {
 /// broken at once.
 #[test]
 fn a_scenario_with_a_baseline_runs_often_enough_to_detect_a_regression() {
-    for (earlier, options, expected) in [(5, &[][..], 3), (5, &["-n", "1"], 1), (2, &[], 0)] {
+    for (earlier, options, expected) in [(5, &[][..], 3), (5, &["-n", "4"], 4), (2, &[], 0)] {
         let state = State::new();
         state.baseline(&state.runs("01", "kill-one-master", &BEFORE[..earlier]));
         let run = "run kill-one-master --provider docker --baseline b.yaml".split(' ');

@@ -44,7 +44,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     );
     run(
         "1-away",
-        "{\"kind\":\"kept\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
+        "{\"kind\":\"up\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
     );
     let sockets = format!("/tmp/quorate-{own}");
     run(

@@ -11,11 +11,12 @@ use tempfile::TempDir;
 use crate::common;
 
 /// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
-const NOT_PORTABLE: [&str; 9] = [
+const NOT_PORTABLE: [&str; 10] = [
     "balancers-on-masters",
     "failed-upgrade",
     "kill-master2",
     "local-balancers",
+    "original-recipe",
     "pods-without-api",
     "single",
     "split-balancers",

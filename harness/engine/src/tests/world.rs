@@ -781,6 +781,7 @@ impl<'a> Script<'a> {
                 terminating: false,
                 address: None,
                 started: Some(self.recorder.wall() - age),
+                first_started: None,
             })
         };
         let topology = &self.scenario.topology;

@@ -201,7 +201,7 @@ async fn obtain_calico(
     obtain(release, or_default(&sources.calico, &default), context).await
 }
 
-/// Downloads Calico unless this host has it. Returns false if no source can deliver it.
+/// Downloads Calico unless this host has it. Returns false if no source has it.
 pub async fn try_to_get_calico(release: &CalicoRelease, sources: &Sources) -> Result<bool> {
     let context = Context::new(
         Cache::of_user()?.create()?,
@@ -209,7 +209,9 @@ pub async fn try_to_get_calico(release: &CalicoRelease, sources: &Sources) -> Re
         &CancellationToken::new(),
     );
     match obtain_calico(release, sources, &context).await {
-        Err(ArtifactError::Unavailable(_) | ArtifactError::Temporary(_)) => Ok(false),
+        Err(ArtifactError::Unavailable(_)) => Ok(false),
+        // The run tries again, and is broken if that fails too.
+        Err(ArtifactError::Temporary(_)) => Ok(true),
         result => result.map(|_| true),
     }
 }

@@ -234,6 +234,9 @@ pub struct Pod {
     pub address: Option<String>,
     /// When its newest container started, by the node's clock.
     pub started: Option<Timestamp>,
+    /// The same for its oldest container that still runs.
+    #[serde(rename = "first-started")]
+    pub first_started: Option<Timestamp>,
 }
 
 impl Pod {

@@ -45,11 +45,16 @@ impl History {
 
     /// The same for the pod with this name, which a fault may have paused alone.
     pub fn pod_liveness(&self, pod: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
+        // A pause ends when kubelet has restarted all containers, because their liveness probes have failed.
+        let oldest = self
+            .pods
+            .get(pod)
+            .and_then(|it| it.first_started)
+            .or(started);
         let is_paused = self.active_faults(machine).any(|it| {
             matches!(&it.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
-&& it.pods.iter().any(|hit| hit == pod)
-// kubelet restarts a container whose liveness probe fails.
-&& started.is_none_or(|started| started <= it.confirmed_wall)
+                && it.pods.iter().any(|hit| hit == pod)
+                && oldest.is_none_or(|started| started <= it.confirmed_wall)
         });
         match self.liveness(machine, started) {
             Liveness::Running | Liveness::Unconfirmed if is_paused => Liveness::Frozen,

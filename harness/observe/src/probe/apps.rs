@@ -120,8 +120,7 @@ impl AppClients {
 fn with_addresses(probe: &Probe, host: &str, topology: &Topology) -> Probe {
     let mut probe = probe.clone();
     if let Some(machine) = topology.machine_at(host)
-        && let Destination::Http(address) | Destination::Tcp(address) | Destination::Lookup(address) =
-            &mut probe.to
+        && let Destination::Http(address) | Destination::Tcp(address) = &mut probe.to
     {
         *address = address.replacen(host, &machine.ip.to_string(), 1);
     }

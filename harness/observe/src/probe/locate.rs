@@ -13,7 +13,7 @@ use quorate_model::{Doubt, Obstacle, Selector, Topology};
 
 use super::answer::ask;
 use super::machine;
-use super::watch::last_start;
+use super::watch::starts;
 
 const RUNNING: &str = "status.phase=Running";
 const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
@@ -138,7 +138,7 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
         Some(RunningPod {
             namespace: pod.namespace()?,
             name: pod.name_any(),
-            started: last_start(pod),
+            started: starts(pod).max(),
             address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
             host_network: pod.spec.as_ref()?.host_network == Some(true),
             is_terminating: pod.metadata.deletion_timestamp.is_some(),

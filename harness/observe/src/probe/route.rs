@@ -93,12 +93,11 @@ fn flip<T, E>(result: Result<T, E>) -> Result<E, T> {
 /// What the errors on both ways show. A packet filter can refuse or drop connections from this
 /// host, so the machine's own view counts.
 fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, String) {
-    match (direct.cause, inside.cause) {
-        (_, NoAnswerCause::Server | NoAnswerCause::Timeout) if accepted => {
+    match inside.cause {
+        NoAnswerCause::Server | NoAnswerCause::Timeout if accepted => {
             (Silence::Mute, inside.reason)
         }
-        (_, NoAnswerCause::Refused) => (Silence::Down, inside.reason),
-        (NoAnswerCause::Refused, _) if !accepted => (Silence::Down, direct.reason),
+        NoAnswerCause::Refused => (Silence::Down, inside.reason),
         _ => (Silence::Unreached, direct.reason),
     }
 }
@@ -124,7 +123,7 @@ mod tests {
                 NoAnswerCause::Refused,
                 NoAnswerCause::Other,
                 false,
-                Silence::Down,
+                Silence::Unreached,
             ),
             (
                 NoAnswerCause::Server,

@@ -121,9 +121,17 @@ impl Sampler {
         let patience = PROBE_INTERVAL + ANSWER_TIMEOUT;
         let mut before = Duration::ZERO;
         let mut overdue = patience;
+        let mut answered = Instant::now();
         while let Ok(milliseconds) = silences.read_u32().await {
             let silence = Duration::from_millis(milliseconds.into());
-            if silence < before || silence.is_zero() {
+            // A server that sends all the time must not get more successes than one that hangs gets failures.
+            if silence
+                < answered
+                    .elapsed()
+                    .saturating_sub(PROBE_INTERVAL / 2)
+                    .min(PROBE_INTERVAL)
+            {
+                answered = Instant::now() - silence;
                 // A longer wait has been recorded as failures.
                 let waited = if before < patience {
                     before.saturating_sub(PROBE_INTERVAL)

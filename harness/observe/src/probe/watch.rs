@@ -354,15 +354,14 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
     exits.map(EventKind::Exit).collect()
 }
 
-/// When the newest of the pod's running containers started.
-pub(super) fn last_start(pod: &Pod) -> Option<jiff::Timestamp> {
-    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let running = containers
+/// When each of the pod's running containers started.
+pub(super) fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
+    let containers = pod
+        .status
         .iter()
-        .filter_map(|it| it.state.as_ref()?.running.as_ref());
-    running
-        .filter_map(|it| Some(it.started_at.as_ref()?.0))
-        .max()
+        .flat_map(|it| it.container_statuses.iter().flatten());
+    let running = containers.filter_map(|it| it.state.as_ref()?.running.as_ref());
+    running.filter_map(|it| Some(it.started_at.as_ref()?.0))
 }
 
 /// The application of a pod, unless the pod is meant to end or is a static pod.
@@ -408,7 +407,8 @@ fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
         ready,
         terminating: pod.metadata.deletion_timestamp.is_some(),
         address: status.and_then(|status| status.pod_ip.clone()),
-        started: last_start(pod),
+        started: starts(pod).max(),
+        first_started: starts(pod).min(),
     }))
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use quorate_model::slowness::slowness;
 
 /// A relay that sends no heartbeat for this long is frozen, or cut off from this host.
-const LONGEST_SILENCE: Duration = Duration::from_millis(2500);
+const LONGEST_SILENCE: Duration = Duration::from_millis(1250);
 const SILENT: &str = "the machine does not answer";
 
 #[derive(Default)]

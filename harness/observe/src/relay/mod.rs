@@ -7,7 +7,7 @@ mod session;
 mod tests;
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use quorate_connector::{Connector, Stream};
@@ -15,9 +15,8 @@ use quorate_machines::machine::Fleet;
 use quorate_machines::process::Command;
 use quorate_model::{Doubt, MachineName, Obstacle};
 use tokio::io::AsyncReadExt;
-use tokio::sync::Mutex;
 
-use self::health::Health;
+use self::health::{Health, lock};
 use self::session::{Channel, Session};
 
 const PROGRAM: &str = include_str!("relay.pl");
@@ -87,11 +86,11 @@ impl Relay {
 
     /// Starts the program unless it runs, so that its start does not count as the latency of a request.
     pub(crate) async fn start(&self) {
-        self.session().await;
+        self.session().starting.cancelled().await;
     }
 
-    async fn session(&self) -> Arc<Session> {
-        let mut session = self.session.lock().await;
+    fn session(&self) -> Arc<Session> {
+        let mut session = lock(&self.session);
         if let Some(last) = session
             .as_ref()
             .filter(|it| !it.has_ended() || it.started.elapsed() < RESTART)
@@ -99,7 +98,7 @@ impl Relay {
             return Arc::clone(last);
         }
         let command = (self.command)().map(|it| it.label("relay.pl").deadline(Duration::MAX));
-        Arc::clone(session.insert(Session::start(command, Arc::clone(&self.health)).await))
+        Arc::clone(session.insert(Session::start(command, Arc::clone(&self.health))))
     }
 
     /// Why a request that began at this time says nothing about its server, if the relay is the reason.
@@ -165,6 +164,6 @@ impl Relay {
     }
 
     async fn open(&self, task: String) -> io::Result<Channel> {
-        self.session().await.open(task).await
+        self.session().open(task).await
     }
 }

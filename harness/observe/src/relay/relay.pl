@@ -10,21 +10,25 @@ my $HEADER = 7;
 my $MOST_BYTES = 4000;
 # After this many milliseconds, Linux gives up a connection whose data is not acknowledged.
 my $GIVE_UP = 15 * 60 * 1000;
+my $HEARTBEAT_SECONDS = 0.25;
 my $WNOHANG = 1;
 
 my ($process) = @ARGV;
 my $own_channel = 0;
-my (%channels, @closed);
+# The open channels by their numbers, and the number of the channel of each running process.
+my (%channels, %children);
 my %tasks = (connect => \&carry, probe => \&probe, resolve => \&resolve, read => \&read_file);
 
 $SIG{PIPE} = 'IGNORE';
-END { kill 'KILL', @closed, map { $_->{pid} } values %channels }
+END { kill 'KILL', keys %children }
 serve();
+
+# A pod that has ended has lost its network, so its errors say nothing about a server.
+sub require_pod { -e "$process/root" or die "no pod is there any more\n" }
 
 sub send_frame {
     my ($kind, $data) = @_;
-    # A pod that has ended has lost its network, so its errors say nothing about a server.
-    -e "$process/root" or die "no pod is there any more\n";
+    require_pod();
     syswrite STDOUT, pack('N a n/a', $own_channel, $kind, $data // '') or exit;
 }
 
@@ -40,12 +44,15 @@ sub readable {
 }
 
 sub serve {
-    my ($input, $last_heartbeat) = ('', 0);
+    my ($input, $until_heartbeat) = ('', 0);
     while (1) {
-        send_frame('+') if $last_heartbeat != time;
-        $last_heartbeat = time;
-        @closed = grep { !waitpid $_, $WNOHANG } @closed;
-        next if !readable(0.2, \*STDIN);
+        reap();
+        if ($until_heartbeat <= 0) {
+            send_frame('+');
+            $until_heartbeat = $HEARTBEAT_SECONDS;
+        }
+        (my $ready, $until_heartbeat) = select my $stdin = "\1", undef, undef, $until_heartbeat;
+        next if $ready < 1;
         sysread STDIN, $input, 1 << 16, length $input or exit;
         while (length $input >= $HEADER && length $input >= $HEADER + unpack 'x5 n', $input) {
             my ($channel, $kind, $data) = unpack 'N a n/a', $input;
@@ -57,12 +64,25 @@ sub serve {
     }
 }
 
+# A channel whose process has died would look like a server that hangs.
+sub reap {
+    while ((my $pid = waitpid -1, $WNOHANG) > 0) {
+        my $channel = delete $children{$pid} // next;
+        require_pod();
+        die "a process of the relay has died\n" if $? && $channels{$channel};
+    }
+}
+
 sub open_channel {
     my ($channel, $task, @arguments) = @_;
     pipe my $reader, my $writer or die "cannot create a pipe: $!\n";
     my $pid = fork // die "cannot start a process: $!\n";
-    return $channels{$channel} = { pid => $pid, pipe => $writer } if $pid;
-    %channels = @closed = ();
+    if ($pid) {
+        $channels{$channel} = { pid => $pid, pipe => $writer };
+        $children{$pid} = $channel;
+        return;
+    }
+    %channels = %children = ();
     $own_channel = $channel;
     close $writer;
     open STDIN, '<&', $reader or fail($! + 0);
@@ -72,14 +92,15 @@ sub open_channel {
 }
 
 sub close_channel {
-    my $pid = (delete $channels{ $_[0] })->{pid};
-    kill 'TERM', $pid;
-    push @closed, $pid;
+    my ($channel) = @_;
+    my $pid = (delete $channels{$channel})->{pid};
+    kill 'TERM', $pid if ($children{$pid} // 0) == $channel;
 }
 
 sub resolve {
     my ($host, $port) = @_;
     my ($error, @addresses) = getaddrinfo($host, $port // '', { socktype => SOCK_STREAM });
+    fail($! + 0) if $error == EAI_SYSTEM;
     fail("cannot resolve $host ($error)") if $error;
     return @addresses;
 }
@@ -99,7 +120,7 @@ sub connect_to {
 sub carry {
     my $socket = connect_to(@_);
     setsockopt $socket, IPPROTO_TCP, TCP_NODELAY, 1;
-    # From now on it ends with its input, so that the last bytes of the client are not lost.
+    # From now on it ends with its input, so that it still passes on the last bytes of the client.
     $SIG{TERM} = 'IGNORE';
     send_frame('+');
     my $unsent = '';
@@ -116,16 +137,15 @@ sub carry {
 # Any data could upset the server, so this sends keepalive probes, which its kernel answers.
 sub probe {
     my $socket = connect_to(@_);
-    setsockopt $socket, IPPROTO_TCP, $_, 1 for TCP_KEEPIDLE, TCP_KEEPINTVL;
-    setsockopt $socket, IPPROTO_TCP, TCP_USER_TIMEOUT, $GIVE_UP;
-    setsockopt $socket, SOL_SOCKET, SO_KEEPALIVE, 1;
+    setsockopt $socket, IPPROTO_TCP, $_, 1 or die "$!\n" for TCP_KEEPIDLE, TCP_KEEPINTVL;
+    setsockopt $socket, IPPROTO_TCP, TCP_USER_TIMEOUT, $GIVE_UP or die "$!\n";
+    setsockopt $socket, SOL_SOCKET, SO_KEEPALIVE, 1 or die "$!\n";
     send_frame('+');
     while (!readable(0.1, \*STDIN)) {
-        my $has_data = readable(0, $socket);
-        return if $has_data && !sysread $socket, my $ignored, 1 << 20;
-        # This is the field tcpi_last_ack_recv.
-        my $silence = unpack 'x56 L', getsockopt($socket, IPPROTO_TCP, TCP_INFO);
-        send_frame('=', pack 'N', $has_data ? 0 : $silence);
+        return if readable(0, $socket) && !sysread $socket, my $ignored, 1 << 20;
+        # The fields tcpi_last_data_recv and tcpi_last_ack_recv. Linux does not probe a server that sends data.
+        my ($silence) = sort { $a <=> $b } unpack 'x52 L L', getsockopt($socket, IPPROTO_TCP, TCP_INFO);
+        send_frame('=', pack 'N', $silence);
     }
 }
 

@@ -1,7 +1,7 @@
 //! One run of `relay.pl`, and the channels that share its input and output.
 //!
 //! A frame has the number of its channel (4 bytes), its kind (1), the length of its data (2), and the
-//! data. Channel 0 has only a heartbeat, once a second.
+//! data. Channel 0 has only a heartbeat, four times a second.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -15,6 +15,7 @@ use bytes::{BufMut, Bytes};
 use quorate_machines::process::Command;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, ReadBuf};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::health::{Health, lock};
@@ -34,6 +35,8 @@ pub(super) struct Session {
     pub(super) started: Instant,
     outgoing: UnboundedSender<(u32, Frame)>,
     channels: Arc<Mutex<Channels>>,
+    /// Cancelled at the first heartbeat, or if the relay ends before it.
+    pub(super) starting: CancellationToken,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -41,6 +44,7 @@ pub(super) struct Session {
 struct Channels {
     open: HashMap<u32, UnboundedSender<Frame>>,
     last_number: u32,
+    starting: Option<DropGuard>,
     has_ended: bool,
 }
 
@@ -54,14 +58,11 @@ pub(crate) struct Channel {
 }
 
 impl Session {
-    /// Starts the relay, and waits for its first heartbeat or its end.
-    pub(super) async fn start(command: io::Result<Command>, health: Arc<Health>) -> Arc<Self> {
+    pub(super) fn start(command: io::Result<Command>, health: Arc<Health>) -> Arc<Self> {
         let (outgoing, frames) = unbounded_channel();
-        let (heartbeats, mut heartbeat) = unbounded_channel();
-        let channels = Arc::new(Mutex::new(Channels {
-            open: [(0, heartbeats)].into(),
-            ..Channels::default()
-        }));
+        let channels = Arc::<Mutex<Channels>>::default();
+        let starting = CancellationToken::new();
+        lock(&channels).starting = Some(starting.clone().drop_guard());
         let shared = Arc::clone(&channels);
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
             let Err(error) = run(command, frames, &shared, &health).await;
@@ -72,11 +73,12 @@ impl Session {
                 ..Channels::default()
             };
         }));
-        heartbeat.recv().await;
+
         Arc::new(Self {
             started: Instant::now(),
             outgoing,
             channels,
+            starting,
             _task: task,
         })
     }
@@ -149,7 +151,9 @@ async fn read_frames(
         let mut data = vec![0; reader.read_u16().await?.into()];
         reader.read_exact(&mut data).await?;
         health.hear();
-        if let Some(channel) = lock(channels).open.get(&number) {
+        let mut channels = lock(channels);
+        channels.starting = None;
+        if let Some(channel) = channels.open.get(&number) {
             let _ = channel.send((kind, data.into()));
         }
     }

@@ -78,7 +78,8 @@ pub fn require_enough(baseline: &Baseline, count: usize) -> Result<usize, Proble
             ),
             format!("write `-n {needed}`, or create the baseline from more runs"),
         )),
-        _ => Ok(count),
+        Some(_) => Ok(count),
+        None => runs_for(baseline),
     }
 }
 

@@ -12,8 +12,8 @@
 use indexmap::IndexMap;
 use quorate_model::comparison::Spread;
 use rand::SeedableRng;
-use rand::rngs::StdRng;
-use rand::seq::index;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::SliceRandom;
 use serde_saphyr::FlowSeq;
 
 use super::baseline::BaselineEntry;
@@ -144,9 +144,10 @@ fn each_pick(runs: usize, after: usize, mut visit: impl FnMut(&[usize])) {
         return all_picks(&mut Vec::with_capacity(after), 0, runs, after, &mut visit);
     }
     visit(&(runs - after..runs).collect::<Vec<_>>());
-    let mut random = StdRng::seed_from_u64(SEED);
+    let mut random = Xoshiro256PlusPlus::seed_from_u64(SEED);
+    let mut all = Vec::from_iter(0..runs);
     for _ in 1..MAX_PICKS {
-        visit(&index::sample(&mut random, runs, after).into_vec());
+        visit(all.partial_shuffle(&mut random, after).0);
     }
 }
 

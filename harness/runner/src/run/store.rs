@@ -745,7 +745,7 @@ mod tests {
         let (_temp, folder) = folder();
         append(
             &folder,
-            "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"kept\"}\n",
+            "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"up\"}\n",
         );
         assert_eq!(folder.ledger().unwrap(), [machines(), Entry::Up]);
         assert_eq!(folder.owner().unwrap(), Owner::Up);
@@ -756,7 +756,7 @@ mod tests {
         let (_temp, folder) = folder();
         append(
             &folder,
-            "{\"kind\":\"kept\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
+            "{\"kind\":\"up\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
         );
         assert_eq!(folder.owner().unwrap(), Owner::Elsewhere);
         assert!(folder.remains().await.unwrap()[0].starts_with("on host node-a"));

@@ -211,6 +211,17 @@ fn pods_stay_ready(topology: &Topology, history: &History) -> Judgement {
     for pod in ready {
         *missing.entry(&pod.owner).or_default() -= 1;
     }
+    // Without a fault, the scenario may have removed it on purpose.
+    let has_vanished = |owner: &str| {
+        first.over.is_none()
+            && !history
+                .pods
+                .values()
+                .any(|it| it.owner == owner && it.is_live())
+    };
+    if let Some(owner) = missing.keys().find(|it| has_vanished(it)) {
+        return Judgement::False(format!("{owner} has no pod left"));
+    }
     let missed = unready
         .iter()
         .filter(|it| missing.get(it.owner.as_str()) > Some(&0));
@@ -315,8 +326,17 @@ mod tests {
             false,
         );
         let lost = pod(story.clone(), 61.0, "a", "master2", false);
+        let deleted = story
+            .clone()
+            .deleted_pod("sh-cgi", 61.0, "a", "master2")
+            .deleted_pod("sh-cgi", 61.0, "b", "master1");
         let taken_over = pod(lost.clone(), 62.0, "c", "master3", true);
-        for (story, holds) in [(story, true), (lost, false), (taken_over, true)] {
+        for (story, holds) in [
+            (story, true),
+            (lost, false),
+            (deleted, false),
+            (taken_over, true),
+        ] {
             assert_eq!(
                 pods_stay_ready(&topology(), &story.0) == Judgement::True,
                 holds

@@ -126,6 +126,7 @@ impl Definition for ObjectHas {
             .unwrap_or_default();
         CheckSpec {
             is_tested: true,
+            needs_past: self.at_most.is_some(),
             ..CheckSpec::new(format!("{count}{} {}", self.subject(), self.wanted))
         }
     }
@@ -350,7 +351,8 @@ impl ObjectHas {
             Liveness::Dead => stopped("has died with"),
             // A pod that is frozen or cut off can go on at any moment.
             _ if self.at_most.is_some() => has.clone(),
-            Liveness::Frozen => stopped("is frozen on"),
+            // Whether Kubernetes notices that is a fair question.
+            Liveness::Frozen if claims_life => stopped("is frozen on"),
             _ => match kubelet::confirms_pod(*started, machine, topology, history) {
                 Err(silent)
                     if silent.obstacle == Obstacle::Cluster

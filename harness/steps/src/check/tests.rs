@@ -316,6 +316,7 @@ fn pods_of_other_daemonsets_do_not_count() {
         terminating: false,
         address: None,
         started: None,
+        first_started: None,
     });
     Story::healthy().add(11.0, other).holds(&PODS(), 10.0);
 }

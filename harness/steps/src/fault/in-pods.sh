@@ -26,6 +26,8 @@ inside() {
 }
 # Kubernetes may replace a pod that has a fault. The fault then ends with the pod.
 exists() { [ "$1" = - ] || [ -e "/run/netns/$1" ] || { replaced=yes && false; }; }
+# The same pod gets a new network namespace if its sandbox dies.
+keeps_namespace() { exists "$1" || [ -z "$(quorate_processes "$2")" ]; } # NAMESPACE UID
 
 mangle() { inside "$1" "$(command -v iptables || command -v iptables-legacy)" --wait 10 --table mangle "${@:2}"; }
 add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --comment "$label"; }
@@ -149,6 +151,7 @@ resume() { # START_TIME PID
 }
 
 inject() {
+  [ "$fault" = pause ] || remember keeps_namespace "$namespace" "$uid"
   case $fault in
   pause)
     pause

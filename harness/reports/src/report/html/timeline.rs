@@ -781,6 +781,7 @@ mod tests {
                     terminating: false,
                     address: None,
                     started: None,
+                    first_started: None,
                 }),
             );
         }

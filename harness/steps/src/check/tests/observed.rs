@@ -333,7 +333,7 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
     acknowledged.misses(
         &check,
         10.0,
-        &["a write to the API that was sent at 13.0 s was acknowledged"],
+        &["a write to the API that was sent 3.0 s into the step was acknowledged"],
     );
     // An `expect` can wait for writes to stop.
     acknowledged.write(6, 14.0, 20.0, false).holds(&check, 10.0);

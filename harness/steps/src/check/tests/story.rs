@@ -200,6 +200,7 @@ impl Story {
             terminating,
             address: None,
             started: Some(wall(started)),
+            first_started: None,
         });
         self.add(at, what)
     }
@@ -237,6 +238,7 @@ impl Story {
         self.add(
             at,
             EventKind::Pod(Pod {
+                first_started: None,
                 owner,
                 pod,
                 node,
