@@ -248,7 +248,7 @@ fn series_that_cannot_work_are_refused_before_anything_runs() {
         ("run --suite --for 10m", "only limits a comparison"),
         ("run --suite --partition 3/2", "such as `1/3`"),
         ("run stop-etcd --partition 2/2", "has no runs"),
-        ("run --suite --resume", "no series to resume"),
+        ("run single -n 2 --resume", "no series to resume"),
         ("explore dns-lost", "has no invariants"),
         ("report --series", "no series yet"),
         ("series", "write `quorate report --series`"),
