@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::{
     Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, Verdict,
 };
-use quorate_model::{FaultAction, State};
+use quorate_model::{FaultAction, Moment, State};
 
 /// Builds the event log of a run. Events can be added in any order.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl FakeRun {
     /// Adds an event.
     pub fn add(&mut self, at: f64, what: EventKind) {
         self.events.push(Event {
-            at,
+            at: Moment::from_secs(at),
             wall: wall(at),
             what,
         });

@@ -4,8 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use quorate_model::clock::StepClock;
-use quorate_model::history::log;
+use quorate_model::history::{StepClock, log};
 use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;

@@ -4,7 +4,7 @@
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Request, between};
 use quorate_model::text::time;
-use quorate_model::{App, Topology, output, secret};
+use quorate_model::{App, Moment, Topology, output, secret};
 use quorate_steps::fault;
 use ratatui::style::{Color, Stylize};
 use ratatui::text::{Line, Span};
@@ -221,7 +221,7 @@ impl MachineRow {
 
 impl Lane {
     fn of(name: &str, requests: &[Request], history: &History) -> Self {
-        let from = history.now.floor() - LANE_SECONDS as f64;
+        let from = Moment::from_secs(history.now.since_start().floor()) - LANE_SECONDS as f64;
         let mut marks = vec![NO_DATA; LANE_SECONDS + 1];
         for request in between(requests, from, history.now) {
             let mark = &mut marks[(request.sent - from) as usize];

@@ -1,9 +1,9 @@
 //! The evidence about one failure, and the questions that several links ask about it.
 
-use quorate_model::FaultAction;
 use quorate_model::event::Ready;
 use quorate_model::history::History;
 use quorate_model::snapshot::{MachineSnapshot, ServiceSnapshot, Snapshot};
+use quorate_model::{FaultAction, Moment};
 
 /// Failures with these words are about data or about a command. That a part of the cluster is down
 /// does not explain them.
@@ -23,8 +23,8 @@ pub(crate) struct Case<'a> {
     pub(crate) history: &'a History,
     pub(crate) snapshot: &'a Snapshot,
     symptom: Option<&'a str>,
-    /// When the failure was noticed, in seconds since the run started.
-    pub(crate) at: f64,
+    /// When the failure was noticed.
+    pub(crate) at: Moment,
 }
 
 impl<'a> Case<'a> {
@@ -32,7 +32,7 @@ impl<'a> Case<'a> {
         history: &'a History,
         snapshot: &'a Snapshot,
         symptom: Option<&'a str>,
-        at: f64,
+        at: Moment,
     ) -> Self {
         Self {
             history,

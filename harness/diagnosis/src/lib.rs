@@ -18,6 +18,7 @@ mod services;
 mod stops;
 mod waits;
 
+use quorate_model::Moment;
 use quorate_model::history::History;
 use quorate_model::snapshot::{MachineSnapshot, Snapshot};
 use schemars::JsonSchema;
@@ -72,7 +73,7 @@ impl Diagnosis {
 
 /// Looks for the cause of a failure that was noticed `at` this time of the run. `symptom` says what was
 /// expected and what happened instead. Without one, all that is broken counts.
-pub fn diagnose(history: &History, symptom: Option<&str>, at: f64) -> Diagnosis {
+pub fn diagnose(history: &History, symptom: Option<&str>, at: Moment) -> Diagnosis {
     // A machine that has not answered in time probably has the files that it had before the first fault.
     let mut snapshot = Snapshot::clone(&history.snapshot);
     let mut unread = Vec::new();

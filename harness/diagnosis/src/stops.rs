@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use quorate_model::FaultAction;
 use quorate_model::event::{Event, EventKind, Pod, Ready, rounded};
 use quorate_model::history::{History, Periods};
+use quorate_model::{FaultAction, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,7 @@ pub struct Stop {
     /// Whether it is a node.
     pub is_node: bool,
     /// When it began, in seconds since the run started.
-    pub start: f64,
+    pub start: Moment,
     /// How long it lasted, at most until the end of the steps.
     pub seconds: f64,
     /// The lost machine on which the last pod ran, if that is how it began.
@@ -71,7 +71,7 @@ impl fmt::Display for Stop {
 }
 
 /// All stops that began during this time of a run, the longest first.
-pub fn stops(events: &[Event], history: &History, time: Range<f64>) -> Vec<Stop> {
+pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<Stop> {
     let mut by_owner: BTreeMap<&str, PodReports<'_>> = BTreeMap::new();
     for event in events {
         if let EventKind::Pod(pod) = &event.what
@@ -97,16 +97,16 @@ pub fn stops(events: &[Event], history: &History, time: Range<f64>) -> Vec<Stop>
 }
 
 /// All that the API has reported about each pod of an application, with the times.
-type PodReports<'a> = BTreeMap<&'a str, Vec<(f64, &'a Pod)>>;
+type PodReports<'a> = BTreeMap<&'a str, Vec<(Moment, &'a Pod)>>;
 
 struct ObservedRun<'a> {
     history: &'a History,
-    time: Range<f64>,
+    time: Range<Moment>,
 }
 
 impl ObservedRun<'_> {
     /// The times between those in which something worked.
-    fn gaps(&self, working: &Periods) -> Vec<Range<f64>> {
+    fn gaps(&self, working: &Periods) -> Vec<Range<Moment>> {
         let gaps = Periods::always().without(working);
         let gaps = gaps
             .iter()
@@ -115,7 +115,7 @@ impl ObservedRun<'_> {
         gaps.filter(|it| it.end - it.start >= SHORTEST).collect()
     }
 
-    fn stop(&self, name: &str, gap: &Range<f64>) -> Stop {
+    fn stop(&self, name: &str, gap: &Range<Moment>) -> Stop {
         let mut faults = self
             .history
             .injected()
@@ -146,7 +146,7 @@ impl ObservedRun<'_> {
             .iter()
             .skip(1)
             .map(|(at, _)| *at)
-            .chain([f64::INFINITY]);
+            .chain([Moment::NEVER]);
         turns
             .iter()
             .zip(ends)
@@ -201,12 +201,12 @@ impl ObservedRun<'_> {
     }
 
     /// When a pod was ready on a machine that could be reached, and which machine that was.
-    fn times_served<'a>(&self, reports: &[(f64, &'a Pod)]) -> Vec<(&'a str, Range<f64>)> {
+    fn times_served<'a>(&self, reports: &[(Moment, &'a Pod)]) -> Vec<(&'a str, Range<Moment>)> {
         let ends = reports
             .iter()
             .skip(1)
             .map(|(at, _)| *at)
-            .chain([f64::INFINITY]);
+            .chain([Moment::NEVER]);
         let mut served = Vec::new();
         for ((at, pod), end) in reports
             .iter()
@@ -223,7 +223,7 @@ impl ObservedRun<'_> {
                 .history
                 .injected()
                 .filter(|it| it.machine == node && it.verb.powers_off() && it.begun > first_seen);
-            let end = cuts.map(|it| it.begun).fold(end, f64::min);
+            let end = cuts.map(|it| it.begun).fold(end, Moment::min);
             served.extend(
                 Periods::from(*at..end)
                     .without(&self.history.lost(node))
@@ -242,7 +242,7 @@ impl ObservedRun<'_> {
                 .values()
                 .flatten()
                 .filter(|(at, pod)| gap.contains(at) && is_meant(pod));
-            meant.map(|(at, _)| *at).reduce(f64::min)
+            meant.map(|(at, _)| *at).reduce(Moment::min)
         };
         let back = self
             .history

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
+use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, rounded};
 use quorate_model::history::{History, Outage, Periods};
 use schemars::JsonSchema;
@@ -25,7 +26,7 @@ pub struct Wait {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ApiOutage {
     /// When it began, in seconds since the run started.
-    pub start: f64,
+    pub start: Moment,
     /// Its length.
     pub seconds: f64,
     /// The parts of that time.
@@ -44,7 +45,7 @@ impl fmt::Display for ApiOutage {
 }
 
 /// The long outages of the API during this time of a run, the longest first.
-pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec<ApiOutage> {
+pub fn api_outages(events: &[Event], history: &History, time: Range<Moment>) -> Vec<ApiOutage> {
     let unready = without_api_server(events);
     let mut outages = Outage::among(&history.requests, time.start, time.end);
     outages.retain(|it| it.seconds() >= LONG);
@@ -56,7 +57,7 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec
             .filter(|it| it.verb.lasts())
             .filter_map(|it| it.over)
             .filter(|at| gap.contains(at))
-            .reduce(f64::max);
+            .reduce(Moment::max);
         let elected = history
             .elections
             .iter()
@@ -66,7 +67,7 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec
             .iter()
             .map(|it| it.end)
             .filter(|at| gap.contains(at))
-            .reduce(f64::max);
+            .reduce(Moment::max);
         let moved = history
             .moves
             .iter()
@@ -100,7 +101,7 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<f64>) -> Vec
 fn without_api_server(events: &[Event]) -> Periods {
     let mut ready = BTreeSet::new();
     let mut periods = Vec::new();
-    let mut since = 0.0;
+    let mut since = Moment::START;
     for event in events {
         let EventKind::Readyz(server) = &event.what else {
             continue;
@@ -114,14 +115,14 @@ fn without_api_server(events: &[Event]) -> Periods {
         }
     }
     // Without any report, nothing is known.
-    periods.extend((ready.is_empty() && since > 0.0).then_some(since..f64::INFINITY));
+    periods.extend((ready.is_empty() && since > Moment::START).then_some(since..Moment::NEVER));
     periods.into_iter().collect()
 }
 
 /// Splits a time at those of the moments that were observed. `rest` names what follows the last one.
 pub(crate) fn split<'a>(
-    time: &Range<f64>,
-    moments: impl IntoIterator<Item = (Option<f64>, &'a str)>,
+    time: &Range<Moment>,
+    moments: impl IntoIterator<Item = (Option<Moment>, &'a str)>,
     rest: &'a str,
 ) -> Vec<Wait> {
     let mut moments = Vec::from_iter(

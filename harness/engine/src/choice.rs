@@ -10,8 +10,8 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Obstacle, Selector,
-    Service, Target, Topology,
+    ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Moment, Obstacle,
+    Selector, Service, Target, Topology,
 };
 use quorate_steps::fault::FaultActionExt;
 use sha2::{Digest, Sha256};
@@ -418,7 +418,7 @@ async fn most_pods(
     }
 }
 
-fn component_leader(service: Service, history: &History, since: f64) -> Option<String> {
+fn component_leader(service: Service, history: &History, since: Moment) -> Option<String> {
     let listed = history
         .listed
         .get(quorate_model::event::names::COMPONENT_LEASES)?
@@ -435,7 +435,7 @@ fn component_leader(service: Service, history: &History, since: f64) -> Option<S
 }
 
 /// The machine of the member that more than half of all members follow.
-fn etcd_leader(history: &History, since: f64) -> Option<String> {
+fn etcd_leader(history: &History, since: Moment) -> Option<String> {
     let mut followers: BTreeMap<&str, usize> = BTreeMap::new();
     let members = history.etcd.values().filter(|member| member.at >= since);
     for leader in members.filter_map(|member| member.leader.as_deref()) {
@@ -489,13 +489,13 @@ mod tests {
                     ..Default::default()
                 });
                 history.apply(&quorate_model::event::Event {
-                    at: 1.0,
+                    at: Moment::from_secs(1.0),
                     wall: jiff::Timestamp::UNIX_EPOCH,
                     what,
                 });
             }
             assert_eq!(
-                etcd_leader(&history, 0.0).as_deref(),
+                etcd_leader(&history, Moment::START).as_deref(),
                 expected,
                 "{followers} of {members}"
             );

@@ -7,7 +7,7 @@ use quorate_model::event::{EventKind, Phase, Window};
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{Doubt, Judgement, Obstacle};
+use quorate_model::{Doubt, Judgement, Moment, Obstacle};
 use quorate_steps::check::{Always, Limit, TOLERANCE, Violation};
 
 use crate::Engine;
@@ -20,8 +20,8 @@ pub(super) struct WatchedInvariant<'a> {
     pub(super) always: &'a Always,
     /// For a check: its tracker, and after the steps another one, which takes only new evidence.
     pub(super) trackers: RefCell<Vec<Tracked>>,
-    /// For a limit: up to when it was not violated, in seconds since the run started.
-    checked: Cell<f64>,
+    /// For a limit: up to when it was not violated.
+    checked: Cell<Moment>,
     /// The first time that it did not hold.
     pub(super) breach: OnceCell<Breach>,
 }
@@ -241,7 +241,7 @@ impl Engine<'_> {
         }
         let limit = self.limit(watched, history, self.window_so_far(history));
         // More requests may end at the very same time.
-        let checked = watched.checked.replace(history.now.next_down());
+        let checked = watched.checked.replace(history.now.just_before());
         limit.violation_since(checked).map(Breach::False)
     }
 }

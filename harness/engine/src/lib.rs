@@ -48,7 +48,7 @@ use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{Doubt, FaultAction, Judgement, MachineName, Obstacle, Peers, Target};
+use quorate_model::{Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Target};
 use quorate_steps::check::{Check, TOLERANCE};
 use quorate_steps::fault::{Ended, Fault};
 use quorate_steps::procedure::Procedure;
@@ -92,8 +92,8 @@ pub struct Engine<'a> {
     /// The seed of random choices.
     seed: u64,
     invariants: Vec<WatchedInvariant<'a>>,
-    /// When the first step began, in seconds since the run started.
-    steps_began: Cell<Option<f64>>,
+    /// When the first step began.
+    steps_began: Cell<Option<Moment>>,
     /// Whether a fault is being injected or reverted.
     is_injecting: Cell<bool>,
     /// Once a step has failed: whether its scenario has announced that.
@@ -472,7 +472,7 @@ impl<'a> Engine<'a> {
     }
 
     /// Tracks a check, by what the observers see from now on.
-    fn look(&self, check: &Check, tracker: fn(Check, f64) -> Tracker) -> Tracked {
+    fn look(&self, check: &Check, tracker: fn(Check, Moment) -> Tracker) -> Tracked {
         let tracked = self
             .monitor
             .track(tracker(check.clone(), self.recorder.now()));
@@ -535,7 +535,7 @@ impl<'a> Engine<'a> {
     }
 
     /// Fails if Quorate did not run when a time limit ended, or for a quarter of it.
-    fn was_running_before(&self, deadline: f64, within: Duration) -> Result<()> {
+    fn was_running_before(&self, deadline: Moment, within: Duration) -> Result<()> {
         let history = self.monitor.history();
         let within = within.as_secs_f64();
         let stalled = history.stalled(deadline - within, deadline);

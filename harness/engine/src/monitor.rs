@@ -6,11 +6,11 @@ use std::convert::Infallible;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use quorate_model::Topology;
 use quorate_model::event::{Event, EventKind};
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
+use quorate_model::{Moment, Topology};
 use tokio::sync::{Notify, mpsc};
 
 use crate::tracker::Tracker;
@@ -31,9 +31,8 @@ pub struct Monitor {
     events: RefCell<mpsc::UnboundedReceiver<Event>>,
     history: RefCell<History>,
     trackers: RefCell<Vec<Weak<RefCell<Tracker>>>>,
-    /// When the history was last brought up to date, in seconds since the run started, while
-    /// [`Monitor::follow`] runs.
-    updated: Cell<Option<f64>>,
+    /// When the history was last brought up to date, while [`Monitor::follow`] runs.
+    updated: Cell<Option<Moment>>,
     changed: Notify,
 }
 
@@ -90,8 +89,7 @@ impl Monitor {
         tracked
     }
 
-    /// Waits until `find` finds something in the history or in trackers. Only while
-    /// [`Monitor::follow`] runs.
+    /// Waits until `find` finds something in the history or in trackers. Only while [`Monitor::follow`] runs.
     pub(super) async fn find<T>(&self, mut find: impl FnMut(&History) -> Option<T>) -> T {
         self.update(None);
         loop {

@@ -3,26 +3,26 @@
 use quorate_model::event::rounded;
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Obstacle, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Obstacle, Topology};
 use quorate_steps::check;
 use quorate_steps::check::{Check, TOLERANCE, Violation};
 
-/// What has been seen of a check. Times are in seconds since the run started.
+/// What has been seen of a check.
 #[derive(Debug, Clone)]
 pub(super) struct Tracker {
     check: Check,
     /// Only what was seen from then on counts.
-    pub(super) since: f64,
+    pub(super) since: Moment,
     /// The latest answer.
     pub(super) latest: Judgement,
     /// Since when that has been the answer.
-    pub(super) latest_since: f64,
+    pub(super) latest_since: Moment,
     /// When it was first seen to be true.
-    pub(super) first_true: Option<f64>,
+    pub(super) first_true: Option<Moment>,
     /// Whether it must hold from the start. Otherwise it must hold once it has been true.
     applies_at_once: bool,
     /// When there was last evidence, or no need for any.
-    last_evidence: f64,
+    last_evidence: Moment,
     /// The longest time without evidence since it was first true, in seconds.
     pub(super) unseen: f64,
     /// The first time that it did not hold.
@@ -40,7 +40,7 @@ pub(super) enum Breach {
 
 impl Tracker {
     /// Follows a check that must hold from `since` on.
-    pub(super) fn at_once(check: Check, since: f64) -> Self {
+    pub(super) fn at_once(check: Check, since: Moment) -> Self {
         Self {
             applies_at_once: true,
             ..Self::once_true(check, since)
@@ -48,7 +48,7 @@ impl Tracker {
     }
 
     /// Follows a check that must hold once it has been true.
-    pub(super) fn once_true(check: Check, since: f64) -> Self {
+    pub(super) fn once_true(check: Check, since: Moment) -> Self {
         Self {
             check,
             since,
@@ -97,7 +97,7 @@ impl Tracker {
         }
     }
 
-    fn note(&mut self, judgement: Judgement, now: f64) {
+    fn note(&mut self, judgement: Judgement, now: Moment) {
         if judgement == Judgement::True {
             self.first_true.get_or_insert(now);
         }

@@ -1,46 +1,117 @@
-//! The clock that people read. Events count from the start of the run, but all that is shown counts
-//! from the first step.
+//! The times of a run. A point in time is a [`Moment`], and a duration is a number of seconds, so
+//! the two cannot be swapped.
 
-use crate::event::{Event, EventKind};
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::fmt;
+use std::ops::{Add, Sub};
 
-/// Converts the times of events into those that are shown. Until a step has begun, they are the same.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct StepClock {
-    first_step: Option<f64>,
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
+
+/// A point in time of a run. In JSON, it is the number of seconds since the run started.
+///
+/// Use a [`crate::history::StepClock`] to show it to people.
+#[derive(Clone, Copy, Default, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Moment(f64);
+
+impl Moment {
+    /// Earlier than all other moments.
+    pub const LONG_AGO: Self = Self(f64::NEG_INFINITY);
+    /// When the run started. This is the default.
+    pub const START: Self = Self(0.0);
+    /// Later than all other moments.
+    pub const NEVER: Self = Self(f64::INFINITY);
+
+    /// The moment this many seconds after the run started.
+    pub const fn from_secs(seconds: f64) -> Self {
+        Self(seconds)
+    }
+
+    /// The seconds since the run started. Before that, they are negative.
+    pub const fn since_start(self) -> f64 {
+        self.0
+    }
+
+    /// The earlier of the two.
+    pub fn min(self, other: Self) -> Self {
+        Self(self.0.min(other.0))
+    }
+
+    /// The later of the two.
+    pub fn max(self, other: Self) -> Self {
+        Self(self.0.max(other.0))
+    }
+
+    /// The nearest moment between two others. Panics if they are out of order.
+    pub fn clamp(self, earliest: Self, latest: Self) -> Self {
+        Self(self.0.clamp(earliest.0, latest.0))
+    }
+
+    /// The order for sorting, earliest first.
+    pub fn total_cmp(&self, other: &Self) -> Ordering {
+        self.0.total_cmp(&other.0)
+    }
+
+    /// The latest moment that is earlier than this one.
+    pub fn just_before(self) -> Self {
+        Self(self.0.next_down())
+    }
+
+    /// Rounds it to the precision of events.
+    pub fn rounded(self) -> Self {
+        Self(rounded(self.0))
+    }
 }
 
-impl StepClock {
-    /// The clock of the run with these events.
-    pub fn of(events: &[Event]) -> Self {
-        let mut clock = Self::default();
-        events.iter().for_each(|event| clock.apply(event));
-        clock
+impl Sub for Moment {
+    type Output = f64;
+
+    fn sub(self, earlier: Self) -> f64 {
+        self.0 - earlier.0
+    }
+}
+
+impl Add<f64> for Moment {
+    type Output = Self;
+
+    fn add(self, seconds: f64) -> Self {
+        Self(self.0 + seconds)
+    }
+}
+
+impl Sub<f64> for Moment {
+    type Output = Self;
+
+    fn sub(self, seconds: f64) -> Self {
+        Self(self.0 - seconds)
+    }
+}
+
+/// A plain number, as in the event log.
+impl fmt::Debug for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, f)
+    }
+}
+
+/// A plain number. A derived schema would publish the comment of this type.
+impl JsonSchema for Moment {
+    fn inline_schema() -> bool {
+        true
     }
 
-    /// A clock that starts at this time of the run.
-    pub fn starting_at(first_step: Option<f64>) -> Self {
-        Self { first_step }
+    fn schema_name() -> Cow<'static, str> {
+        f64::schema_name()
     }
 
-    /// Starts the clock if this event begins the first step.
-    pub fn apply(&mut self, event: &Event) {
-        if let EventKind::SpanStarted { step: Some(_), .. } = event.what {
-            self.first_step.get_or_insert(event.at);
-        }
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        f64::json_schema(generator)
     }
+}
 
-    /// The seconds that it shows at a time of the run. Before the first step, they are negative.
-    pub fn seconds(self, at: f64) -> f64 {
-        at - self.first_step.unwrap_or_default()
-    }
-
-    /// The same as text, such as `84.4 s`.
-    pub fn show(self, at: f64) -> String {
-        format!("{:.1} s", self.seconds(at)).replace("-0.0", "0.0")
-    }
-
-    /// The time of the run at which it shows these seconds.
-    pub fn time_of(self, seconds: f64) -> f64 {
-        self.first_step.unwrap_or_default() + seconds
-    }
+/// Rounds seconds to the precision of events, a tenth of a millisecond.
+pub fn rounded(seconds: f64) -> f64 {
+    (seconds * 1e4).round() / 1e4
 }

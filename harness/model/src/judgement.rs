@@ -1,6 +1,8 @@
 //! The three answers to a check: it is true, it is false, or nobody could look. The third is never
 //! evidence for one of the others.
 
+use crate::Moment;
+
 use serde::{Deserialize, Serialize};
 
 /// The answer to a check.
@@ -22,9 +24,9 @@ pub struct Doubt {
     pub obstacle: Obstacle,
     /// The details, for the user.
     pub reason: String,
-    /// When the last evidence arrived, in seconds since the run started, if that is known.
+    /// When the last evidence arrived, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub since: Option<f64>,
+    pub since: Option<Moment>,
 }
 
 /// What keeps Quorate from looking. It decides the verdict if the doubt lasts. Of several
@@ -52,7 +54,7 @@ impl Doubt {
     }
 
     /// The same doubt, if the last evidence arrived at this time.
-    pub fn since(self, at: f64) -> Self {
+    pub fn since(self, at: Moment) -> Self {
         Self {
             since: Some(at),
             ..self
@@ -71,7 +73,7 @@ impl Doubt {
         Self {
             obstacle: self.obstacle.max(obstacle),
             reason: format!("{}; {reason}", self.reason),
-            since: self.since.into_iter().chain(since).reduce(f64::min),
+            since: self.since.into_iter().chain(since).reduce(Moment::min),
         }
     }
 }
@@ -122,8 +124,16 @@ mod tests {
     #[test]
     fn a_false_part_decides_and_otherwise_an_unknown_one() {
         let wrong = |reason: &str| Judgement::False(reason.to_owned());
-        let early = || Doubt::new(Obstacle::TooEarly, "early").since(7.0).into();
-        let hidden = || Doubt::new(Obstacle::Cluster, "hidden").since(3.0).into();
+        let early = || {
+            Doubt::new(Obstacle::TooEarly, "early")
+                .since(Moment::from_secs(7.0))
+                .into()
+        };
+        let hidden = || {
+            Doubt::new(Obstacle::Cluster, "hidden")
+                .since(Moment::from_secs(3.0))
+                .into()
+        };
         let own = || Judgement::unknown(Obstacle::Quorate, "own");
         assert_eq!(Judgement::all([]), Judgement::True);
         assert_eq!(
@@ -131,7 +141,7 @@ mod tests {
             wrong("a; b")
         );
         assert_eq!(Judgement::all([own(), wrong("a")]), wrong("a"));
-        let both = Doubt::new(Obstacle::Cluster, "early; hidden").since(3.0);
+        let both = Doubt::new(Obstacle::Cluster, "early; hidden").since(Moment::from_secs(3.0));
         assert_eq!(
             Judgement::all([early(), Judgement::True, hidden()]),
             both.into()
@@ -139,7 +149,7 @@ mod tests {
         assert_eq!(
             Judgement::all([own(), hidden()]),
             Doubt::new(Obstacle::Quorate, "own; hidden")
-                .since(3.0)
+                .since(Moment::from_secs(3.0))
                 .into()
         );
     }

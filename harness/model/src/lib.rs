@@ -10,7 +10,6 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
-pub mod clock;
 pub mod comparison;
 pub mod event;
 pub mod fence;
@@ -28,6 +27,7 @@ pub mod text;
 mod adaptation;
 mod app;
 mod attachment;
+mod clock;
 mod fault_action;
 mod image;
 mod judgement;
@@ -46,6 +46,7 @@ mod workload;
 pub use adaptation::*;
 pub use app::*;
 pub use attachment::*;
+pub use clock::Moment;
 pub use fault_action::*;
 pub use image::*;
 pub use judgement::*;

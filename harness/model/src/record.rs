@@ -12,7 +12,8 @@ use jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Verdict, rounded};
+use crate::Moment;
+use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Verdict};
 use crate::secret;
 use crate::text::format_duration;
 
@@ -76,9 +77,9 @@ impl Recorder {
         receiver
     }
 
-    /// Seconds since the run started, as precise as the times of events.
-    pub fn now(&self) -> f64 {
-        rounded(self.epoch.elapsed().as_secs_f64())
+    /// The current time of the run, as precise as the times of events.
+    pub fn now(&self) -> Moment {
+        Moment::from_secs(self.epoch.elapsed().as_secs_f64()).rounded()
     }
 
     /// The time by the host's clock.
@@ -196,7 +197,7 @@ pub fn append(path: &Path, end: &Event, what: EventKind) -> std::io::Result<Even
     let wall = Timestamp::now();
     let since = wall.duration_since(end.wall).as_secs_f64().max(0.0);
     let event = Event {
-        at: rounded(end.at + since),
+        at: (end.at + since).rounded(),
         wall,
         what,
     };

@@ -1,9 +1,9 @@
-//! What a person has done in the console, and when. Times are in seconds since the run started.
+//! What a person has done in the console, and when.
 
 use jiff::Timestamp;
 use quorate_model::event::Ready;
 use quorate_model::history::History;
-use quorate_model::{ChoiceRule, MachineName};
+use quorate_model::{ChoiceRule, MachineName, Moment};
 use quorate_syntax::{MapEntry, Node, Scope};
 
 use crate::Engine;
@@ -35,10 +35,10 @@ pub(super) struct Entry {
     pub(super) step: Step,
     /// What its words have meant.
     pub(super) scope: Scope,
-    pub(super) began: f64,
+    pub(super) began: Moment,
     /// When it began, by the host's clock.
     pub(super) wall: Timestamp,
-    pub(super) ended: f64,
+    pub(super) ended: Moment,
     pub(super) result: Result<()>,
     /// The machines of its fault.
     pub(super) machines: Vec<MachineName>,

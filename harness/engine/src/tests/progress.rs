@@ -1,5 +1,6 @@
 //! What the event log says while a run waits.
 
+use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, Verdict};
 
 use super::world::Timeline;
@@ -12,7 +13,7 @@ fn log(text: &str, timeline: &Timeline) -> Vec<Event> {
 }
 
 /// When the run reported progress with these words.
-fn reports(log: &[Event], words: &str) -> Vec<f64> {
+fn reports(log: &[Event], words: &str) -> Vec<Moment> {
     let says = |event: &&Event| matches!(&event.what, EventKind::Progress { message, .. } if message.contains(words));
     log.iter().filter(says).map(|event| event.at).collect()
 }
@@ -47,7 +48,7 @@ fn a_wait_for_more_requests_is_reported_once_after_a_second() {
         .at;
     let waited: Vec<f64> = reports(&log, "waiting for `less than 1 %")
         .iter()
-        .map(|at| (at - ended).floor())
+        .map(|at| (*at - ended).floor())
         .collect();
     assert_eq!(waited, [1.0]);
 }

@@ -35,7 +35,7 @@ fn a_fault_waits_until_the_invariants_are_watched() {
         always: [{ controllers: working }]
         steps: [{ kill: master2 }, { start: master2 }]";
     let summary = assert_verdict(text, &[(0.0..10.0, Silent)], Passed, "");
-    assert!(summary.faults[0].begun > 10.0);
+    assert!(summary.faults[0].begun.since_start() > 10.0);
 }
 
 #[test]
@@ -379,7 +379,10 @@ fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
             "always: [{{ {invariant}, except: {{ during: start-up }} }}]\nsteps: [{{ run: {{ command: sleep 40, within: 1m }} }}, {{ kill: master2 }}, {{ hold: 20s }}]"
         );
         let summary = assert_verdict(&text, &[(BEFORE..50.0, missing)], Passed, "");
-        assert!(summary.faults[0].begun > 50.0, "the fault must wait for it");
+        assert!(
+            summary.faults[0].begun.since_start() > 50.0,
+            "the fault must wait for it"
+        );
         assert!(summary.apps.iter().all(|app| app.requests.failed == 0));
         assert_verdict(
             &text,
@@ -580,7 +583,14 @@ fn a_violation_stops_an_upgrade_and_further_faults_but_not_a_command() {
         let summary = assert_verdict(&text(step), &[(5.0..15.0, ApiDown)], Failed, "(limit 5s)");
         assert_eq!(summary.steps[0].seconds.map(f64::round), Some(seconds));
         assert!(
-            summary.always[0].violation.as_ref().unwrap().at < 12.0 && summary.faults.is_empty()
+            summary.always[0]
+                .violation
+                .as_ref()
+                .unwrap()
+                .at
+                .since_start()
+                < 12.0
+                && summary.faults.is_empty()
         );
     }
 }

@@ -15,7 +15,7 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::{
-    App, Doubt, FaultAction, Judgement, MachineName, Obstacle, Peers, Replicated, Selector,
+    App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Replicated, Selector,
     Service, State,
 };
 use quorate_observe::probe::locate::{Holder, RunningPod};
@@ -119,15 +119,15 @@ pub(super) struct Script<'a> {
     /// The clients of its applications.
     clients: &'a [App],
     /// When readers last got new writes.
-    replicated: Cell<f64>,
+    replicated: Cell<Moment>,
     timeline: &'a Timeline,
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
-    /// When the timeline begins, in seconds since the run started.
-    pub(super) begun: Cell<Option<f64>>,
+    /// When the timeline begins.
+    pub(super) begun: Cell<Option<Moment>>,
     faults: RefCell<ActiveFaults<MachineName>>,
     /// When each fault was injected, and when each machine booted.
-    steps: RefCell<Vec<(MachineName, FaultAction, f64)>>,
+    steps: RefCell<Vec<(MachineName, FaultAction, Moment)>>,
     /// The applications that have a client.
     apps: RefCell<BTreeSet<&'a App>>,
     rebooting: RefCell<Vec<MachineName>>,
@@ -254,7 +254,7 @@ impl<'a> Script<'a> {
         let boot = steps
             .iter()
             .rfind(|(on, verb, _)| on.as_str() == node && boots(verb));
-        let age = self.recorder.now() - boot.map_or(0.0, |(.., at)| at + 0.005);
+        let age = self.recorder.now() - boot.map_or(Moment::START, |(.., at)| *at + 0.005);
         let ended = self.recorder.wall();
         self.exits.borrow_mut().push(Exit {
             pod: format!("{container}-{node}"),
@@ -291,8 +291,8 @@ impl<'a> Script<'a> {
             .iter()
             .flat_map(|(time, _)| [time.start, time.end]);
         let steps = self.steps.borrow();
-        let noticed = steps.iter().filter(|(.., at)| now - at > GRACE).count();
-        let renewals = (now / 10.0) as usize;
+        let noticed = steps.iter().filter(|(.., at)| now - *at > GRACE).count();
+        let renewals = (now.since_start() / 10.0) as usize;
         edges.filter(|it| *it <= elapsed).count() + steps.len() + noticed + renewals
     }
 
@@ -306,7 +306,11 @@ impl<'a> Script<'a> {
     }
 
     /// When a step last did this to a machine.
-    fn last(&self, machine: &MachineName, is_meant: impl Fn(&FaultAction) -> bool) -> Option<f64> {
+    fn last(
+        &self,
+        machine: &MachineName,
+        is_meant: impl Fn(&FaultAction) -> bool,
+    ) -> Option<Moment> {
         self.steps
             .borrow()
             .iter()
@@ -363,7 +367,7 @@ impl<'a> Script<'a> {
     }
 
     /// Lets each client send a request, and ends those that are answered or have waited too long.
-    fn send(&self, tick: usize, waiting: &mut Vec<(Client<'a>, f64, usize)>) {
+    fn send(&self, tick: usize, waiting: &mut Vec<(Client<'a>, Moment, usize)>) {
         let now = self.recorder.now();
         let apps = self
             .apps
@@ -532,7 +536,7 @@ impl<'a> Script<'a> {
     }
 
     /// Records when the long watch stops or resumes. `gap` says since when it has stopped.
-    fn stream(&self, tick: usize, gap: &mut Option<f64>) {
+    fn stream(&self, tick: usize, gap: &mut Option<Moment>) {
         let now = self.recorder.now();
         let delivers = self.is_api_up() && !self.has(Trouble::WatchStalls);
         if delivers && (tick == 0 || gap.is_some() || self.has(Trouble::WatchErrs)) {
@@ -715,7 +719,8 @@ impl<'a> Script<'a> {
                 stopped.is_some_and(|at| now - at > GRACE) || self.timeline.iter().any(is_reported);
             let ready = if is_lost { Ready::Unknown } else { Ready::True };
             // Every ten seconds.
-            let age = now - (stopped.unwrap_or(now) / 10.0).floor() * 10.0;
+            let age = now
+                - Moment::from_secs((stopped.unwrap_or(now).since_start() / 10.0).floor() * 10.0);
             [
                 EventKind::Node {
                     node: name.to_string(),
@@ -770,7 +775,7 @@ impl<'a> Script<'a> {
     /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
     fn pods(&self) -> Vec<EventKind> {
         let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
-            let booted = self.last(on, boots).unwrap_or(0.0);
+            let booted = self.last(on, boots).unwrap_or(Moment::START);
             let age = Duration::from_millis(((self.recorder.now() - booted) * 1e3).round() as u64);
             EventKind::Pod(Pod {
                 owner: owner.to_owned(),

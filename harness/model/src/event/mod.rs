@@ -16,10 +16,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+pub use crate::clock::rounded;
 use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
-use crate::{Adaptation, ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Service, State};
+use crate::{
+    Adaptation, ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Moment, Service, State,
+};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
@@ -48,8 +51,8 @@ pub const PRESSURE_INTERVAL: Duration = Duration::from_secs(2);
 /// One line of `events.jsonl`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Seconds since the run started, on a clock that never jumps.
-    pub at: f64,
+    /// When it was recorded, on a clock that never jumps.
+    pub at: Moment,
     /// The host's clock at that moment.
     pub wall: Timestamp,
     /// What happened.
@@ -58,9 +61,9 @@ pub struct Event {
 }
 
 impl Event {
-    /// When the reported change began, in seconds since the run started. Faults and state changes
+    /// When the reported change began. Faults and state changes
     /// are reported after they happened.
-    pub fn began(&self) -> f64 {
+    pub fn began(&self) -> Moment {
         let (EventKind::Fault { begun, .. }
         | EventKind::Machine {
             since: Some(begun), ..
@@ -75,17 +78,12 @@ impl Event {
         };
         let since = self.wall.duration_since(*begun).as_secs_f64();
         // Ignored if the host's clock jumped in between.
-        rounded(if (0.0..=self.at).contains(&since) {
-            self.at - since
+        if (0.0..=self.at.since_start()).contains(&since) {
+            (self.at - since).rounded()
         } else {
-            self.at
-        })
+            self.at.rounded()
+        }
     }
-}
-
-/// Rounds a time to the precision of events, a tenth of a millisecond.
-pub fn rounded(seconds: f64) -> f64 {
-    (seconds * 1e4).round() / 1e4
 }
 
 named! {
@@ -314,9 +312,9 @@ pub struct Loss {
     /// The client that has written them.
     pub client: String,
     /// When the first was acknowledged, in seconds since the run started.
-    pub start: f64,
+    pub start: Moment,
     /// When the last was.
-    pub end: f64,
+    pub end: Moment,
     /// How many they are.
     pub writes: usize,
 }
@@ -361,20 +359,19 @@ pub struct WritesAudit {
     pub repeated_examples: Vec<String>,
 }
 
-/// A read that lacks a write which was acknowledged before the read began. Times are in seconds since the
-/// run started.
+/// A read that lacks a write which was acknowledged before the read began.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct StaleRead {
     /// The client that has read.
     pub reader: String,
     /// When the read began.
-    pub began: f64,
+    pub began: Moment,
     /// The number of the oldest such write.
     pub write: u64,
     /// The client that has written it.
     pub writer: String,
     /// When it was acknowledged.
-    pub acknowledged: f64,
+    pub acknowledged: Moment,
 }
 
 impl StaleRead {
@@ -421,8 +418,8 @@ pub struct Readyz {
 pub struct Test {
     /// The check in words.
     pub check: String,
-    /// When it began, in seconds since the run started.
-    pub began: f64,
+    /// When it began.
+    pub began: Moment,
     /// The result.
     #[serde(flatten)]
     pub judgement: Judgement,
@@ -775,10 +772,10 @@ pub enum EventKind {
     /// Quorate did not run for a while, for example because its host was overloaded. What it
     /// measured meanwhile does not count.
     Stall {
-        /// When that began, in seconds since the run started.
-        from: f64,
+        /// When that began.
+        from: Moment,
         /// When it ended.
-        to: f64,
+        to: Moment,
     },
     /// An API server was asked whether it is ready.
     Readyz(Readyz),
@@ -911,8 +908,8 @@ pub enum EventKind {
         invariant: String,
         /// How it was violated.
         message: String,
-        /// When the violation began, in seconds since the run started, if that was earlier.
-        since: Option<f64>,
+        /// When the violation began, if that was earlier.
+        since: Option<Moment>,
     },
     /// A person has taken over.
     ConsoleOpened,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::Moment;
 use crate::named::named;
 use crate::text::{format_duration, time};
 
@@ -14,11 +15,11 @@ use crate::text::{format_duration, time};
 #[serde(rename_all = "kebab-case")]
 pub struct Window {
     /// When the first step began.
-    pub from: f64,
+    pub from: Moment,
     /// When the steps and the health check after them had ended.
-    pub steps_ended: f64,
+    pub steps_ended: Moment,
     /// When Quorate stopped waiting for evidence.
-    pub to: f64,
+    pub to: Moment,
 }
 
 named! {
@@ -49,7 +50,7 @@ pub struct InvariantResult {
     pub reason: Option<String>,
     /// When that began, in seconds since the run started, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub since: Option<f64>,
+    pub since: Option<Moment>,
     /// The times that did not count.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOut>,

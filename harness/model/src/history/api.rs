@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Periods;
+use crate::Moment;
 use crate::event::{Event, EventKind, WriteOutcome, rounded};
 use crate::slowness::slowness;
 
@@ -20,14 +21,13 @@ pub fn longest_break() -> f64 {
     2.0 * f64::from(slowness())
 }
 
-/// One request to the API through the balancer, a write, or an attempt to use an application. Times
-/// are in seconds since the run started.
+/// One request to the API through the balancer, a write, or an attempt to use an application.
 #[derive(Debug, Clone)]
 pub struct Request {
     /// When it was sent.
-    pub sent: f64,
+    pub sent: Moment,
     /// When it was answered or failed.
-    pub done: f64,
+    pub done: Moment,
     /// Milliseconds in between.
     pub latency_ms: f64,
     /// Whether it succeeded.
@@ -40,7 +40,7 @@ pub struct Request {
 
 impl Request {
     /// The request in an event, unless Quorate stalled while it failed.
-    pub(super) fn of(event: &Event, stalls: &[(f64, f64)]) -> Option<Self> {
+    pub(super) fn of(event: &Event, stalls: &[(Moment, Moment)]) -> Option<Self> {
         let (ok, latency_ms, server, error) = match &event.what {
             EventKind::ApiSample {
                 ok,
@@ -78,7 +78,7 @@ impl Request {
             } => (&true, latency_ms, server, &None),
             _ => return None,
         };
-        let sent = rounded(event.at - latency_ms / 1e3);
+        let sent = (event.at - latency_ms / 1e3).rounded();
         let done = event.at;
         let server = server.clone();
         let error = error.clone();
@@ -98,7 +98,7 @@ impl Request {
 
     /// Whether it still counts if Quorate did not run in this time. An answer does, but not the
     /// wait for it.
-    pub(super) fn survives(&mut self, from: f64, to: f64) -> bool {
+    pub(super) fn survives(&mut self, from: Moment, to: Moment) -> bool {
         if self.sent >= to || self.done <= from {
             return true;
         }
@@ -108,7 +108,7 @@ impl Request {
     }
 
     /// When the first of these requests that got an answer was sent.
-    pub fn first_answered(requests: &[Self]) -> Option<f64> {
+    pub fn first_answered(requests: &[Self]) -> Option<Moment> {
         requests
             .iter()
             .find(|request| request.ok)
@@ -126,9 +126,9 @@ impl Request {
 #[serde(rename_all = "kebab-case")]
 pub struct Outage {
     /// When the first request after the last answer was sent.
-    pub start: f64,
+    pub start: Moment,
     /// When the next answer came, or when the last request ended if there was none.
-    pub end: f64,
+    pub end: Moment,
     /// How many of the requests that were sent meanwhile failed.
     pub failed: usize,
     /// Whether no later request was answered.
@@ -145,13 +145,13 @@ impl Outage {
     }
 
     /// The outages between `from` and `to` that a client with these requests experienced, in order.
-    pub fn among(requests: &[Request], from: f64, to: f64) -> Vec<Self> {
+    pub fn among(requests: &[Request], from: Moment, to: Moment) -> Vec<Self> {
         Self::across(&Periods::default(), requests, from, to)
     }
 
     /// The same for a client that was off at these times, which does not end an outage. This is the
     /// only definition of an outage.
-    pub fn across(off: &Periods, requests: &[Request], from: f64, to: f64) -> Vec<Self> {
+    pub fn across(off: &Periods, requests: &[Request], from: Moment, to: Moment) -> Vec<Self> {
         let answers = answers(requests, from, to);
         let mut outages: Vec<Self> = Vec::new();
         let mut awaited = None;
@@ -160,7 +160,7 @@ impl Outage {
             let answer = first_after(&answers, request.sent)
                 .into_iter()
                 .chain(own)
-                .reduce(f64::min);
+                .reduce(Moment::min);
             let end = answer.map_or(request.done, |answer| answer.min(request.done));
             let failed = usize::from(!request.ok);
             match outages.last_mut() {
@@ -194,10 +194,10 @@ impl Outage {
 
 /// The times between `from` and `to` in which a client had no request under way, if they are
 /// longer than the shortest outage.
-pub fn idle(requests: &[Request], from: f64, to: f64) -> Vec<Range<f64>> {
+pub fn idle(requests: &[Request], from: Moment, to: Moment) -> Vec<Range<Moment>> {
     let mut idle = Vec::new();
     let mut start = from;
-    for request in by_start(requests, from, f64::INFINITY) {
+    for request in by_start(requests, from, Moment::NEVER) {
         idle.push(start..request.sent.min(to));
         start = start.max(request.done);
     }
@@ -207,7 +207,7 @@ pub fn idle(requests: &[Request], from: f64, to: f64) -> Vec<Range<f64>> {
 }
 
 /// When answers came between `from` and `to`, in order.
-fn answers(requests: &[Request], from: f64, to: f64) -> Vec<f64> {
+fn answers(requests: &[Request], from: Moment, to: Moment) -> Vec<Moment> {
     ended_since(requests, from)
         .iter()
         .filter(|it| it.ok && it.done <= to)
@@ -216,7 +216,7 @@ fn answers(requests: &[Request], from: f64, to: f64) -> Vec<f64> {
 }
 
 /// The first of these times that is later than `at`.
-fn first_after(times: &[f64], at: f64) -> Option<f64> {
+fn first_after(times: &[Moment], at: Moment) -> Option<Moment> {
     times
         .get(times.partition_point(|time| *time <= at))
         .copied()
@@ -224,14 +224,14 @@ fn first_after(times: &[f64], at: f64) -> Option<f64> {
 
 /// The requests that ended between two times, in the order in which they were sent. One that hangs
 /// ends long after later ones.
-fn by_start(requests: &[Request], from: f64, to: f64) -> Vec<&Request> {
+fn by_start(requests: &[Request], from: Moment, to: Moment) -> Vec<&Request> {
     let ended = ended_since(requests, from).iter();
     let mut requests: Vec<&Request> = ended.filter(|it| it.done <= to).collect();
     requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
     requests
 }
 
-fn ended_since(requests: &[Request], from: f64) -> &[Request] {
+fn ended_since(requests: &[Request], from: Moment) -> &[Request] {
     &requests[requests.partition_point(|request| request.done < from)..]
 }
 
@@ -245,8 +245,8 @@ pub fn percentile(mut values: Vec<f64>, share: f64) -> Option<f64> {
 /// The requests that were sent after `from` and had ended by `to`.
 pub fn between(
     requests: &[Request],
-    from: f64,
-    to: f64,
+    from: Moment,
+    to: Moment,
 ) -> impl DoubleEndedIterator<Item = &Request> + Clone {
     ended_since(requests, from)
         .iter()
@@ -260,8 +260,8 @@ mod tests {
     /// Requests from (sent, done, answered), in the order in which they ended.
     fn requests(all: &[(f64, f64, bool)]) -> Vec<Request> {
         let request = |&(sent, done, ok): &(f64, f64, bool)| Request {
-            sent,
-            done,
+            sent: Moment::from_secs(sent),
+            done: Moment::from_secs(done),
             latency_ms: (done - sent) * 1e3,
             ok,
             server: None,
@@ -350,10 +350,14 @@ mod tests {
             ),
         ];
         for (name, all, expected) in cases {
-            let outages = Outage::among(&requests(all), 0.5, 10.0);
+            let outages = Outage::among(
+                &requests(all),
+                Moment::from_secs(0.5),
+                Moment::from_secs(10.0),
+            );
             let outages: Vec<_> = outages
                 .iter()
-                .map(|outage| (outage.start, outage.end, outage.failed))
+                .map(|it| (it.start.since_start(), it.end.since_start(), it.failed))
                 .collect();
             assert_eq!(outages, expected, "{name}");
         }
@@ -362,12 +366,20 @@ mod tests {
     #[test]
     fn a_client_is_idle_while_it_has_no_request_under_way() {
         let all = requests(&[(1.5, 5.0, false), (5.5, 6.0, false), (9.0, 9.0, true)]);
-        assert_eq!(idle(&all, 2.0, 12.0), [6.0..9.0, 9.0..12.0]);
+        let at = Moment::from_secs;
+        assert_eq!(
+            idle(&all, at(2.0), at(12.0)),
+            [at(6.0)..at(9.0), at(9.0)..at(12.0)]
+        );
     }
 
     #[test]
     fn a_request_that_hangs_at_the_start_counts_from_then_on() {
-        let outages = Outage::among(&requests(&[(1.0, 9.0, true)]), 2.0, 10.0);
+        let outages = Outage::among(
+            &requests(&[(1.0, 9.0, true)]),
+            Moment::from_secs(2.0),
+            Moment::from_secs(10.0),
+        );
         assert_eq!(outages[0].seconds(), 7.0);
     }
 }

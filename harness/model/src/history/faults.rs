@@ -6,9 +6,9 @@ use jiff::Timestamp;
 
 use super::{History, Periods};
 use crate::event::{Event, EventKind};
-use crate::{FaultAction, Machine, State, Topology};
+use crate::{FaultAction, Machine, Moment, State, Topology};
 
-/// A fault that a step injected. Times are in seconds since the start of the run.
+/// A fault that a step injected.
 #[derive(Debug, Clone)]
 pub struct ActiveFault {
     /// The fault. This can also be a revert that found no active fault.
@@ -18,23 +18,23 @@ pub struct ActiveFault {
     /// The pods that it acts on, if it spares the rest of the machine.
     pub pods: Vec<String>,
     /// When it began.
-    pub begun: f64,
+    pub begun: Moment,
     /// When its effect was confirmed.
-    pub confirmed: f64,
+    pub confirmed: Moment,
     /// The same by the host's clock.
     pub confirmed_wall: Timestamp,
     /// The output that confirms it.
     pub proof: String,
     /// When it ended. `None` while it is active.
-    pub over: Option<f64>,
+    pub over: Option<Moment>,
     /// When the step that ended it was done. For a machine that boots, this is later than `over`.
-    pub restored: Option<f64>,
+    pub restored: Option<Moment>,
 }
 
 impl ActiveFault {
     /// The time from the start of its injection to the end of its revert.
-    pub fn period(&self) -> Range<f64> {
-        self.begun..self.restored.or(self.over).unwrap_or(f64::INFINITY)
+    pub fn period(&self) -> Range<Moment> {
+        self.begun..self.restored.or(self.over).unwrap_or(Moment::NEVER)
     }
 
     /// Whether it is on one machine, and keeps that from connecting to another one.
@@ -68,7 +68,7 @@ impl History {
         &self,
         machine: &Machine,
         others: impl IntoIterator<Item = &'a Machine>,
-        at: f64,
+        at: Moment,
     ) -> bool {
         let active = self.injected().filter(|it| it.period().contains(&at));
         let mut others = others.into_iter().peekable();
@@ -110,12 +110,12 @@ impl History {
                 faults.map(ActiveFault::period).collect()
             })
             .collect();
-        let mut changes: Vec<f64> = separated
+        let mut changes: Vec<Moment> = separated
             .iter()
             .flat_map(Periods::iter)
             .flat_map(|it| [it.start, it.end])
             .collect();
-        changes.sort_by(f64::total_cmp);
+        changes.sort_by(Moment::total_cmp);
         let without_quorum = changes.windows(2).map(|it| it[0]..it[1]).filter(|time| {
             let lost = separated
                 .iter()
@@ -185,7 +185,7 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
 
 /// A machine that runs again is no longer off or paused, even if the step that starts it takes
 /// longer or fails.
-pub(super) fn machine_is(faults: &mut [ActiveFault], machine: &str, state: State, since: f64) {
+pub(super) fn machine_is(faults: &mut [ActiveFault], machine: &str, state: State, since: Moment) {
     if state != State::Running {
         return;
     }

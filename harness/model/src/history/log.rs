@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
+use crate::Moment;
 use crate::event::{Event, EventKind, FORMAT, Window};
 
 /// The event log of a run. If the run was killed while it wrote a line, this line is missing.
@@ -77,12 +78,13 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
     let (time, step) = match &event.what {
         EventKind::StepPlanned { step, .. } | EventKind::Choice { step, .. } => (None, Some(*step)),
         EventKind::SpanStarted { step, .. } | EventKind::Fault { step, .. } => (None, *step),
-        EventKind::Violation { since, .. } => (*since, None),
-        EventKind::Judged { result, .. } => (result.since, None),
+        EventKind::Violation { since, .. } => (since.map(Moment::since_start), None),
+        EventKind::Judged { result, .. } => (result.since.map(Moment::since_start), None),
         EventKind::Unseen { step, seconds } => (Some(*seconds), Some(*step)),
-        EventKind::Stall { from, to } | EventKind::Measured(Window { from, to, .. }) => {
-            (Some(from.abs().max(to.abs())), None)
-        }
+        EventKind::Stall { from, to } | EventKind::Measured(Window { from, to, .. }) => (
+            Some(from.since_start().abs().max(to.since_start().abs())),
+            None,
+        ),
         EventKind::SpanEnded { took: time, .. }
         | EventKind::ApiSample {
             latency_ms: time, ..
@@ -99,7 +101,7 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
         | EventKind::Stream { gap: time, .. } => (Some(*time), None),
         _ => (None, None),
     };
-    if event.at.abs().max(time.unwrap_or(0.0).abs()) > LONGEST
+    if event.at.since_start().abs().max(time.unwrap_or(0.0).abs()) > LONGEST
         || step.is_some_and(|step| step > STEPS)
     {
         return Err(serde::de::Error::custom(

@@ -9,6 +9,7 @@ mod objects;
 mod periods;
 mod pods;
 mod primaries;
+mod step_clock;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -23,14 +24,14 @@ pub use periods::Periods;
 pub use pods::Liveness;
 pub use primaries::SplitBrain;
 use serde::Deserialize;
+pub use step_clock::StepClock;
 
-use crate::clock::StepClock;
 use crate::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StaleRead, StreamState,
     Test, WritesAudit,
 };
 use crate::snapshot::Snapshot;
-use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, Peers, State};
+use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, Moment, Peers, State};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -38,8 +39,8 @@ const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
 /// The current and past state of the cluster. Only [`History::apply`] changes it.
 #[derive(Debug, Default, Clone)]
 pub struct History {
-    /// The time of the latest event, in seconds since the run started.
-    pub now: f64,
+    /// The time of the latest event.
+    pub now: Moment,
     /// How messages show times.
     pub clock: StepClock,
     /// The state of each machine, by name.
@@ -49,7 +50,7 @@ pub struct History {
     /// Existing pods by name.
     pub pods: BTreeMap<String, Pod>,
     /// Each pod as it was whenever it became ready, stopped being ready, or was deleted.
-    readiness: BTreeMap<String, Vec<(f64, Pod)>>,
+    readiness: BTreeMap<String, Vec<(Moment, Pod)>>,
     /// What each `object` check has read, by its words.
     pub objects: BTreeMap<String, ObjectReadings>,
     /// The acknowledged first writes of new clients, by application.
@@ -105,9 +106,8 @@ pub struct History {
     holders: BTreeMap<String, Vec<(Timestamp, Option<String>)>>,
     /// Whether each machine has the virtual address of the API.
     pub addressed: BTreeMap<String, Seen<bool>>,
-    /// Each time that a machine got this address: when, in seconds since the run started, and the
-    /// machine.
-    pub moves: Vec<(f64, String)>,
+    /// Each time that a machine got this address: when, and the machine.
+    pub moves: Vec<(Moment, String)>,
     /// The latest fault.
     pub last_fault: Option<LastFault>,
     /// All choices of machines, oldest first.
@@ -122,24 +122,24 @@ pub struct History {
     pub apps: BTreeMap<String, Vec<Request>>,
     /// Why each client could not send requests, oldest first.
     pub unsent: BTreeMap<String, Vec<Seen<Doubt>>>,
-    /// The times in which Quorate did not run, as (start, end) in seconds since the run started.
-    stalls: Vec<(f64, f64)>,
+    /// The times in which Quorate did not run, as (start, end).
+    stalls: Vec<(Moment, Moment)>,
 }
 
 /// The latest observation of something.
 #[derive(Debug, Clone)]
 pub struct Seen<T> {
-    /// When it was made, in seconds since the run started.
-    pub at: f64,
+    /// When it was made.
+    pub at: Moment,
     /// Since when all observations have been the same.
-    pub first: f64,
+    pub first: Moment,
     /// When an observation last showed anything. Some only say that Quorate could not look.
-    pub last_evidence: f64,
+    pub last_evidence: Moment,
     what: T,
 }
 
 impl<T: Clone + PartialEq> Seen<T> {
-    fn new(at: f64, what: &T) -> Self {
+    fn new(at: Moment, what: &T) -> Self {
         Self {
             at,
             first: at,
@@ -149,10 +149,10 @@ impl<T: Clone + PartialEq> Seen<T> {
     }
 
     /// An observation that may have shown nothing, after an earlier one.
-    fn after(before: Option<&Self>, at: f64, what: &T, is_evidence: bool) -> Self {
+    fn after(before: Option<&Self>, at: Moment, what: &T, is_evidence: bool) -> Self {
         let mut seen = Self::new(at, what);
         if !is_evidence {
-            seen.last_evidence = before.map_or(0.0, |it| it.last_evidence);
+            seen.last_evidence = before.map_or(Moment::START, |it| it.last_evidence);
         }
         seen
     }
@@ -177,15 +177,15 @@ impl<T> Deref for Seen<T> {
     }
 }
 
-/// A container that has ended. Times are in seconds since the run started, and negative before that.
+/// A container that has ended.
 #[derive(Debug, Clone)]
 pub struct ContainerExit {
     /// When it had started.
-    pub started: Option<f64>,
+    pub started: Option<Moment>,
     /// When it ended.
-    pub ended: f64,
+    pub ended: Moment,
     /// When Kubernetes reported that.
-    pub reported: f64,
+    pub reported: Moment,
     /// What Kubernetes has reported.
     pub exit: Exit,
 }
@@ -197,11 +197,10 @@ pub struct NodeStatus {
     pub ready: Ready,
     /// The condition's reason.
     pub reason: String,
-    /// Every change of the status, with its time in seconds since the run started, oldest first.
-    pub turns: Vec<(f64, Ready)>,
-    /// Every renewal of its lease by its kubelet, in seconds since the run started and by the
-    /// host's clock, oldest first.
-    pub renewals: Vec<(f64, Timestamp)>,
+    /// Every change of the status, with its time, oldest first.
+    pub turns: Vec<(Moment, Ready)>,
+    /// Every renewal of its lease by its kubelet, by the clocks of the run and the host, oldest first.
+    pub renewals: Vec<(Moment, Timestamp)>,
 }
 
 /// Machines that a step has chosen.
@@ -220,8 +219,8 @@ pub struct ChosenMachines {
 /// The result of an election.
 #[derive(Debug, Clone)]
 pub struct Election {
-    /// When a member first reported it, in seconds since the run started.
-    pub at: f64,
+    /// When a member first reported it.
+    pub at: Moment,
     /// The Raft term of the leader.
     pub term: u64,
     /// The id of the new leader, in hexadecimal.
@@ -233,15 +232,14 @@ pub struct Election {
 pub struct WatchDeliveries {
     /// Whether it has ever been up to date.
     pub begun: bool,
-    /// When it last reported its state, in seconds since the run started.
-    pub reported: f64,
-    /// When it last stopped delivering, in seconds since the run started. `None` while it is up to
-    /// date.
-    pub gap_since: Option<f64>,
-    /// Earlier gaps in delivery, as (start, end) in seconds since the run started.
-    pub gaps: Vec<(f64, f64)>,
+    /// When it last reported its state.
+    pub reported: Moment,
+    /// When it last stopped delivering. `None` while it is up to date.
+    pub gap_since: Option<Moment>,
+    /// Earlier gaps in delivery, as (start, end).
+    pub gaps: Vec<(Moment, Moment)>,
     /// When it was cut.
-    pub cuts: Vec<f64>,
+    pub cuts: Vec<Moment>,
     /// How many acknowledged writes it did not deliver.
     pub missed: u64,
     /// How many changes it delivered twice.
@@ -278,10 +276,10 @@ pub struct Disturbance {
 /// The state of a watch.
 #[derive(Debug, Clone, Default)]
 pub struct Listing {
-    /// When it last reported that it is up to date, in seconds since the run started.
-    pub at: Option<f64>,
+    /// When it last reported that it is up to date.
+    pub at: Option<Moment>,
     /// Since when it has been disconnected, if it is.
-    pub cut: Option<f64>,
+    pub cut: Option<Moment>,
     /// The latest error since then.
     pub error: Option<Seen<String>>,
 }
@@ -363,14 +361,14 @@ impl History {
     }
 
     /// Whether Quorate did not run for a part of this time.
-    pub fn has_stalled(&self, from: f64, to: f64) -> bool {
+    pub fn has_stalled(&self, from: Moment, to: Moment) -> bool {
         self.stalls
             .iter()
             .any(|(start, end)| from < *end && to > *start)
     }
 
     /// For how many seconds of this time Quorate did not run.
-    pub fn stalled(&self, from: f64, to: f64) -> f64 {
+    pub fn stalled(&self, from: Moment, to: Moment) -> f64 {
         self.stalls
             .iter()
             .map(|(start, end)| (end.min(to) - start.max(from)).max(0.0))
@@ -378,7 +376,7 @@ impl History {
     }
 
     /// The times between `from` and `to` in which the long watch was not seen to deliver.
-    pub fn watch_gaps(&self, from: f64, to: f64) -> Periods {
+    pub fn watch_gaps(&self, from: Moment, to: Moment) -> Periods {
         let open = self
             .stream
             .gap_since
@@ -525,7 +523,7 @@ impl History {
     }
 
     /// Forgets what clients measured while Quorate did not run.
-    pub fn stall(&mut self, from: f64, to: f64) {
+    pub fn stall(&mut self, from: Moment, to: Moment) {
         // The monitor says so before the event arrives.
         if self.stalls.contains(&(from, to)) {
             return;
@@ -539,7 +537,7 @@ impl History {
         }
     }
 
-    fn test(&mut self, at: f64, test: &Test) {
+    fn test(&mut self, at: Moment, test: &Test) {
         let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
         Seen::after(self.tests.get(&test.check), at, test, is_evidence)
             .replace(&test.check, &mut self.tests);
@@ -564,7 +562,7 @@ impl History {
         }
     }
 
-    fn watch(&mut self, at: f64, of: &str, connected: bool, error: Option<&String>) {
+    fn watch(&mut self, at: Moment, of: &str, connected: bool, error: Option<&String>) {
         let listing = self.listed.entry(of.to_owned()).or_default();
         if connected {
             *listing = Listing {
@@ -612,7 +610,7 @@ impl History {
         });
     }
 
-    fn node(&mut self, at: f64, name: &str, ready: Ready, reason: &str) {
+    fn node(&mut self, at: Moment, name: &str, ready: Ready, reason: &str) {
         let node = self.nodes.entry(name.to_owned()).or_default();
         if node.turns.last().is_none_or(|(_, before)| *before != ready) {
             node.turns.push((at, ready));
@@ -693,7 +691,7 @@ impl History {
         }
     }
 
-    fn etcd(&mut self, at: f64, etcd: &Etcd) {
+    fn etcd(&mut self, at: Moment, etcd: &Etcd) {
         self.etcd_size = etcd.members.or(self.etcd_size);
         self.members.extend(
             etcd.member
@@ -724,7 +722,7 @@ impl History {
         self.etcd.insert(etcd.machine.clone(), seen);
     }
 
-    fn stream(&mut self, at: f64, what: &EventKind) {
+    fn stream(&mut self, at: Moment, what: &EventKind) {
         let EventKind::Stream {
             state,
             gap,
@@ -749,14 +747,14 @@ impl History {
             stream.error.clone_from(error);
         }
         if *state == StreamState::Delivers {
-            let reported = (*gap > 0.0).then_some(at - gap);
+            let reported = (*gap > 0.0).then_some(at - *gap);
             if let Some(start) = reported.or(stream.gap_since).filter(|_| stream.begun) {
                 stream.gaps.push((start, at));
             }
             stream.begun = true;
             stream.gap_since = None;
         } else {
-            stream.gap_since.get_or_insert(at - gap);
+            stream.gap_since.get_or_insert(at - *gap);
         }
     }
 }

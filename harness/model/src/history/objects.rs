@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::Moment;
 use crate::judgement::Judgement;
 
 /// One object, as the API has returned it.
@@ -28,14 +29,14 @@ pub struct ObjectReadings {
     /// Those of the latest list.
     pub listed: Vec<ObjectReading>,
     /// The others, each with the time of the first list that lacked it.
-    pub gone: BTreeMap<String, (f64, ObjectReading)>,
+    pub gone: BTreeMap<String, (Moment, ObjectReading)>,
     /// Whether any has ever had what the check wants.
     pub has_matched: bool,
 }
 
 impl ObjectReadings {
     /// Adds a list that was read at this time of the run.
-    pub fn add(&mut self, at: f64, list: Vec<ObjectReading>) {
+    pub fn add(&mut self, at: Moment, list: Vec<ObjectReading>) {
         self.has_matched |= list.iter().any(|it| it.has == Judgement::True);
         let before = std::mem::replace(&mut self.listed, list);
         self.gone

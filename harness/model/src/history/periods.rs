@@ -2,26 +2,26 @@
 
 use std::ops::Range;
 
+use crate::Moment;
 use crate::event::rounded;
 
-/// Periods that do not overlap, in order. Times are in seconds since the run started, and a period
-/// that is not over ends at infinity.
+/// Periods that do not overlap, in order. A period that is not over ends at [`Moment::NEVER`].
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Periods(Vec<Range<f64>>);
+pub struct Periods(Vec<Range<Moment>>);
 
 impl Periods {
     /// All times.
     pub fn always() -> Self {
-        (f64::NEG_INFINITY..f64::INFINITY).into()
+        (Moment::LONG_AGO..Moment::NEVER).into()
     }
 
     /// The periods, in order.
-    pub fn iter(&self) -> impl Iterator<Item = Range<f64>> {
+    pub fn iter(&self) -> impl Iterator<Item = Range<Moment>> {
         self.0.iter().cloned()
     }
 
     /// How many seconds of this time they cover.
-    pub fn seconds_within(&self, time: Range<f64>) -> f64 {
+    pub fn seconds_within(&self, time: Range<Moment>) -> f64 {
         let parts = self
             .iter()
             .map(|it| it.end.min(time.end) - it.start.max(time.start));
@@ -29,13 +29,13 @@ impl Periods {
     }
 
     /// Whether one of them has a moment in common with this time.
-    pub fn overlaps(&self, from: f64, to: f64) -> bool {
+    pub fn overlaps(&self, from: Moment, to: Moment) -> bool {
         self.iter().any(|it| it.start <= to && from < it.end)
     }
 
     /// Whether the last one is not over.
     pub fn is_ongoing(&self) -> bool {
-        self.0.last().is_some_and(|last| last.end == f64::INFINITY)
+        self.0.last().is_some_and(|last| last.end == Moment::NEVER)
     }
 
     /// The times that are in both.
@@ -57,15 +57,15 @@ impl Periods {
     }
 }
 
-impl From<Range<f64>> for Periods {
-    fn from(period: Range<f64>) -> Self {
+impl From<Range<Moment>> for Periods {
+    fn from(period: Range<Moment>) -> Self {
         std::iter::once(period).collect()
     }
 }
 
 /// Merges the periods that overlap or touch, and drops empty ones.
-impl FromIterator<Range<f64>> for Periods {
-    fn from_iter<I: IntoIterator<Item = Range<f64>>>(periods: I) -> Self {
+impl FromIterator<Range<Moment>> for Periods {
+    fn from_iter<I: IntoIterator<Item = Range<Moment>>>(periods: I) -> Self {
         let mut periods: Vec<_> = periods.into_iter().filter(|it| !it.is_empty()).collect();
         periods.sort_by(|one, other| one.start.total_cmp(&other.start));
         periods.dedup_by(|later, earlier| {
@@ -83,14 +83,18 @@ impl FromIterator<Range<f64>> for Periods {
 mod tests {
     use super::*;
 
+    fn period(seconds: Range<f64>) -> Range<Moment> {
+        Moment::from_secs(seconds.start)..Moment::from_secs(seconds.end)
+    }
+
     #[test]
     fn periods_behave_like_sets() {
-        let one = Periods::from_iter([6.0..9.0, 1.0..3.0, 2.0..4.0, 5.0..5.0]);
-        let other = Periods::from_iter([0.0..2.0, 7.0..f64::INFINITY]);
-        assert_eq!(one.0, [1.0..4.0, 6.0..9.0]);
-        assert_eq!(one.without(&other).0, [2.0..4.0, 6.0..7.0]);
-        assert_eq!(one.intersection(&other).0, [1.0..2.0, 7.0..9.0]);
-        assert_eq!(one.seconds_within(2.0..99.0), 5.0);
+        let one = Periods::from_iter([6.0..9.0, 1.0..3.0, 2.0..4.0, 5.0..5.0].map(period));
+        let other = Periods::from_iter([0.0..2.0, 7.0..f64::INFINITY].map(period));
+        assert_eq!(one.0, [1.0..4.0, 6.0..9.0].map(period));
+        assert_eq!(one.without(&other).0, [2.0..4.0, 6.0..7.0].map(period));
+        assert_eq!(one.intersection(&other).0, [1.0..2.0, 7.0..9.0].map(period));
+        assert_eq!(one.seconds_within(period(2.0..99.0)), 5.0);
         assert!(other.is_ongoing() && !one.is_ongoing());
     }
 }

@@ -4,9 +4,9 @@
 use jiff::Timestamp;
 
 use super::History;
-use crate::FaultAction;
 use crate::event::{Pod, Ready};
 use crate::machine::State;
+use crate::{FaultAction, Moment};
 
 /// What has become of a pod that the API reports as running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl History {
     }
 
     /// The pods that the API reported as ready at this time of the run.
-    pub fn ready_pods_at(&self, at: f64) -> impl Iterator<Item = &Pod> {
+    pub fn ready_pods_at(&self, at: Moment) -> impl Iterator<Item = &Pod> {
         let then = self
             .readiness
             .values()
@@ -72,14 +72,14 @@ impl History {
     }
 
     /// The pods that were deleted, each with the time of the run at which that was reported.
-    pub fn deleted_pods(&self) -> impl Iterator<Item = &(f64, Pod)> {
+    pub fn deleted_pods(&self) -> impl Iterator<Item = &(Moment, Pod)> {
         self.readiness
             .values()
             .flatten()
             .filter(|(_, pod)| pod.is_gone())
     }
 
-    pub(super) fn pod(&mut self, at: f64, pod: &Pod) {
+    pub(super) fn pod(&mut self, at: Moment, pod: &Pod) {
         let before = match pod.is_gone() {
             true => self.pods.remove(&pod.pod),
             false => self.pods.insert(pod.pod.clone(), pod.clone()),

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 use super::{History, Request, between};
+use crate::Moment;
 use crate::event::rounded;
 
 /// If a server acknowledges no write for this many seconds, another one may have
@@ -17,9 +18,9 @@ const STEADY: f64 = 2.0;
 #[serde(rename_all = "kebab-case")]
 pub struct SplitBrain {
     /// When the second primary first acknowledged a write, in seconds since the start of the run.
-    pub start: f64,
+    pub start: Moment,
     /// Until when both took writes.
-    pub end: f64,
+    pub end: Moment,
     /// The first primary and the second, as the clients name them.
     pub primaries: [String; 2],
 }
@@ -34,13 +35,13 @@ impl SplitBrain {
 /// A time in which one server has steadily acknowledged writes.
 struct Term<'a> {
     server: &'a str,
-    first_acknowledged: f64,
-    last_sent: f64,
+    first_acknowledged: Moment,
+    last_sent: Moment,
 }
 
 impl History {
     /// How many primaries of an application have acknowledged a write between two times.
-    pub fn primaries_met(&self, application: &str, from: f64, to: f64) -> usize {
+    pub fn primaries_met(&self, application: &str, from: Moment, to: Moment) -> usize {
         let servers = self
             .all_writes(application, from, to)
             .filter_map(|it| it.server.as_ref());
@@ -48,14 +49,19 @@ impl History {
     }
 
     /// The writes of the clients that stay connected, and of new ones.
-    fn all_writes(&self, application: &str, from: f64, to: f64) -> impl Iterator<Item = &Request> {
+    fn all_writes(
+        &self,
+        application: &str,
+        from: Moment,
+        to: Moment,
+    ) -> impl Iterator<Item = &Request> {
         let new = self.first_writes.get(application).map(Vec::as_slice);
         let clients = self.clients(application).map(|it| self.app(it)).chain(new);
         clients.flat_map(move |writes| between(writes, from, to))
     }
 
     /// The split brains of an application between two times, in order.
-    pub fn split_brains(&self, application: &str, from: f64, to: f64) -> Vec<SplitBrain> {
+    pub fn split_brains(&self, application: &str, from: Moment, to: Moment) -> Vec<SplitBrain> {
         let writes = self.all_writes(application, from, to);
         // If a write spans a stall or a pause, we cannot tell when it was sent.
         let terms = terms(writes.filter(|it| it.ok && it.latency_ms > 0.0).collect());
@@ -93,7 +99,7 @@ fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
         Some(Term {
             server: writes[0].server.as_deref()?,
             first_acknowledged: writes[0].done,
-            last_sent: writes.iter().map(|it| it.sent).reduce(f64::max)?,
+            last_sent: writes.iter().map(|it| it.sent).reduce(Moment::max)?,
         })
     }));
     terms.sort_by(|one, other| one.first_acknowledged.total_cmp(&other.first_acknowledged));

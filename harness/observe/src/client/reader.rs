@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use quorate_model::event::{EventKind, StaleRead, WriteOutcome};
-use quorate_model::{App, Obstacle};
+use quorate_model::{App, Moment, Obstacle};
 use tokio::time::sleep;
 
 use super::writer::{BACK_OFF, ReadFailure, Writer};
@@ -48,7 +48,7 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
 /// The oldest write that was acknowledged before a read began, and is not among its sorted numbers.
 fn oldest_missing(
     reader: &str,
-    began: f64,
+    began: Moment,
     numbers: &[u64],
     writers: &[Arc<Writer>],
 ) -> Option<StaleRead> {

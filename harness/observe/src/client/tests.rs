@@ -129,7 +129,10 @@ async fn one_dropped_write_in_ten_thousand_is_found() {
     assert!(audit.acknowledged > 11_000, "{audit:?}");
     assert_eq!(audit.lost, 1);
     assert_eq!(audit.examples, ["write 10000"]);
-    assert!((24.0..26.0).contains(&audit.losses[0].start), "{audit:?}");
+    assert!(
+        (24.0..26.0).contains(&audit.losses[0].start.since_start()),
+        "{audit:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,7 +15,7 @@ use quorate_model::event::{EventKind, WriteOutcome};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{App, Doubt, MachineName, Obstacle};
+use quorate_model::{App, Doubt, MachineName, Moment, Obstacle};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};
@@ -34,8 +34,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(45);
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Write {
     pub(super) number: u64,
-    /// When it ended, in seconds since the run started.
-    pub(super) at: f64,
+    /// When it ended.
+    pub(super) at: Moment,
     pub(super) outcome: WriteOutcome,
 }
 
@@ -114,7 +114,7 @@ impl Writer {
         let mut ticks = interval(self.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut client = None;
-        let mut recorded: Option<(f64, Outcome)> = None;
+        let mut recorded: Option<(Moment, Outcome)> = None;
         loop {
             ticks.tick().await;
             let number = next.fetch_add(1, Ordering::Relaxed);
@@ -135,9 +135,14 @@ impl Writer {
             });
             let words = details.unwrap_or_default().replace('\n', " ");
             let words = quorate_model::secret::mask(&words);
-            let mut logged = writeln!(log, "{sent:.3} {at:.3} {number} {kind} {words}");
+            let mut logged = writeln!(
+                log,
+                "{:.3} {:.3} {number} {kind} {words}",
+                sent.since_start(),
+                at.since_start()
+            );
             let is_known = recorded.as_ref();
-            let is_known = is_known.is_some_and(|(then, it)| at - then < SAMPLE && *it == outcome);
+            let is_known = is_known.is_some_and(|(then, it)| at - *then < SAMPLE && *it == outcome);
             if has_failed || !is_known {
                 self.record(&outcome, at - sent, unreached);
                 logged = logged.and_then(|()| log.flush());

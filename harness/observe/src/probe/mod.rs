@@ -94,7 +94,7 @@ impl ObserverContext {
 
     /// A number that changes whenever it is time to report the same state again.
     fn period(&self) -> u64 {
-        (self.recorder.now() / REPEAT.as_secs_f64()) as u64
+        (self.recorder.now().since_start() / REPEAT.as_secs_f64()) as u64
     }
 
     /// Keeps a script running on a machine until cancelled, but not while the machine is off.

@@ -1,5 +1,6 @@
 //! What the clients of the user's applications have written, and what became of it.
 
+use quorate_model::Moment;
 use quorate_model::event::Loss;
 use quorate_model::history::{History, SplitBrain};
 use schemars::JsonSchema;
@@ -40,9 +41,9 @@ pub struct ReadBack {
 /// All applications that have clients, with their writes between `from` and `to`.
 pub(super) fn applications(
     history: &History,
-    from: f64,
-    to: f64,
-    steps_ended: f64,
+    from: Moment,
+    to: Moment,
+    steps_ended: Moment,
 ) -> Vec<Application> {
     let application = |name: &str| {
         let client = |client: &quorate_model::App| {
@@ -100,11 +101,12 @@ mod tests {
                 log.add(f64::from(second), write);
             }
         }
-        let all = applications(&History::of(&log.finish()), 0.0, 99.0, 99.0);
+        let end = Moment::from_secs(99.0);
+        let all = applications(&History::of(&log.finish()), Moment::START, end, end);
         all[0]
             .split_brains
             .iter()
-            .map(|it| (it.start, it.end))
+            .map(|it| (it.start.since_start(), it.end.since_start()))
             .collect()
     }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use quorate_model::Moment;
 use quorate_model::event::{Crash, Event, EventKind, Verdict};
 
 use super::span::FaultSummary;
@@ -19,14 +20,14 @@ const ONSET: f64 = 5.0;
 /// service was started.
 const AFTERMATH: f64 = 30.0;
 
-/// What is known about a failure. Times are seconds since the start of the run.
+/// What is known about a failure.
 pub(super) struct Symptom<'a> {
     pub(super) events: &'a [Event],
     pub(super) summary: &'a Summary,
     /// When it was noticed.
-    pub(super) at: f64,
+    pub(super) at: Moment,
     /// When it began, if it is the violation of an invariant that lasted for some time.
-    pub(super) begun: Option<f64>,
+    pub(super) begun: Option<Moment>,
     /// Whether an invariant was violated.
     pub(super) violated: bool,
     /// Whether the cluster did not come up.
@@ -44,12 +45,12 @@ pub(super) enum Cause<'a> {
     Steps(String),
 }
 
-/// A crash, with the life of its container in seconds since the start of the run.
+/// A crash, with the life of its container.
 #[derive(Clone, Copy)]
 pub(super) struct Crashed<'a> {
     pub(super) crash: &'a Crash,
-    started: f64,
-    pub(super) ended: f64,
+    started: Moment,
+    pub(super) ended: Moment,
 }
 
 impl Crashed<'_> {
@@ -244,7 +245,7 @@ impl<'a> Symptom<'a> {
     }
 
     /// When the API stopped answering, if it had not answered again at the time of the failure.
-    fn api_down_since(&self) -> Option<f64> {
+    fn api_down_since(&self) -> Option<Moment> {
         let before = self.events.iter().filter(|event| event.at <= self.at);
         let samples = before.filter_map(|event| match event.what {
             EventKind::ApiSample { ok, latency_ms, .. } => Some((ok, event.at - latency_ms / 1e3)),
@@ -254,7 +255,7 @@ impl<'a> Symptom<'a> {
             .rev()
             .take_while(|(ok, _)| !ok)
             .map(|(_, sent)| sent)
-            .reduce(f64::min)
+            .reduce(Moment::min)
     }
 
     /// Whether a procedure may have changed the machine of a fault later. It is then just as

@@ -1,7 +1,7 @@
 //! What clients felt, in a sentence for each: the lines under the verdict.
 
-use quorate_model::App;
 use quorate_model::text::time;
+use quorate_model::{App, Moment};
 
 use super::applications::Application;
 use super::requests::{NOTABLE, Requests, Spell};
@@ -76,8 +76,8 @@ fn written(application: &Application) -> Vec<String> {
                 .losses
                 .iter()
                 .map(|it| it.start)
-                .fold(f64::INFINITY, f64::min);
-            let end = it.losses.iter().map(|it| it.end).fold(start, f64::max);
+                .fold(Moment::NEVER, Moment::min);
+            let end = it.losses.iter().map(|it| it.end).fold(start, Moment::max);
             let during = if it.lost > 1 {
                 format!(", made during {}", time(end - start))
             } else {
@@ -153,7 +153,7 @@ impl Requests {
     }
 
     /// The same for the spells that reach into this time.
-    pub(crate) fn worst_spell_between(&self, from: f64, to: f64) -> Option<(String, String)> {
+    pub(crate) fn worst_spell_between(&self, from: Moment, to: Moment) -> Option<(String, String)> {
         let spells = self
             .spells
             .iter()
@@ -212,7 +212,12 @@ mod tests {
         }
         sentence(
             "the API",
-            &Requests::among(&History::of(&log.finish()).requests, 0.0, 100.0).unwrap(),
+            &Requests::among(
+                &History::of(&log.finish()).requests,
+                Moment::START,
+                Moment::from_secs(100.0),
+            )
+            .unwrap(),
         )
     }
 

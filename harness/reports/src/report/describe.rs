@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
 
-use quorate_model::Judgement;
 use quorate_model::event::{
     Etcd, EtcdHash, Event, EventKind, Provider, Ready, Readyz, Silence, StreamState, Test,
     WritesAudit,
@@ -12,6 +11,7 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::output::without_number;
 use quorate_model::text::{member, time};
+use quorate_model::{Judgement, Moment};
 use serde::Serialize;
 
 use super::span::{Outcome, title};
@@ -33,8 +33,8 @@ pub(super) struct Describer {
 /// An event as a line of text.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct EventLine {
-    /// When it happened, in seconds since the start of the run.
-    pub(super) at: f64,
+    /// When it happened.
+    pub(super) at: Moment,
     /// Its kind, as a CSS class. Empty for changes that Quorate only observed.
     pub(super) class: &'static str,
     /// The description.
@@ -255,7 +255,7 @@ impl Describer {
             }
             EventKind::Stall { from, to } => format!(
                 "note: the host did not let Quorate run for {}",
-                time(to - from)
+                time(*to - *from)
             ),
             EventKind::Violation { invariant, .. } => format!("violated: {invariant}"),
             EventKind::Notice { message } | EventKind::Caveat { message } => {
@@ -398,7 +398,7 @@ mod tests {
     fn texts(lines: Vec<EventLine>) -> Vec<String> {
         lines
             .into_iter()
-            .map(|line| format!("{:.1} {}", line.at, line.text))
+            .map(|line| format!("{:.1} {}", line.at.since_start(), line.text))
             .collect()
     }
 

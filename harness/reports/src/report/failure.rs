@@ -6,11 +6,9 @@ use std::path::Path;
 use std::slice;
 
 use quorate_diagnosis::{Diagnosis, Finding, MOST_FINDINGS, diagnose};
-use quorate_model::event::{
-    CHECK_SETTINGS, Event, EventKind, FileRole, NO_LINE, Phase, Verdict, rounded,
-};
+use quorate_model::event::{CHECK_SETTINGS, Event, EventKind, FileRole, NO_LINE, Phase, Verdict};
 use quorate_model::history::History;
-use quorate_model::{Adaptation, paths};
+use quorate_model::{Adaptation, Moment, paths};
 
 use super::cause::{Cause, Crashed, Symptom, machines_in};
 use super::describe::shorten;
@@ -38,7 +36,7 @@ impl Failure {
         let span = decisive(summary);
         let ended = span
             .and_then(|span| span.end)
-            .unwrap_or(summary.run.seconds);
+            .unwrap_or(summary.run.last_event());
         let violated = decisive_violation(events, summary);
         let violation = violated.as_ref().map(|(_, violation)| violation);
         let at = violation.map_or(ended, |violation| violation.at);
@@ -105,7 +103,7 @@ impl Failure {
                 .map(|it| it.crash.machine.clone())
                 .or_else(|| machine(events, instead, &symptom.active(), &summary.faults)),
             logs_from: crashed
-                .map(|it| rounded(it.ended.max(0.0)))
+                .map(|it| it.ended.max(Moment::START).rounded())
                 .or(since)
                 .unwrap_or(at),
             instead: shorten(instead),
@@ -125,7 +123,7 @@ impl Failure {
 }
 
 /// The history up to a failure, with the state that was read after it.
-fn history_before_revert(events: &[Event], failed: f64) -> History {
+fn history_before_revert(events: &[Event], failed: Moment) -> History {
     let snapshot = events
         .iter()
         .find(|it| it.at > failed && matches!(it.what, EventKind::Snapshot(_)));
@@ -162,7 +160,7 @@ fn decisive_violation<'a>(
 
 /// When the last fault or revert before a failure began. A check has probably been false since
 /// then.
-fn last_change(summary: &Summary, at: f64) -> Option<f64> {
+fn last_change(summary: &Summary, at: Moment) -> Option<Moment> {
     if summary.verdict != Verdict::Failed {
         return None;
     }
@@ -171,7 +169,7 @@ fn last_change(summary: &Summary, at: f64) -> Option<f64> {
 }
 
 /// The step that was running at a time.
-fn step_at(summary: &Summary, at: f64) -> Option<usize> {
+fn step_at(summary: &Summary, at: Moment) -> Option<usize> {
     summary
         .spans
         .iter()
@@ -415,7 +413,7 @@ fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) 
 
 /// The latest problems that Kubernetes reported: about the objects that the failure names, from
 /// this time on, and about pods that had not started.
-fn warnings(symptom: &Symptom<'_>, from: f64) -> Vec<String> {
+fn warnings(symptom: &Symptom<'_>, from: Moment) -> Vec<String> {
     let verdict = symptom.summary.verdict;
     let mut found = Vec::new();
     // Earlier warnings belong to a cluster that was replaced.
@@ -571,12 +569,12 @@ mod tests {
     fn every_verdict_except_passed_is_explained() {
         let killed: Vec<_> = testing::failed()
             .into_iter()
-            .filter(|event| event.at < 110.0)
+            .filter(|event| event.at.since_start() < 110.0)
             .collect();
         // Two of three masters are off.
         let mut no_quorum: Vec<_> = testing::recorded("quorum-lost")
             .into_iter()
-            .filter(|it| it.at < 50.0)
+            .filter(|it| it.at.since_start() < 50.0)
             .collect();
         let last = no_quorum.last().unwrap().clone();
         let verdict = Verdict::Failed;
@@ -609,7 +607,7 @@ mod tests {
             log.step(0, "hold for 30s", (10.0, 15.0), step, "");
             log.clean_up_broken(16.0, "master2 is gone");
             log.end(20.0, Verdict::Broken, "");
-            failure(&log.finish()).at
+            failure(&log.finish()).at.since_start()
         };
         assert_eq!(
             [run(Verdict::Interrupted), run(Verdict::Passed)],

@@ -11,8 +11,8 @@ use std::path::Path;
 
 use flate2::read::GzDecoder;
 use jiff::Timestamp;
-use quorate_model::clock::StepClock;
-use quorate_model::history::Log;
+use quorate_model::Moment;
+use quorate_model::history::{Log, StepClock};
 use quorate_model::problem::Problem;
 
 use super::describe::story;
@@ -21,8 +21,8 @@ use crate::report::Summary;
 /// A line of a log.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Line {
-    /// When it was written, in seconds since the start of the run.
-    pub at: f64,
+    /// When it was written.
+    pub at: Moment,
     /// The unit or pod that wrote it, or `quorate`.
     pub source: String,
     /// The text of the line.
@@ -62,8 +62,8 @@ impl std::str::FromStr for Around {
     }
 }
 
-/// The time to show, in seconds since the start of the run.
-pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<f64>, String> {
+/// The time to show.
+pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<Moment>, String> {
     let (from, to) = match around {
         Around::At(seconds) => {
             let at = StepClock::of(&log.events).time_of(seconds);
@@ -89,7 +89,7 @@ pub fn read(
     log: &Log,
     folder: &Path,
     machine: &str,
-    window: &RangeInclusive<f64>,
+    window: &RangeInclusive<Moment>,
 ) -> Result<Vec<Line>, String> {
     let machines = folder.join("machines");
     let files = machines.join(machine);
@@ -111,7 +111,7 @@ pub fn read(
         .first()
         .map_or(Timestamp::UNIX_EPOCH, |event| event.wall);
     let mut add = |wall: Timestamp, source: &str, text: &str| {
-        let at = wall.duration_since(start).as_secs_f64();
+        let at = Moment::from_secs(wall.duration_since(start).as_secs_f64());
         if window.contains(&at) {
             lines.push(Line {
                 at,
@@ -139,7 +139,7 @@ pub fn read(
 pub fn read_all(
     log: &Log,
     folder: &Path,
-    window: &RangeInclusive<f64>,
+    window: &RangeInclusive<Moment>,
 ) -> Result<Vec<Line>, String> {
     let machines = folder.join("machines");
     let mut lines = Vec::new();

@@ -1,5 +1,6 @@
 //! Durations that are worth comparing between runs.
 
+use quorate_model::Moment;
 use quorate_model::event::{CHECK_INVARIANTS, Phase, Ready, rounded};
 use quorate_model::history::{History, percentile};
 use quorate_model::named::named;
@@ -66,7 +67,7 @@ impl Name {
 
 /// All durations that can be computed. `end` is when the run ended, if it did.
 pub(super) fn numbers(
-    end: Option<f64>,
+    end: Option<Moment>,
     spans: &[Span],
     faults: &[FaultSummary],
     history: &History,
@@ -81,14 +82,14 @@ pub(super) fn numbers(
         }));
     };
     let first_fault = faults.iter().find(|fault| !fault.reverts);
-    let to_first_fault = first_fault.map(|fault| fault.begun);
+    let to_first_fault = first_fault.map(|fault| fault.begun.since_start());
     add(Name::CommandToFirstFault, to_first_fault, None);
     let bring_up = brought_up(spans).map(|(start, end)| end - start);
     add(Name::BringUp, bring_up, None);
     for (index, fault) in faults.iter().enumerate() {
         let mut later = faults[index + 1..].iter();
         let next = later.find(|next| next.machine == fault.machine);
-        let until = next.map_or(f64::INFINITY, |next| next.begun);
+        let until = next.map_or(Moment::NEVER, |next| next.begun);
         let ready = time_to_status(history, &fault.machine, fault.begun, until, fault.reverts);
         if fault.reverts {
             add(Name::HealToReady, ready, Some(fault));
@@ -107,7 +108,7 @@ pub(super) fn numbers(
 }
 
 /// The time from the end of the scenario to the end of the run, if that has ended.
-fn time_to_exit(spans: &[Span], end: Option<f64>) -> Option<f64> {
+fn time_to_exit(spans: &[Span], end: Option<Moment>) -> Option<f64> {
     let scenario = spans.iter().filter(|span| span.phase == Phase::Scenario);
     let last = latest(scenario.map(|span| span.end))?;
     Some(end? - last)
@@ -115,15 +116,15 @@ fn time_to_exit(spans: &[Span], end: Option<f64>) -> Option<f64> {
 
 /// The start and the end of the bring-up, if it succeeded. If a reused cluster did not work, this
 /// is the bring-up of the new cluster that replaced it.
-fn brought_up(spans: &[Span]) -> Option<(f64, f64)> {
+fn brought_up(spans: &[Span]) -> Option<(Moment, Moment)> {
     let bring_up = || spans.iter().filter(|span| span.phase == Phase::BringUp);
     let failed = bring_up().filter(|span| span.outcome != Outcome::Passed);
     let failed = failed
-        .map(|span| span.end.unwrap_or(f64::INFINITY))
-        .fold(0.0, f64::max);
+        .map(|span| span.end.unwrap_or(Moment::NEVER))
+        .fold(Moment::START, Moment::max);
     let (before, after): (Vec<&Span>, Vec<&Span>) =
         bring_up().partition(|span| span.start < failed);
-    let start = after.iter().map(|span| span.start).reduce(f64::min)?;
+    let start = after.iter().map(|span| span.start).reduce(Moment::min)?;
     // Work that continues beside the failed work belongs to the same bring-up.
     let is_new = before
         .iter()
@@ -145,27 +146,27 @@ fn recovery(spans: &[Span]) -> Option<f64> {
     let last = steps
         .into_iter()
         .filter_map(|span| span.end)
-        .reduce(f64::max)?;
+        .reduce(Moment::max)?;
     Some(passed - last)
 }
 
 /// The latest of some times, unless one of them is missing.
-fn latest(times: impl Iterator<Item = Option<f64>>) -> Option<f64> {
+fn latest(times: impl Iterator<Item = Option<Moment>>) -> Option<Moment> {
     times
-        .collect::<Option<Vec<f64>>>()?
+        .collect::<Option<Vec<Moment>>>()?
         .into_iter()
-        .reduce(f64::max)
+        .reduce(Moment::max)
 }
 
 /// Seconds from `from` until a node became Ready, or not Ready, if that happened before `until`.
 fn time_to_status(
     history: &History,
     node: &str,
-    from: f64,
-    until: f64,
+    from: Moment,
+    until: Moment,
     ready: bool,
 ) -> Option<f64> {
-    let is_ready = |(_, status): &(f64, Ready)| *status == Ready::True;
+    let is_ready = |(_, status): &(Moment, Ready)| *status == Ready::True;
     let turns = &history.nodes.get(node)?.turns;
     let turned = turns.windows(2).find(|pair| {
         (from..=until).contains(&pair[1].0)
@@ -177,11 +178,16 @@ fn time_to_status(
 
 /// Seconds from `from` until another machine had a role, if this machine had it and that happened
 /// before `until`. `holders` says since when which machine had it.
-fn time_to_another(holders: &[(f64, String)], machine: &str, from: f64, until: f64) -> Option<f64> {
+fn time_to_another(
+    holders: &[(Moment, String)],
+    machine: &str,
+    from: Moment,
+    until: Moment,
+) -> Option<f64> {
     let (before, after) = holders.split_at(holders.partition_point(|(at, _)| *at < from));
     before.last().filter(|(_, holder)| *holder == machine)?;
     let (at, _) = after.iter().find(|(_, holder)| *holder != machine)?;
-    (*at <= until).then_some(at - from)
+    (*at <= until).then_some(*at - from)
 }
 
 /// The median time between two renewals of a node's lease.
@@ -217,6 +223,7 @@ mod tests {
                 });
             }
             brought_up(&Summary::of(&log.finish()).spans)
+                .map(|(start, end)| (start.since_start(), end.since_start()))
         };
         use Verdict::{Broken, Passed};
         assert_eq!(
@@ -341,7 +348,13 @@ mod tests {
                 log.node(*at + 0.1, "master3", Ready::True);
             }
             assert_eq!(
-                time_to_status(&History::of(&log.finish()), "master2", 10.0, 60.0, ready),
+                time_to_status(
+                    &History::of(&log.finish()),
+                    "master2",
+                    Moment::from_secs(10.0),
+                    Moment::from_secs(60.0),
+                    ready
+                ),
                 expected,
                 "{name}"
             );
@@ -374,12 +387,22 @@ mod tests {
             }
             let history = History::of(&log.finish());
             assert_eq!(
-                time_to_another(&leaders(&history), "master1", 10.0, 60.0),
+                time_to_another(
+                    &leaders(&history),
+                    "master1",
+                    Moment::from_secs(10.0),
+                    Moment::from_secs(60.0)
+                ),
                 expected,
                 "{name}"
             );
             assert_eq!(
-                time_to_another(&leaders(&history), "master2", 10.0, 60.0),
+                time_to_another(
+                    &leaders(&history),
+                    "master2",
+                    Moment::from_secs(10.0),
+                    Moment::from_secs(60.0)
+                ),
                 None,
                 "{name}, on a follower"
             );
@@ -404,16 +427,31 @@ mod tests {
         }
         let history = History::of(&log.finish());
         assert_eq!(
-            time_to_another(&history.moves, "lb1", 10.0, 60.0),
+            time_to_another(
+                &history.moves,
+                "lb1",
+                Moment::from_secs(10.0),
+                Moment::from_secs(60.0)
+            ),
             Some(3.5)
         );
         assert_eq!(
-            time_to_another(&history.moves, "lb1", 10.0, 12.0),
+            time_to_another(
+                &history.moves,
+                "lb1",
+                Moment::from_secs(10.0),
+                Moment::from_secs(12.0)
+            ),
             None,
             "too late"
         );
         assert_eq!(
-            time_to_another(&history.moves, "lb2", 10.0, 60.0),
+            time_to_another(
+                &history.moves,
+                "lb2",
+                Moment::from_secs(10.0),
+                Moment::from_secs(60.0)
+            ),
             None,
             "on the other one"
         );

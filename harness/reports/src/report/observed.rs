@@ -1,5 +1,6 @@
 //! Writes to the API, the long watch of these writes, and elections of etcd leaders.
 
+use quorate_model::Moment;
 use quorate_model::event::{WritesAudit, rounded};
 use quorate_model::history::{History, Request};
 use schemars::JsonSchema;
@@ -67,7 +68,12 @@ pub struct Watch {
 }
 
 /// What was observed between `from` and `to`.
-pub(super) fn observed(history: &History, from: f64, to: f64, steps_ended: f64) -> Observed {
+pub(super) fn observed(
+    history: &History,
+    from: Moment,
+    to: Moment,
+    steps_ended: Moment,
+) -> Observed {
     let during = from..=to;
     // The first election took place before the run began to observe etcd.
     let elections = history
@@ -93,13 +99,13 @@ pub(super) fn observed(history: &History, from: f64, to: f64, steps_ended: f64) 
 pub(super) fn last_audit<'a>(
     history: &'a History,
     of: Option<&str>,
-    steps_ended: f64,
+    steps_ended: Moment,
 ) -> Option<&'a WritesAudit> {
     let audit = history.audit(of)?;
     (audit.at >= steps_ended || audit.lost > 0).then_some(audit)
 }
 
-pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
+pub(super) fn writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes> {
     let requests = Requests::among(all, from, to)?;
     Some(Writes {
         acknowledged: requests.samples - requests.failed,
@@ -111,7 +117,7 @@ pub(super) fn writes(all: &[Request], from: f64, to: f64) -> Option<Writes> {
     })
 }
 
-pub(super) fn watch(history: &History, from: f64, to: f64) -> Watch {
+pub(super) fn watch(history: &History, from: Moment, to: Moment) -> Watch {
     let stream = &history.stream;
     let gaps = history.watch_gaps(from, to).without(&history.stalls());
     let longest = gaps
@@ -171,7 +177,12 @@ mod tests {
             ..WritesAudit::default()
         };
         log.add(15.0, EventKind::WritesAudit(audit));
-        let observed = observed(&History::of(&log.finish()), 10.0, 20.0, 10.0);
+        let observed = observed(
+            &History::of(&log.finish()),
+            Moment::from_secs(10.0),
+            Moment::from_secs(20.0),
+            Moment::from_secs(10.0),
+        );
         let acknowledged = 2;
         let unacknowledged = 1;
         let lost = Some(1);
@@ -226,7 +237,13 @@ mod tests {
             }
         }
         assert_eq!(
-            observed(&History::of(&log.finish()), 10.0, 20.0, 10.0).leader_elections,
+            observed(
+                &History::of(&log.finish()),
+                Moment::from_secs(10.0),
+                Moment::from_secs(20.0),
+                Moment::from_secs(10.0)
+            )
+            .leader_elections,
             1
         );
     }

@@ -1,5 +1,6 @@
 //! A starved host makes a sound cluster miss its time limits, so the report must say so.
 
+use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, PRESSURE_INTERVAL, Verdict};
 
 use super::Summary;
@@ -22,7 +23,7 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
     let invariants = summary.always.iter().filter_map(|it| it.result.since);
     let began = invariants
         .chain(step.and_then(|it| it.start))
-        .fold(failure.logs_from, f64::min);
+        .fold(failure.logs_from, Moment::min);
     let interval = PRESSURE_INTERVAL.as_secs_f64();
     let time = began.min(failure.at - SAMPLES as f64 * interval)..=failure.at + interval;
     let (cpu, io): (Vec<usize>, Vec<usize>) = events
@@ -55,7 +56,11 @@ mod tests {
 
     #[test]
     fn only_a_failure_on_a_starved_host_gets_the_note() {
-        let failed = Summary::of(&testing::failed()).failure.unwrap().at;
+        let failed = Summary::of(&testing::failed())
+            .failure
+            .unwrap()
+            .at
+            .since_start();
         for (mut events, until, cpu, io, expected) in [
             (testing::failed(), failed, 98, 0, true),
             (testing::failed(), failed, 0, 90, true),
@@ -64,7 +69,7 @@ mod tests {
             (testing::passed(), failed, 98, 0, false),
         ] {
             let samples = [4.0, 2.0, 0.0].map(|ago| Event {
-                at: until - ago,
+                at: Moment::from_secs(until - ago),
                 wall: events[0].wall,
                 what: EventKind::Pressure { cpu, io },
             });

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_model::Moment;
 use quorate_model::event::rounded;
 use quorate_model::history::{Outage, Periods, Request, between, percentile};
 use schemars::JsonSchema;
@@ -44,9 +45,9 @@ pub struct Requests {
 #[serde(rename_all = "kebab-case")]
 pub struct Spell {
     /// When the first request that failed was sent, in seconds since the start of the run.
-    pub start: f64,
+    pub start: Moment,
     /// When the last one was sent.
-    pub end: f64,
+    pub end: Moment,
     /// How many requests were sent in this time.
     pub samples: usize,
     /// How many of them failed.
@@ -65,12 +66,12 @@ impl Spell {
             |request: &&Request| !notable().any(|it| (it.start..=it.end).contains(&request.sent));
         let mut requests: Vec<&Request> = requests.filter(is_outside).collect();
         requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
-        let failed: Vec<(usize, f64)> = (0..)
+        let failed: Vec<(usize, Moment)> = (0..)
             .zip(requests)
             .filter(|(_, it)| !it.ok)
             .map(|(at, it)| (at, it.sent))
             .collect();
-        let spell = |failed: &[(usize, f64)]| {
+        let spell = |failed: &[(usize, Moment)]| {
             let (first, start) = failed[0];
             let (last, end) = failed[failed.len() - 1];
             Self {
@@ -81,7 +82,7 @@ impl Spell {
             }
         };
         failed
-            .chunk_by(|(_, one), (_, next)| next - one <= SAME_SPELL)
+            .chunk_by(|(_, one), (_, next)| *next - *one <= SAME_SPELL)
             .map(spell)
             .collect()
     }
@@ -115,12 +116,17 @@ pub struct Latency {
 impl Requests {
     /// The numbers for requests that were sent after `from` and ended before `to`, if there were
     /// any.
-    pub(crate) fn among(requests: &[Request], from: f64, to: f64) -> Option<Self> {
+    pub(crate) fn among(requests: &[Request], from: Moment, to: Moment) -> Option<Self> {
         Self::across(&Periods::default(), requests, from, to)
     }
 
     /// The same for a client that was off at these times.
-    pub(super) fn across(off: &Periods, requests: &[Request], from: f64, to: f64) -> Option<Self> {
+    pub(super) fn across(
+        off: &Periods,
+        requests: &[Request],
+        from: Moment,
+        to: Moment,
+    ) -> Option<Self> {
         let (good, bad): (Vec<_>, Vec<_>) =
             between(requests, from, to).partition(|request| request.ok);
         let samples = good.len() + bad.len();
@@ -169,7 +175,11 @@ mod tests {
     use crate::report::testing::LogBuilder;
 
     fn api(log: LogBuilder, from: f64, to: f64) -> Option<Requests> {
-        Requests::among(&History::of(&log.finish()).requests, from, to)
+        Requests::among(
+            &History::of(&log.finish()).requests,
+            Moment::from_secs(from),
+            Moment::from_secs(to),
+        )
     }
 
     #[test]

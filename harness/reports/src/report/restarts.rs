@@ -1,6 +1,7 @@
 //! The phases of upgrades and other procedures: which service was restarted where, and what clients
 //! saw meanwhile.
 
+use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind};
 use quorate_model::history::{History, Request};
 use schemars::JsonSchema;
@@ -19,10 +20,10 @@ pub struct Restart {
     /// The service.
     pub service: String,
     /// When its manifest changed, or its unit was stopped.
-    pub start: f64,
+    pub start: Moment,
     /// When the next restart began on this machine. The last one there lasts until the step ends,
     /// or until the next machine's first restart if the machines take turns.
-    pub end: f64,
+    pub end: Moment,
     /// The requests that were sent to the API through the balancer meanwhile.
     pub api: Option<Requests>,
     /// Longest time between two acknowledged writes to the API, in seconds. Absent if no write was
@@ -39,7 +40,12 @@ impl std::fmt::Display for Restart {
 }
 
 /// The restarts in the step between `from` and `to`, if that ran a procedure.
-pub(super) fn restarts(events: &[Event], history: &History, from: f64, to: f64) -> Vec<Restart> {
+pub(super) fn restarts(
+    events: &[Event],
+    history: &History,
+    from: Moment,
+    to: Moment,
+) -> Vec<Restart> {
     let events = || {
         events
             .iter()
@@ -141,15 +147,20 @@ mod tests {
             let line = |it: &Restart| {
                 format!(
                     "{it}, {} to {}: {:?}",
-                    it.start,
-                    it.end,
+                    it.start.since_start(),
+                    it.end.since_start(),
                     it.api.as_ref().map(|api| api.failed)
                 )
             };
-            restarts(&events, &History::of(&events), 1.0, to)
-                .iter()
-                .map(line)
-                .collect::<Vec<_>>()
+            restarts(
+                &events,
+                &History::of(&events),
+                Moment::from_secs(1.0),
+                Moment::from_secs(to),
+            )
+            .iter()
+            .map(line)
+            .collect::<Vec<_>>()
         };
         let expected = [
             "etcd on m1, 2 to 10: Some(1)",
@@ -176,8 +187,16 @@ mod tests {
             let machines = Vec::new();
             log.add(20.0, EventKind::Procedure { machines, at_once });
             let events = log.finish();
-            let restarts = restarts(&events, &History::of(&events), 1.0, 20.0);
-            assert_eq!(Vec::from_iter(restarts.iter().map(|it| it.end)), expected);
+            let restarts = restarts(
+                &events,
+                &History::of(&events),
+                Moment::from_secs(1.0),
+                Moment::from_secs(20.0),
+            );
+            assert_eq!(
+                Vec::from_iter(restarts.iter().map(|it| it.end.since_start())),
+                expected
+            );
         }
     }
 }

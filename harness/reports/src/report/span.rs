@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
 use quorate_model::history::History;
 use quorate_model::named::named;
-use quorate_model::{FaultAction, Service};
+use quorate_model::{FaultAction, Moment, Service};
 use quorate_steps::fault;
 use quorate_steps::fault::FaultActionExt;
 use schemars::JsonSchema;
@@ -60,9 +60,9 @@ pub struct Span {
     /// The step of the scenario that it belongs to, from 0.
     pub step: Option<usize>,
     /// When it started.
-    pub start: f64,
+    pub start: Moment,
     /// When it ended.
-    pub end: Option<f64>,
+    pub end: Option<Moment>,
     /// Seconds that it took, or took until the log ended.
     pub seconds: f64,
     /// Its outcome.
@@ -87,7 +87,7 @@ pub struct Step {
     /// Its outcome.
     pub outcome: Outcome,
     /// When it started.
-    pub start: Option<f64>,
+    pub start: Option<Moment>,
     /// Seconds that it took, or took until the log ended.
     pub seconds: Option<f64>,
     /// Why it did not pass, or its result.
@@ -106,9 +106,9 @@ pub struct Step {
 #[serde(rename_all = "kebab-case")]
 pub struct FaultSummary {
     /// When it began.
-    pub begun: f64,
+    pub begun: Moment,
     /// When the fault was over. Absent if it was still active at the end, and for reverts.
-    pub over: Option<f64>,
+    pub over: Option<Moment>,
     /// The step of the scenario, from 0. Absent if the cleanup did it.
     pub step: Option<usize>,
     /// The name of the step in scenario files.
@@ -136,7 +136,7 @@ impl FaultSummary {
 }
 
 /// Since when which machine had the leader of etcd.
-pub(super) fn leaders(history: &History) -> Vec<(f64, String)> {
+pub(super) fn leaders(history: &History) -> Vec<(Moment, String)> {
     let machine = |id: &String| history.members.get(id).cloned().unwrap_or_default();
     history
         .elections
@@ -146,7 +146,7 @@ pub(super) fn leaders(history: &History) -> Vec<(f64, String)> {
 }
 
 /// What a machine led at a time of the run, which was `wall` by the host's clock.
-fn led(history: &History, machine: &str, at: f64, wall: Timestamp) -> Vec<String> {
+fn led(history: &History, machine: &str, at: Moment, wall: Timestamp) -> Vec<String> {
     let mut holders = history.leaders_at(wall);
     let etcd = leaders(history).into_iter().rfind(|(since, _)| *since < at);
     holders.extend(etcd.map(|(_, leader)| (Service::Etcd.to_string(), leader)));

@@ -1,5 +1,6 @@
 //! Computes the summary of a run from its events.
 
+use quorate_model::Moment;
 use quorate_model::event::{
     CHECK_INVARIANTS, Event, EventKind, InvariantOutcome, InvariantResult, Phase, Verdict, rounded,
 };
@@ -49,7 +50,7 @@ impl Summary {
         summary.api_outages = quorate_diagnosis::api_outages(events, &history, from..to);
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
-        let end = summary.run.ended.then_some(summary.run.seconds);
+        let end = summary.run.ended.then_some(summary.run.last_event());
         summary.numbers = numbers(end, &summary.spans, &summary.faults, &history);
         summary.caveats.extend(versions::note(&summary));
         summary.caveats.extend(caveats(&summary));
@@ -63,10 +64,12 @@ impl Summary {
 
     /// Lets whatever has not ended last until the end of the log.
     fn close_unfinished(&mut self) {
-        let end = self.run.seconds;
+        let end = self.run.last_event();
         if !self.run.ended {
-            self.reason =
-                format!("the log ends after {end:.1} s: the run was killed or is still running");
+            self.reason = format!(
+                "the log ends after {:.1} s: the run was killed or is still running",
+                self.run.seconds
+            );
         }
         for span in self.spans.iter_mut().filter(|span| span.end.is_none()) {
             span.seconds = rounded(end - span.start);
@@ -85,7 +88,7 @@ impl Summary {
             step.start = Some(span.start);
             step.seconds = Some(span.seconds);
             step.api = Requests::among(&history.requests, span.start, span.start + span.seconds);
-            let end = span.end.unwrap_or(self.run.seconds);
+            let end = span.end.unwrap_or(self.run.last_event());
             step.restarts = restarts(events, history, span.start, end);
         }
     }
@@ -120,31 +123,33 @@ impl Summary {
     }
 
     /// When the last step that had begun was over.
-    fn steps_ended(&self) -> f64 {
+    fn steps_ended(&self) -> Moment {
         let ends = self
             .steps
             .iter()
             .filter_map(|it| Some(it.start? + it.seconds?));
-        self.window
-            .map_or_else(|| ends.fold(0.0, f64::max), |it| it.steps_ended)
+        self.window.map_or_else(
+            || ends.fold(Moment::START, Moment::max),
+            |it| it.steps_ended,
+        )
     }
 
     /// The start and the end of the time in which requests count.
-    pub(crate) fn measured_time(&self) -> (f64, f64) {
+    pub(crate) fn measured_time(&self) -> (Moment, Moment) {
         if let Some(window) = self.window {
             return (window.from, window.to);
         }
-        let end = self.run.seconds;
+        let end = self.run.last_event();
         let starts = |phase| {
             let spans = self.spans.iter().filter(move |span| span.phase == phase);
             spans.map(|span| span.start)
         };
-        let from = starts(Phase::Scenario).fold(end, f64::min);
+        let from = starts(Phase::Scenario).fold(end, Moment::min);
         // Requests that the end of the scenario cuts off are recorded after its last step, and
         // count.
         let stopped = starts(Phase::CleanUp)
             .filter(|start| *start >= from)
-            .fold(end, f64::min);
+            .fold(end, Moment::min);
         // If the invariants were judged, the numbers are those of the verdict.
         let judged = self
             .spans
@@ -159,7 +164,7 @@ impl Summary {
         let at = event.at;
         // Comparisons are appended later.
         if !matches!(event.what, EventKind::Compared { .. }) {
-            self.run.seconds = at;
+            self.run.seconds = at.since_start();
         }
         match event.what.clone() {
             EventKind::ConsoleOpened => self.run.by_hand = true,
@@ -220,7 +225,7 @@ impl Summary {
                 message,
                 since,
             } => {
-                let begun = since.map_or(at, rounded);
+                let begun = since.map_or(at, Moment::rounded);
                 self.add_violation(&invariant, Violation { begun, at, message });
             }
             EventKind::StepPlanned {
@@ -291,7 +296,7 @@ impl Summary {
 
 /// The requests to each application. It counts from its first answer, because the scenario may
 /// bring it up.
-fn apps(history: &History, from: f64, to: f64) -> Vec<App> {
+fn apps(history: &History, from: Moment, to: Moment) -> Vec<App> {
     let mut apps = Vec::new();
     let clients = history.applications().flat_map(|it| history.clients(it));
     let clients: Vec<String> = clients.map(ToString::to_string).collect();
@@ -378,7 +383,7 @@ mod tests {
     fn every_run_has_a_verdict_and_a_reason() {
         let unended: Vec<_> = testing::failed()
             .into_iter()
-            .filter(|event| event.at < 40.0)
+            .filter(|event| event.at.since_start() < 40.0)
             .collect();
         for (events, verdict, reason) in [
             (
@@ -417,7 +422,7 @@ mod tests {
         );
         let cut: Vec<_> = testing::failed()
             .into_iter()
-            .filter(|event| event.at < 110.0)
+            .filter(|event| event.at.since_start() < 110.0)
             .collect();
         assert_eq!(outcomes(&cut), [Passed, Passed, Passed, Passed, Unfinished]);
     }
@@ -464,7 +469,7 @@ mod tests {
         let all = Summary::of(&log.finish()).always;
         let violated: Vec<_> = all
             .iter()
-            .map(|it| (it.line, it.violation.as_ref().map(|it| it.at)))
+            .map(|it| (it.line, it.violation.as_ref().map(|it| it.at.since_start())))
             .collect();
         assert_eq!(violated, [(3, None), (4, Some(9.0))]);
     }

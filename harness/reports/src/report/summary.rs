@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use quorate_diagnosis::{ApiOutage, Diagnosis, Stop};
-use quorate_model::Adaptation;
-use quorate_model::clock::StepClock;
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
+use quorate_model::history::StepClock;
+use quorate_model::{Adaptation, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +84,7 @@ pub struct Summary {
 #[serde(rename_all = "kebab-case")]
 pub struct Failure {
     /// When it was noticed.
-    pub at: f64,
+    pub at: Moment,
     /// The step that was under way, from 0.
     pub step: Option<usize>,
     /// What was expected.
@@ -106,7 +106,7 @@ pub struct Failure {
     /// The machine whose logs are worth reading first.
     pub machine: Option<String>,
     /// The time from which they are worth reading.
-    pub logs_from: f64,
+    pub logs_from: Moment,
 }
 
 /// A step or an invariant that fails because of an open bug, according to the scenario.
@@ -175,6 +175,13 @@ pub struct Run {
     pub ended: bool,
 }
 
+impl Run {
+    /// When its last event was recorded.
+    pub(crate) fn last_event(&self) -> Moment {
+        Moment::from_secs(self.seconds)
+    }
+}
+
 /// An invariant of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -195,9 +202,9 @@ pub struct Always {
 #[serde(rename_all = "kebab-case")]
 pub struct Violation {
     /// When it began.
-    pub begun: f64,
+    pub begun: Moment,
     /// When it was noticed.
-    pub at: f64,
+    pub at: Moment,
     /// What happened.
     pub message: String,
 }

@@ -13,7 +13,7 @@ use quorate_model::event::{
     Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, rounded,
 };
 use quorate_model::history::log;
-use quorate_model::{FaultAction, State};
+use quorate_model::{FaultAction, Moment, State};
 use quorate_steps::fault;
 
 /// Builds an event log. Events can be added in any order.
@@ -82,7 +82,7 @@ impl LogBuilder {
 
     pub(crate) fn add(&mut self, at: f64, what: EventKind) {
         self.events.push(Event {
-            at: rounded(at),
+            at: Moment::from_secs(rounded(at)),
             wall: wall(at),
             what,
         });
@@ -478,9 +478,9 @@ pub(crate) fn regressed() -> Vec<Event> {
         needed: None,
         findings: vec![finding],
     };
-    let at = events.last().map_or(0.0, |event| event.at) + 300.0;
+    let at = events.last().map_or(0.0, |event| event.at.since_start()) + 300.0;
     events.push(Event {
-        at,
+        at: Moment::from_secs(at),
         wall: wall(at),
         what: EventKind::Compared { comparison },
     });

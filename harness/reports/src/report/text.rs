@@ -136,7 +136,7 @@ mod tests {
         insta::assert_snapshot!("text-broken", text(testing::broken(), Some(60)));
         let killed = testing::passed()
             .into_iter()
-            .filter(|event| event.at < 100.0)
+            .filter(|event| event.at.since_start() < 100.0)
             .collect();
         insta::assert_snapshot!("text-cut-off", text(killed, None));
     }

@@ -1,5 +1,6 @@
 //! What clients felt during a run, as bars over time.
 
+use quorate_model::Moment;
 use quorate_model::event::rounded;
 use quorate_model::history::History;
 use schemars::JsonSchema;
@@ -86,8 +87,8 @@ impl Picture {
 }
 
 impl Lane {
-    fn of(name: &str, requests: &Requests, origin: f64) -> Self {
-        let bar = |start: f64, end: f64, share| Bar {
+    fn of(name: &str, requests: &Requests, origin: Moment) -> Self {
+        let bar = |start: Moment, end: Moment, share| Bar {
             start: rounded((start - origin).max(0.0)),
             end: rounded((end - origin).max(0.0)),
             share,

@@ -9,7 +9,7 @@ use std::collections::btree_map::Entry;
 use quorate_model::event::Verdict;
 use quorate_model::history::{History, Outage, Request, between};
 use quorate_model::text::time;
-use quorate_model::{Role, Service};
+use quorate_model::{Moment, Role, Service};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -275,7 +275,7 @@ struct Incident<'a> {
     history: &'a History,
     fault: &'a FaultSummary,
     /// When its repair began, or the steps ended.
-    until: f64,
+    until: Moment,
 }
 
 impl<'a> Incident<'a> {
@@ -427,7 +427,7 @@ impl<'a> Incident<'a> {
 }
 
 /// The share of requests that failed in this time, if there were enough to tell.
-fn failed_share(requests: &[Request], from: f64, to: f64) -> Option<f64> {
+fn failed_share(requests: &[Request], from: Moment, to: Moment) -> Option<f64> {
     let sent = between(requests, from, to);
     let all = sent.clone().count();
     (all >= 20).then(|| sent.filter(|it| !it.ok).count() as f64 / all as f64)

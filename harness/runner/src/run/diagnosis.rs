@@ -94,7 +94,7 @@ fn crash(machine: &str, paragraph: &str) -> Option<Crash> {
 }
 
 async fn record_warnings(testbed: &Testbed) {
-    let started = Timestamp::now() - Duration::from_secs_f64(testbed.recorder.now());
+    let started = Timestamp::now() - Duration::from_secs_f64(testbed.recorder.now().since_start());
     match ask_any_server(testbed).await {
         Ok((events, pending)) => {
             for warning in events

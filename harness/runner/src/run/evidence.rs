@@ -103,8 +103,10 @@ async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error
         }
         Ok::<_, Error>(())
     };
-    let age = (testbed.recorder.now() + BEFORE).ceil().to_string();
-    let run_age = testbed.recorder.now().floor().to_string();
+    let age = (testbed.recorder.now().since_start() + BEFORE)
+        .ceil()
+        .to_string();
+    let run_age = testbed.recorder.now().since_start().floor().to_string();
     let journal = save(
         session.script(include_str!("journal.sh"), &[&age]),
         "journal.txt",

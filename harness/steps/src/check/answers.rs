@@ -1,7 +1,7 @@
 //! Whether the requests of clients get answers. They are the same clients that limits use.
 
 use quorate_model::history::{History, Request};
-use quorate_model::{App, Doubt, Except, Judgement, Obstacle, Probe, Target, Topology};
+use quorate_model::{App, Doubt, Except, Judgement, Moment, Obstacle, Probe, Target, Topology};
 use quorate_syntax::Problems;
 use quorate_syntax::table::Field;
 
@@ -102,7 +102,7 @@ impl Definition for Answers {
         &self,
         topology: &Topology,
         history: &History,
-        since: f64,
+        since: Moment,
     ) -> Result<Judgement, Doubt> {
         let nodes = targeted(self.from.as_ref(), topology, history);
         let running = self.clients.iter().filter(|client| {
@@ -125,7 +125,7 @@ impl Definition for Answers {
 }
 
 impl Answers {
-    fn judge_one(&self, app: &App, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    fn judge_one(&self, app: &App, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         let what = format!("attempt to use {app}");
         let (last, sent) = evidence::requests(&what, history.app(app), history, since)
             .map_err(|doubt| explain(app, doubt, history, since))?;
@@ -158,7 +158,7 @@ pub(super) fn unreachable<'a>(
 }
 
 /// Why a client has sent no requests, if it has said so.
-fn explain(app: &App, doubt: Doubt, history: &History, since: f64) -> Doubt {
+fn explain(app: &App, doubt: Doubt, history: &History, since: Moment) -> Doubt {
     let unsent = history.unsent.get(&app.to_string());
     let latest = unsent.and_then(|all| all.last());
     match latest.filter(|it| it.at >= doubt.since.unwrap_or(since)) {

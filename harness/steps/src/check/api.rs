@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
-    App, Destination, Doubt, Judgement, Obstacle, Probe, Role, Service, Target, Topology,
+    App, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Service, Target, Topology,
 };
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::{Problems, Scope};
@@ -135,7 +135,7 @@ impl Definition for ApiIs {
         &self,
         topology: &Topology,
         history: &History,
-        since: f64,
+        since: Moment,
     ) -> Result<Judgement, Doubt> {
         match self {
             Self::Reachable if topology.has_local_balancers() => {
@@ -173,7 +173,7 @@ impl Definition for ApiIs {
         }
     }
 
-    fn details(&self, topology: &Topology, history: &History, since: f64) -> Option<String> {
+    fn details(&self, topology: &Topology, history: &History, since: Moment) -> Option<String> {
         (matches!(self, Self::Reachable | Self::Unreachable) && !topology.has_local_balancers())
             .then(|| requests(history, since))
             .flatten()
@@ -181,13 +181,13 @@ impl Definition for ApiIs {
 }
 
 /// Judges the requests of a client. Its first argument is the balancer that they go through.
-type Judge = fn(&str, &[Request], &History, f64) -> Result<Judgement, Doubt>;
+type Judge = fn(&str, &[Request], &History, Moment) -> Result<Judgement, Doubt>;
 
 /// Judges the requests through the balancer of each worker that runs.
 fn from_workers(
     topology: &Topology,
     history: &History,
-    since: f64,
+    since: Moment,
     judge: Judge,
 ) -> impl Iterator<Item = Judgement> {
     let workers = topology.balancers().map(|worker| &worker.name);
@@ -204,7 +204,7 @@ fn reachable(
     balancer: &str,
     requests: &[Request],
     history: &History,
-    since: f64,
+    since: Moment,
 ) -> Result<Judgement, Doubt> {
     let (last, _) = evidence::requests(REQUEST, requests, history, since)?;
     Ok(Judgement::unless((!last.ok).then(|| {
@@ -217,7 +217,7 @@ fn unreachable(
     balancer: &str,
     requests: &[Request],
     history: &History,
-    since: f64,
+    since: Moment,
 ) -> Result<Judgement, Doubt> {
     let (_, sent) = evidence::requests(REQUEST, requests, history, since)?;
     Ok(answers::unreachable(
@@ -229,7 +229,7 @@ fn unreachable(
 
 /// Summarizes the requests since `since`: how many failed, at which servers, and which servers
 /// answered the others.
-fn requests(history: &History, since: f64) -> Option<String> {
+fn requests(history: &History, since: Moment) -> Option<String> {
     let all = sent_since(history, since).count();
     if all == 0 {
         return None;
@@ -288,7 +288,7 @@ fn balanced(
     names: &[&str],
     topology: &Topology,
     history: &History,
-    since: f64,
+    since: Moment,
 ) -> Result<Judgement, Doubt> {
     let (_, mut sent) = evidence::requests(REQUEST, &history.requests, history, since)?;
     let answers = by_server(sent_since(history, since), true);
@@ -333,7 +333,7 @@ fn is_recognizable(name: &str, history: &History) -> bool {
 }
 
 /// Whether the API server of a master reports that it is ready, or that it is not.
-fn server(name: &str, ready: bool, history: &History, since: f64) -> Result<Judgement, Doubt> {
+fn server(name: &str, ready: bool, history: &History, since: Moment) -> Result<Judgement, Doubt> {
     let what = format!("the API server on {name}");
     let server = evidence::latest(
         &what,
@@ -370,8 +370,11 @@ fn unready(name: &str, history: &History) -> Option<String> {
 }
 
 /// The requests that were sent since then.
-fn sent_since(history: &History, since: f64) -> impl DoubleEndedIterator<Item = &Request> + Clone {
-    between(&history.requests, since, f64::INFINITY)
+fn sent_since(
+    history: &History,
+    since: Moment,
+) -> impl DoubleEndedIterator<Item = &Request> + Clone {
+    between(&history.requests, since, Moment::NEVER)
 }
 
 impl written::Check {

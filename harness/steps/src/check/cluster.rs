@@ -10,7 +10,9 @@ use async_trait::async_trait;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::event::{Pod, Ready};
 use quorate_model::history::{History, between};
-use quorate_model::{Doubt, FaultAction, Judgement, Machine, Obstacle, Role, Service, Topology};
+use quorate_model::{
+    Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
+};
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
@@ -60,7 +62,7 @@ impl Definition for ClusterWorking {
         &self,
         topology: &Topology,
         history: &History,
-        since: f64,
+        since: Moment,
     ) -> Result<Judgement, Doubt> {
         let tried = latest_test(WORDS, history, since).unwrap_or_else(Judgement::Unknown);
         // A trial says nothing about a fault that came after it began.
@@ -75,7 +77,7 @@ impl Definition for ClusterWorking {
             ),
             tried => tried,
         };
-        let failed = between(&history.requests, began, f64::INFINITY).rfind(|it| !it.ok);
+        let failed = between(&history.requests, began, Moment::NEVER).rfind(|it| !it.ok);
         let api = Judgement::unless(
             failed.map(|it| format!("a request to the API failed: {}", it.why())),
         );
@@ -140,12 +142,12 @@ fn is_lost(node: &Machine, topology: &Topology, history: &History) -> bool {
     history.lost(node.name.as_str()).is_ongoing() || history.is_separated(node, rest, history.now)
 }
 
-/// When the latest fault was injected, in seconds since the run started.
-fn last_change(history: &History) -> f64 {
+/// When the latest fault was injected.
+fn last_change(history: &History) -> Moment {
     history
         .injected()
         .map(|it| it.confirmed)
-        .fold(0.0, f64::max)
+        .fold(Moment::START, Moment::max)
 }
 
 /// The survivors are Ready and have reported since the last fault, and the cluster has noticed each
@@ -269,7 +271,7 @@ mod tests {
     fn tried(story: Story, began: f64, judgement: Judgement) -> Story {
         let test = Test {
             check: WORDS.to_owned(),
-            began,
+            began: Moment::from_secs(began),
             judgement,
             found: json!({}),
         };

@@ -2,7 +2,7 @@
 
 use quorate_model::event::{Window, names};
 use quorate_model::history::{ContainerExit, History};
-use quorate_model::{Doubt, Obstacle, Topology};
+use quorate_model::{Doubt, Moment, Obstacle, Topology};
 
 use super::except::Exception;
 use super::invariant::Violation;
@@ -18,7 +18,7 @@ pub(super) fn are_reported(
     except: &[Exception],
     topology: &Topology,
     history: &History,
-    ended: f64,
+    ended: Moment,
 ) -> Result<(), Doubt> {
     evidence::watched(names::CONTAINERS, history, ended)?;
     for node in topology.nodes().map(|it| it.name.as_str()) {
@@ -80,7 +80,7 @@ fn has_ended_with_machine(container: &ContainerExit, history: &History) -> bool 
 
 /// Kubernetes rounds the end of a container down, but cannot report it before it has happened.
 /// So it ended just before the earlier of these two times.
-fn latest_end(container: &ContainerExit) -> f64 {
+fn latest_end(container: &ContainerExit) -> Moment {
     container
         .reported
         .clamp(container.ended, container.ended + ROUNDING)
@@ -138,14 +138,14 @@ mod tests {
             ended: wall(ran.end),
         });
         let events = [(21, fault), (60, exit)].map(|(at, what)| Event {
-            at: at as f64,
+            at: Moment::from_secs(at as f64),
             wall: wall(at),
             what,
         });
         let window = Window {
-            from: 10.5,
-            steps_ended: 60.0,
-            to: 60.0,
+            from: Moment::from_secs(10.5),
+            steps_ended: Moment::from_secs(60.0),
+            to: Moment::from_secs(60.0),
         };
         !crashes(except, &topology(), &History::of(&events), window).is_empty()
     }

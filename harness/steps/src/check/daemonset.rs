@@ -4,7 +4,7 @@
 use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Placement, Service, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Placement, Service, Topology};
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
@@ -70,7 +70,7 @@ impl Definition for DaemonSet {
         }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+    fn judge(&self, topology: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let Self { name, pods } = self;
         if !history.daemon_sets.contains(name) {
             return Ok(Judgement::False(format!("there is no DaemonSet `{name}`")));

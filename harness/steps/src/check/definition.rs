@@ -11,7 +11,7 @@ use quorate_machines::machine::Fleet;
 use quorate_machines::process::Command;
 use quorate_model::history::History;
 use quorate_model::{
-    App, Doubt, Judgement, MachineName, Obstacle, Role, Service, Target, Topology,
+    App, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Service, Target, Topology,
 };
 use quorate_observe::client::Application;
 use quorate_observe::probe::Observers;
@@ -26,12 +26,12 @@ pub trait Definition: Any + Debug + Send + Sync {
     /// What it says and needs.
     fn spec(&self) -> CheckSpec<'_>;
 
-    /// Judges the check by what the observers have seen. Only what was seen since `since`, in
-    /// seconds of the run, counts as current. Without this, the latest test decides. It is
-    /// called only when the `watches` in its spec are current, and `on` selects a machine.
+    /// Judges the check by what the observers have seen. Only what was seen since `since` counts as
+    /// current. Without this, the latest test decides. It is called only when the `watches` in its
+    /// spec are current, and `on` selects a machine.
     ///
     /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Topology, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         latest_test(&self.spec().words, history, since)
     }
 
@@ -46,7 +46,7 @@ pub trait Definition: Any + Debug + Send + Sync {
 
     /// Details for the message of a failed check. They change all the time, so they are not a part
     /// of the [`Judgement`].
-    fn details(&self, _: &Topology, _: &History, _: f64) -> Option<String> {
+    fn details(&self, _: &Topology, _: &History, _: Moment) -> Option<String> {
         None
     }
 }
@@ -135,7 +135,11 @@ pub struct TestContext<'a> {
 }
 
 /// The result of the latest test of a check, if the test began after `since`.
-pub(super) fn latest_test(check: &str, history: &History, since: f64) -> Result<Judgement, Doubt> {
+pub(super) fn latest_test(
+    check: &str,
+    history: &History,
+    since: Moment,
+) -> Result<Judgement, Doubt> {
     let test = history.tests.get(check).filter(|test| test.began >= since);
     evidence::latest(
         &format!("`{check}`"),

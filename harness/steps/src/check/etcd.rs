@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_model::event::{Etcd, Silence};
 use quorate_model::history::History;
 use quorate_model::text::member::named;
-use quorate_model::{Doubt, Judgement, Obstacle, Service, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Obstacle, Service, Topology};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words, number, number_schema};
 use serde_json::json;
@@ -108,7 +108,7 @@ impl Definition for EtcdIs {
         &self,
         topology: &Topology,
         history: &History,
-        since: f64,
+        since: Moment,
     ) -> Result<Judgement, Doubt> {
         let names = topology.members().map(|machine| machine.name.as_str());
         let all: Vec<_> = names
@@ -135,7 +135,7 @@ enum MemberState<'a> {
     Unknown(Doubt),
 }
 
-fn member<'a>(name: &str, history: &'a History, since: f64) -> MemberState<'a> {
+fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a> {
     let what = format!("the etcd member on {name}");
     let status = match evidence::latest(
         &what,
@@ -166,7 +166,7 @@ fn healthy(
     members: usize,
     all: &[(&str, MemberState<'_>)],
     history: &History,
-    since: f64,
+    since: Moment,
 ) -> Result<Judgement, Doubt> {
     let mut serving = Vec::new();
     let mut leaders = BTreeSet::new();
@@ -241,7 +241,7 @@ fn undecided(missing: usize, others: &[Judgement]) -> Option<Doubt> {
 }
 
 /// Whether these members have the same data.
-fn agreed(names: &[&str], history: &History, since: f64) -> Result<Judgement, Doubt> {
+fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Judgement, Doubt> {
     let hash = evidence::latest(
         "the data of the etcd members",
         history.hash.as_ref(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, Seen, between};
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Doubt, Obstacle};
+use quorate_model::{App, Doubt, Moment, Obstacle};
 
 /// For how long `hold` and `always` go on without evidence. After a fault, a kubelet may take 21 s
 /// to confirm its pods.
@@ -18,7 +18,7 @@ pub(super) const ANSWER: f64 = 10.0;
 pub(super) const SURVEY: f64 = 25.0;
 
 /// Whether more than these seconds have passed since then. A slow host gets more time.
-pub(super) fn is_older(at: f64, seconds: f64, history: &History) -> bool {
+pub(super) fn is_older(at: Moment, seconds: f64, history: &History) -> bool {
     history.now - at > seconds * f64::from(slowness())
 }
 
@@ -29,7 +29,7 @@ pub(super) fn latest<'a, T>(
     seen: Option<&'a Seen<T>>,
     lifetime: f64,
     history: &History,
-    since: f64,
+    since: Moment,
 ) -> Result<&'a Seen<T>, Doubt> {
     match seen.filter(|seen| seen.at >= since) {
         None => Err(Doubt::new(
@@ -53,7 +53,7 @@ pub(super) fn requests<'a>(
     what: &str,
     all: &'a [Request],
     history: &History,
-    since: f64,
+    since: Moment,
 ) -> Result<
     (
         &'a Request,
@@ -62,7 +62,7 @@ pub(super) fn requests<'a>(
     Doubt,
 > {
     let last = last_request(what, all, ANSWER, history, since)?;
-    Ok((last, between(all, since, f64::INFINITY)))
+    Ok((last, between(all, since, Moment::NEVER)))
 }
 
 /// The last of these requests, for a client whose answers count for `lifetime` seconds.
@@ -71,9 +71,9 @@ pub(super) fn last_request<'a>(
     all: &'a [Request],
     lifetime: f64,
     history: &History,
-    since: f64,
+    since: Moment,
 ) -> Result<&'a Request, Doubt> {
-    match between(all, since, f64::INFINITY).next_back() {
+    match between(all, since, Moment::NEVER).next_back() {
         None => Err(Doubt::new(
             Obstacle::TooEarly,
             format!("no {what} has finished since the step began"),
@@ -91,7 +91,7 @@ pub(super) fn last_request<'a>(
 
 /// Fails unless the watch of `of` has listed all objects since `since`, and still follows their
 /// changes.
-pub(super) fn watched(of: &str, history: &History, since: f64) -> Result<(), Doubt> {
+pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), Doubt> {
     let listing = history.listed.get(of).cloned().unwrap_or_default();
     let why = listing
         .error
@@ -136,7 +136,7 @@ pub(super) fn watched(of: &str, history: &History, since: f64) -> Result<(), Dou
 
 /// Whether a client has had no answer from the API since then. A watch that hangs has no error of
 /// its own.
-fn api_has_failed(history: &History, since: f64) -> bool {
+fn api_has_failed(history: &History, since: Moment) -> bool {
     let clients = [
         &history.requests[..],
         &history.writes,

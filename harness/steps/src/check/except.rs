@@ -6,7 +6,7 @@ use std::{fmt, slice};
 use quorate_model::history::{History, Periods};
 use quorate_model::named::named;
 use quorate_model::text::format_duration;
-use quorate_model::{MachineName, Target, Topology};
+use quorate_model::{MachineName, Moment, Target, Topology};
 use quorate_syntax::table::{Field, Table, Words, at_most, list};
 use quorate_syntax::{Node, Problems, Scope, duration, name, target};
 use serde_json::{Value as Json, json};
@@ -168,7 +168,7 @@ impl Exception {
     pub(super) fn periods(
         &self,
         machine: Option<&str>,
-        first_success: Option<f64>,
+        first_success: Option<Moment>,
         topology: &Topology,
         history: &History,
     ) -> Periods {
@@ -182,7 +182,7 @@ impl Exception {
             Some(During::LocalFault) => history.faulty(machine, topology),
             Some(During::AnyFault) => history.injected().map(|it| it.period()).collect(),
             Some(During::StartUp) => {
-                (f64::NEG_INFINITY..first_success.unwrap_or(f64::INFINITY)).into()
+                (Moment::LONG_AGO..first_success.unwrap_or(Moment::NEVER)).into()
             }
         };
         let plus = self.plus.as_secs_f64();

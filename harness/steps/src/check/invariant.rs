@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_model::event::names;
 use quorate_model::history::{History, Request, SHORTEST_OUTAGE};
 use quorate_model::text::format_duration;
-use quorate_model::{App, Destination, Probe, Role, Target};
+use quorate_model::{App, Destination, Moment, Probe, Role, Target};
 use quorate_observe::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
@@ -89,9 +89,9 @@ pub enum Invariant {
 pub struct Violation {
     /// What is wrong.
     pub message: String,
-    /// When this began, in seconds of the run, if that is known: the time of the first bad
+    /// When this began, if that is known: the time of the first bad
     /// request, or the start of the gap.
-    pub began: Option<f64>,
+    pub began: Option<Moment>,
 }
 
 impl From<String> for Violation {

@@ -6,7 +6,7 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::LEASES;
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Machine, Obstacle, Role, Service, Topology};
+use quorate_model::{Doubt, Judgement, Machine, Moment, Obstacle, Role, Service, Topology};
 
 use super::evidence::is_older;
 use crate::fault::FaultActionExt;
@@ -30,12 +30,12 @@ fn period(topology: &Topology) -> f64 {
     renewal(topology).max(PERIOD)
 }
 
-/// A kubelet has not confirmed what the API says. Times are in seconds since the run started.
+/// A kubelet has not confirmed what the API says.
 pub(super) struct Unconfirmed {
     /// The time of its last report that counts.
-    pub(super) since: f64,
+    pub(super) since: Moment,
     /// When it last showed that it works.
-    alive: f64,
+    alive: Moment,
     pub(super) obstacle: Obstacle,
 }
 
@@ -88,7 +88,7 @@ pub(super) fn confirms_pod(
 /// Whether a kubelet has been unable to learn of a change that was made at this time of the run.
 pub(super) fn has_missed(
     machine: &str,
-    change: f64,
+    change: Moment,
     topology: &Topology,
     history: &History,
 ) -> bool {
@@ -109,7 +109,7 @@ pub(super) fn has_missed(
         || topology.nodes().any(|it| {
             it.name.as_str() == machine && lacks_balancers(it, change, topology, history)
         });
-    let last = node.renewals.last().map_or(0.0, |(at, _)| *at);
+    let last = node.renewals.last().map_or(Moment::START, |(at, _)| *at);
     let was_silent = change - last > SILENT * period(topology) * f64::from(slowness());
     (was_not_ready || was_disabled || was_cut_off || was_silent) && last < change
 }
@@ -117,7 +117,7 @@ pub(super) fn has_missed(
 /// Whether a node was cut off from all machines that are only balancers, at this time of the run.
 pub(super) fn lacks_balancers(
     node: &Machine,
-    at: f64,
+    at: Moment,
     topology: &Topology,
     history: &History,
 ) -> bool {
@@ -127,12 +127,12 @@ pub(super) fn lacks_balancers(
 /// Fails unless a kubelet has reported since this time of the run.
 pub(super) fn has_reported_since(
     machine: &str,
-    since: f64,
+    since: Moment,
     topology: &Topology,
     history: &History,
 ) -> Result<(), Unconfirmed> {
     let last = history.nodes.get(machine).and_then(|it| it.renewals.last());
-    let alive = last.map_or(0.0, |(at, _)| at.max(0.0));
+    let alive = last.map_or(Moment::START, |(at, _)| at.max(Moment::START));
     if alive >= since {
         return Ok(());
     }
@@ -173,7 +173,11 @@ fn has_renewed(
         .nodes
         .get(machine)
         .map_or(&[][..], |node| &node.renewals);
-    let last = |renewals: &[(f64, Timestamp)]| renewals.last().map_or(0.0, |(at, _)| at.max(0.0));
+    let last = |renewals: &[(Moment, Timestamp)]| {
+        renewals
+            .last()
+            .map_or(Moment::START, |(at, _)| at.max(Moment::START))
+    };
     let alive = last(renewals);
     let unconfirmed = |since| Unconfirmed {
         since,
@@ -196,7 +200,7 @@ fn has_renewed(
 }
 
 /// Whether something keeps a kubelet from reporting, or its next report is not due yet.
-fn obstacle(machine: &str, alive: f64, topology: &Topology, history: &History) -> Obstacle {
+fn obstacle(machine: &str, alive: Moment, topology: &Topology, history: &History) -> Obstacle {
     let mut disabled = path(machine, topology)
         .flat_map(|it| history.active_faults(it))
         .flat_map(|it| it.verb.spec().disables);
@@ -216,7 +220,7 @@ fn obstacle(machine: &str, alive: f64, topology: &Topology, history: &History) -
 }
 
 /// Since when a kubelet cannot see its containers. It then repeats what it knew before.
-fn blind_since(machine: &str, history: &History) -> Option<f64> {
+fn blind_since(machine: &str, history: &History) -> Option<Moment> {
     let mut active = history.active_faults(machine);
     let stopped = active.find(|fault| fault.verb.spec().disables == [Service::Containerd]);
     let not_ready = || {

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
 use quorate_model::history::{History, LastFault};
 use quorate_model::text::quoted;
-use quorate_model::{Doubt, Judgement, Obstacle, Service, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Obstacle, Service, Topology};
 use quorate_observe::probe::watch::without_uuid;
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, Words};
@@ -110,7 +110,7 @@ impl Definition for HolderChanged {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let Self { lease } = self;
         let fault = last_fault(lease, history)?;
         let verb = fault.verb.as_str();
@@ -155,7 +155,7 @@ impl Definition for LeaseMoved {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let name = self.component.as_str();
         let fault = last_fault(name, history)?;
         let verb = fault.verb.as_str();

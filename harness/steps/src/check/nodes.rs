@@ -4,7 +4,7 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
 use quorate_model::history::History;
 use quorate_model::named::named;
-use quorate_model::{Doubt, Judgement, Service, Target, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Service, Target, Topology};
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::target;
 use serde_json::json;
@@ -102,7 +102,7 @@ impl Definition for NodesAre {
         }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+    fn judge(&self, topology: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let names = targeted(self.node.as_ref(), topology, history);
         Ok(Judgement::all(
             names
@@ -126,7 +126,7 @@ pub(super) fn has_state(
         return Judgement::False(format!("{name} is not a node of the cluster"));
     };
     if node.ready != Ready::True {
-        let since = node.turns.last().map_or(0.0, |(since, _)| *since);
+        let since = node.turns.last().map_or(Moment::START, |(since, _)| *since);
         let reason = || {
             format!(
                 "{name} has been NotReady since {} ({})",

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings};
-use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, Topology};
+use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Moment, Obstacle, Topology};
 use quorate_observe::probe;
 use quorate_observe::probe::object::{Kind, ObjectSelector};
 use quorate_syntax::table::{Field, number, number_schema, text_schema};
@@ -135,7 +135,7 @@ impl Definition for ObjectHas {
         &self,
         topology: &Topology,
         history: &History,
-        since: f64,
+        since: Moment,
     ) -> Result<Judgement, Doubt> {
         let words = self.spec().words;
         let tested = latest_test(&words, history, since)?;
@@ -452,7 +452,7 @@ pub(super) mod tests {
             let mut readings = ObjectReadings::default();
             for list in lists {
                 readings.add(
-                    10.0,
+                    Moment::from_secs(10.0),
                     list.iter().map(|it| self.reading(it, "Pod")).collect(),
                 );
             }
@@ -469,8 +469,9 @@ pub(super) mod tests {
         ] {
             let mut history = History::default();
             let node = history.nodes.entry("a".to_owned()).or_default();
-            node.turns.push((5.0, ready));
-            node.renewals.push((renewed, Timestamp::UNIX_EPOCH));
+            node.turns.push((Moment::from_secs(5.0), ready));
+            node.renewals
+                .push((Moment::from_secs(renewed), Timestamp::UNIX_EPOCH));
             let lists = vec![vec![pod("a", "Running", 1)], vec![pod("b", "Running", 1)]];
             let problem =
                 counts.then(|| "there are 2: pods/b, pods/a (deleted, but still on a)".to_owned());

@@ -4,7 +4,7 @@
 use quorate_model::event::Pod;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Replicated, Target, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Replicated, Target, Topology};
 use quorate_syntax::table::{Field, number, number_schema};
 use quorate_syntax::{Problems, name, target};
 use serde_json::json;
@@ -98,7 +98,7 @@ impl Definition for Replicas {
 
     /// Terminating pods do not count: a machine that is off cannot confirm that they are gone. Nor
     /// do pods that have ended.
-    fn judge(&self, topology: &Topology, history: &History, _: f64) -> Result<Judgement, Doubt> {
+    fn judge(&self, topology: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let Self {
             kind,
             name,

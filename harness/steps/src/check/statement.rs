@@ -6,7 +6,7 @@ use std::ops::Not;
 use std::sync::Arc;
 
 use quorate_model::history::History;
-use quorate_model::{Judgement, Obstacle, Topology};
+use quorate_model::{Judgement, Moment, Obstacle, Topology};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
 use super::evidence;
@@ -106,8 +106,8 @@ impl fmt::Display for Check {
     }
 }
 
-/// Judges a check. Only what was seen since `since`, in seconds of the run, counts as current.
-pub fn judge(check: &Check, topology: &Topology, history: &History, since: f64) -> Judgement {
+/// Judges a check. Only what was seen since `since` counts as current.
+pub fn judge(check: &Check, topology: &Topology, history: &History, since: Moment) -> Judgement {
     let spec = check.spec();
     if let Err(doubt) = spec
         .watches
@@ -136,7 +136,7 @@ pub fn details(
     check: &Check,
     topology: &Topology,
     history: &History,
-    since: f64,
+    since: Moment,
 ) -> Option<String> {
     check.definition.details(topology, history, since)
 }

@@ -8,8 +8,8 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
 use quorate_model::{
-    ChoiceRule, Direction, FaultAction, Judgement, MachineName, Obstacle, Peers, Replicated,
-    Service, State, Target,
+    ChoiceRule, Direction, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers,
+    Replicated, Service, State, Target,
 };
 
 use super::invariant::Traffic;
@@ -145,9 +145,22 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
         None,
         "it is not known yet whether master1 is Ready"
     );
-    assert_eq!(judge(&!all_ready(), &topology(), &blocked.0, 20.5), {
-        judge(&all_ready(), &topology(), &blocked.0, 20.5)
-    });
+    assert_eq!(
+        judge(
+            &!all_ready(),
+            &topology(),
+            &blocked.0,
+            Moment::from_secs(20.5)
+        ),
+        {
+            judge(
+                &all_ready(),
+                &topology(),
+                &blocked.0,
+                Moment::from_secs(20.5),
+            )
+        }
+    );
     assert_eq!(
         violation(&blocked.clone().lease(25.0, "master1", 24.0)),
         None
@@ -379,20 +392,37 @@ fn if_one_api_server_hangs_the_details_name_it_and_the_servers_that_answered() {
     let story = story
         .served(105.81, 4.0, "master3", false)
         .served(106.05, 4.0, "master3", false);
-    let told = details(&Check::new(ApiIs::Reachable), &topology(), &story.0, 105.8).unwrap();
+    let told = details(
+        &Check::new(ApiIs::Reachable),
+        &topology(),
+        &story.0,
+        Moment::from_secs(105.8),
+    )
+    .unwrap();
     assert_eq!(
         told,
         "2 of 5 requests since 105.8 s failed (2 at master3); master1, master2 answered the others; the API server on \
         master3 has not been ready since 107.9 s: no answer within 2s"
     );
     let silent = Story::default().sample(10.0, 10.1, false);
-    let told = details(&Check::new(ApiIs::Reachable), &topology(), &silent.0, 10.0).unwrap();
+    let told = details(
+        &Check::new(ApiIs::Reachable),
+        &topology(),
+        &silent.0,
+        Moment::from_secs(10.0),
+    )
+    .unwrap();
     assert_eq!(
         told,
         "1 of 1 requests since 10.0 s failed (1 reached no server)"
     );
     assert_eq!(
-        details(&Check::new(ApiIs::Reachable), &topology(), &silent.0, 10.2),
+        details(
+            &Check::new(ApiIs::Reachable),
+            &topology(),
+            &silent.0,
+            Moment::from_secs(10.2)
+        ),
         None
     );
 }
@@ -459,7 +489,14 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
 fn the_negation_of_an_unknown_check_is_unknown() {
     let contrary = |check: Check| !check;
     let story = Story::healthy();
-    let judged = |check, since| judge(&contrary(check), &topology(), &story.0, since);
+    let judged = |check, since| {
+        judge(
+            &contrary(check),
+            &topology(),
+            &story.0,
+            Moment::from_secs(since),
+        )
+    };
     assert!(
         matches!(judged(all_ready(), 10.0), Judgement::False(reason) if reason.contains("all nodes Ready"))
     );
@@ -576,7 +613,14 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
         &LoadOptions::default(),
     )
     .unwrap();
-    let judged = |story: Story| judge(&Check::new(VirtualAddressHeld), &topology, &story.0, 12.0);
+    let judged = |story: Story| {
+        judge(
+            &Check::new(VirtualAddressHeld),
+            &topology,
+            &story.0,
+            Moment::from_secs(12.0),
+        )
+    };
     let said = |story: Story, machine: &str, held| {
         story.add(
             12.0,
@@ -853,13 +897,13 @@ fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
         story = if story.0.listed.is_empty() {
             story
         } else {
-            story.listed(event.at)
+            story.listed(event.at.since_start())
         };
         story.0.apply(&event);
-        let holds = judge(&PODS(), &topology, &story.0, 0.0) == Judgement::True;
+        let holds = judge(&PODS(), &topology, &story.0, Moment::START) == Judgement::True;
         // At first, they do not count.
         if holds == (turns.len() % 2 == 0) {
-            turns.push(event.at.round());
+            turns.push(event.at.since_start().round());
         }
     }
     // master3 is off until 102 s. master1 is paused until 142 s, and its kubelet reports the pod at

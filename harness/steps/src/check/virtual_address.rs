@@ -1,7 +1,7 @@
 //! Whether exactly one machine has the virtual address of the API.
 
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Topology};
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
@@ -48,7 +48,7 @@ impl Definition for VirtualAddressHeld {
         &self,
         topology: &Topology,
         history: &History,
-        since: f64,
+        since: Moment,
     ) -> Result<Judgement, Doubt> {
         let mut holders = Vec::new();
         let mut doubts = Vec::new();

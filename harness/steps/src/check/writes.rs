@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
-use quorate_model::{App, Doubt, Judgement, Obstacle, Service, Target, Topology};
+use quorate_model::{App, Doubt, Judgement, Moment, Obstacle, Service, Target, Topology};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
 use serde_json::Value as Json;
@@ -101,7 +101,7 @@ impl Definition for WritesAre {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: f64) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Topology, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         let judge: Judge = match self {
             Self::Acknowledged => acknowledged,
             Self::Stopped => stopped,
@@ -163,7 +163,7 @@ impl Definition for WritesTo {
         &self,
         topology: &Topology,
         history: &History,
-        since: f64,
+        since: Moment,
     ) -> Result<Judgement, Doubt> {
         let judge: Judge = match self.state {
             WritesAre::Acknowledged => acknowledged,
@@ -232,17 +232,17 @@ fn present(audit: &WritesAudit) -> Judgement {
 
 /// Judges the writes of one client since the step began: from what to call one of them, all that it
 /// has sent, the last of them, and the time at which the step began.
-type Judge = fn(&str, &[Request], &Request, f64) -> Judgement;
+type Judge = fn(&str, &[Request], &Request, Moment) -> Judgement;
 
 /// Whether the latest write was acknowledged.
-fn acknowledged(what: &str, _: &[Request], last: &Request, _: f64) -> Judgement {
+fn acknowledged(what: &str, _: &[Request], last: &Request, _: Moment) -> Judgement {
     let failure = || format!("the last {what} was not acknowledged: {}", last.why());
     Judgement::unless((!last.ok).then(failure))
 }
 
 /// Whether the latest writes since the step began have all failed, for long enough.
-fn stopped(what: &str, all: &[Request], last: &Request, since: f64) -> Judgement {
-    let mut writes = between(all, since, f64::INFINITY);
+fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Judgement {
+    let mut writes = between(all, since, Moment::NEVER);
     if let Some(write) = writes.clone().rfind(|write| write.ok) {
         let first_failure = writes.find(|it| it.sent > write.sent);
         if first_failure.is_some_and(|it| last.done - it.sent >= STOPPED) {

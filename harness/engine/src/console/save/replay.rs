@@ -1,6 +1,4 @@
 //! The steps of a saved scenario. Between the typed ones, it waits for what was seen to happen.
-//!
-//! Times are in seconds since the run started.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -8,7 +6,7 @@ use std::time::Duration;
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Periods, Request, between};
 use quorate_model::text::{format_duration, time};
-use quorate_model::{ChoiceRule, FaultAction, MachineName, Service, Topology};
+use quorate_model::{ChoiceRule, FaultAction, MachineName, Moment, Service, Topology};
 use quorate_syntax::flow;
 
 use super::Item;
@@ -33,7 +31,7 @@ pub(super) struct Replay<'a> {
 
 /// Something that was seen to happen after a change.
 struct Sight {
-    at: f64,
+    at: Moment,
     /// The check that waits for it.
     check: String,
     /// What it was, for the comment.
@@ -44,7 +42,7 @@ struct Sight {
 /// A change, and the time until the next one.
 struct Aftermath<'a> {
     change: &'a Entry,
-    until: f64,
+    until: Moment,
     /// Whether the cluster was healthy at its end, or the session is over.
     has_recovered: bool,
     topology: &'a Topology,
@@ -95,7 +93,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn cover(&mut self, period: Range<f64>) {
+    fn cover(&mut self, period: Range<Moment>) {
         self.periods = self.periods.iter().chain([period]).collect();
     }
 
@@ -131,7 +129,7 @@ impl<'a> Replay<'a> {
                     "let the clients feel it",
                 ));
                 self.cover(reached..reached + rest);
-                reached += rest;
+                reached = reached + rest;
             }
         }
     }
@@ -164,14 +162,14 @@ impl<'a> Replay<'a> {
 }
 
 /// Whether a typed `expect` was false at first, and has the time to begin earlier.
-fn has_waited(entry: &Entry, from: f64) -> bool {
+fn has_waited(entry: &Entry, from: Moment) -> bool {
     matches!(entry.step.action, Action::Expect { within, .. } if within.as_secs_f64() > entry.ended - from)
         && entry.result.is_ok()
         && entry.ended - entry.began > QUIET
 }
 
 impl Sight {
-    fn new(at: f64, check: impl Into<String>, what: &'static str) -> Self {
+    fn new(at: Moment, check: impl Into<String>, what: &'static str) -> Self {
         Self {
             at,
             check: check.into(),
@@ -236,7 +234,7 @@ impl Aftermath<'_> {
         sights
     }
 
-    fn contains(&self, at: f64) -> bool {
+    fn contains(&self, at: Moment) -> bool {
         (self.change.began..=self.until).contains(&at)
     }
 
@@ -247,7 +245,7 @@ impl Aftermath<'_> {
     }
 
     /// When a node got the status that it had at the end, if that was meanwhile.
-    fn turn(&self, node: &MachineName, is_ready: bool) -> Option<f64> {
+    fn turn(&self, node: &MachineName, is_ready: bool) -> Option<Moment> {
         let (at, ready) = self
             .history
             .nodes
@@ -278,10 +276,10 @@ impl Aftermath<'_> {
             .fault()
             .map(|it| &it.verb)
             .filter(|it| FaultAction::lasts(it))?;
-        let times: Option<Vec<f64>> = machines.iter().map(|it| self.turn(it, false)).collect();
+        let times: Option<Vec<Moment>> = machines.iter().map(|it| self.turn(it, false)).collect();
         let check = format!("node: {}, is: not-ready", written(machines));
         Some(Sight::new(
-            times?.into_iter().reduce(f64::max)?,
+            times?.into_iter().reduce(Moment::max)?,
             check,
             "seen",
         ))
@@ -340,7 +338,7 @@ impl Aftermath<'_> {
                 .clients(name)
                 .filter_map(|it| self.outage(self.history.app(it))),
         );
-        let ended = outages.iter().map(|it| it.end).reduce(f64::max)?;
+        let ended = outages.iter().map(|it| it.end).reduce(Moment::max)?;
         let check = format!("writes: {{ of: {name}, is: acknowledged }}");
         outages
             .iter()
@@ -356,7 +354,7 @@ impl Aftermath<'_> {
             .topology
             .nodes()
             .filter_map(|it| self.turn(&it.name, true))
-            .reduce(f64::max);
+            .reduce(Moment::max);
         let at = ready.unwrap_or(self.change.ended);
         let sights = [
             Sight::new(at, "nodes: ready", ready.map_or("", |_| "seen")),
@@ -372,7 +370,7 @@ impl Aftermath<'_> {
 
     /// Until when a run must go on to show all that the clients have felt. Errors that never ended
     /// do not count, because they only show how long the person has waited.
-    fn settled(&self) -> f64 {
+    fn settled(&self) -> Moment {
         let History { requests, apps, .. } = self.history;
         // The client with a reused connection is often stuck for reasons of chance.
         let reused = quorate_model::App::api_over_reused_connection().to_string();
@@ -391,6 +389,6 @@ impl Aftermath<'_> {
         last_errors
             .map(|it| it.done + QUIET)
             .filter(|it| *it < self.until)
-            .fold(self.change.ended + shortest, f64::max)
+            .fold(self.change.ended + shortest, Moment::max)
     }
 }

@@ -1,7 +1,7 @@
 //! Timelines of runs that fail after 100 s, and the cause that the report names.
 
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
-use quorate_model::{FaultAction, Service, State};
+use quorate_model::{FaultAction, Moment, Service, State};
 
 use crate::report::Summary;
 use crate::report::summary::Failure;
@@ -95,7 +95,7 @@ fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
     let failure = failed_with(&[(50.0, KILL_ETCD, "master2")], crash("etcd"), MEMBER);
     assert_eq!(cause(&failure), Some("master2: etcd panics"));
     assert_eq!(
-        (failure.machine.as_deref(), failure.logs_from),
+        (failure.machine.as_deref(), failure.logs_from.since_start()),
         (Some("master2"), 82.0)
     );
     assert!(failure.crashes.is_empty());
@@ -245,7 +245,7 @@ fn a_fault_is_not_the_cause_of_an_outage_that_began_before_it_or_long_after_it()
             EventKind::Violation {
                 invariant,
                 message: API.to_owned(),
-                since: Some(79.9),
+                since: Some(Moment::from_secs(79.9)),
             },
         );
         log.add(

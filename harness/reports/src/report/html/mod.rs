@@ -17,10 +17,10 @@ use jiff::Timestamp;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
-use quorate_model::Adaptation;
 use quorate_model::event::{EventKind, rounded};
 use quorate_model::history::{History, Log, between};
 use quorate_model::text::time;
+use quorate_model::{Adaptation, Moment};
 use serde::Serialize;
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -63,7 +63,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         .flat_map(|api| timeline::outages(api, "outage", ""))
         .collect();
     // The axis, until the script draws it.
-    let ticks: Vec<f64> = (0..10)
+    let ticks: Vec<Moment> = (0..10)
         .map(|tick| zero + (end - zero) * f64::from(tick) / 10.0)
         .collect();
     let variables = context! {
@@ -78,9 +78,9 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         restarts => aligned(restarts(&summary)).join("\n"),
         adaptations => Adaptation::lines(&summary.adaptations).join("\n"),
         comparisons => comparisons(&summary),
-        end,
-        ticks,
-        zero,
+        end => value(&end),
+        ticks => value(&ticks),
+        zero => value(&zero),
         clients => value(&timeline::clients(&summary, &history, &axis)),
         overview => value(&timeline::overview(&summary, &faults)),
         faults => value(&faults),
@@ -107,21 +107,21 @@ fn comparisons(summary: &Summary) -> Vec<String> {
     summary.comparisons.iter().map(text).collect()
 }
 
-/// The seconds of the run that the timeline shows: those of its steps, or all if it has taken none.
-fn axis(summary: &Summary) -> Range<f64> {
+/// The time of the run that the timeline shows: that of its steps, or all if it has taken none.
+fn axis(summary: &Summary) -> Range<Moment> {
     let steps = summary
         .steps
         .iter()
         .filter_map(|it| Some(it.start?..it.start? + it.seconds?));
     let Range { start, end } = match steps.reduce(|all, step| all.start..all.end.max(step.end)) {
         Some(steps) => steps.start..steps.end.max(summary.measured_time().1),
-        None => 0.0..summary.run.seconds,
+        None => Moment::START..summary.run.last_event(),
     };
     start..end.max(start + 0.001)
 }
 
 /// The requests to the API, as JSON for the script.
-fn script_data(history: &History, started: Timestamp, axis: &Range<f64>) -> Value {
+fn script_data(history: &History, started: Timestamp, axis: &Range<Moment>) -> Value {
     let mut requests = Vec::new();
     for request in between(&history.requests, axis.start, axis.end) {
         let error = request.error.as_deref().unwrap_or_default();
@@ -131,7 +131,7 @@ fn script_data(history: &History, started: Timestamp, axis: &Range<f64>) -> Valu
             error,
         ));
     }
-    let start = started.as_millisecond() as f64 + 1e3 * axis.start;
+    let start = started.as_millisecond() as f64 + 1e3 * axis.start.since_start();
     let data = json!({ "start": start, "end": axis.end - axis.start, "requests": requests });
     // Without `<`, it cannot end the script element.
     Value::from_safe_string(data.to_string().replace('<', "\\u003c"))
@@ -154,10 +154,11 @@ pub(crate) fn environment() -> Result<Environment<'static>, minijinja::Error> {
 /// The template of a run, with filters for its times.
 fn template(
     started: Timestamp,
-    axis: Range<f64>,
+    axis: Range<Moment>,
 ) -> Result<Environment<'static>, minijinja::Error> {
     let mut environment = environment()?;
-    let Range { start: zero, end } = axis;
+    // In a template, a moment is a plain number.
+    let [zero, end] = [axis.start, axis.end].map(Moment::since_start);
     environment.add_filter("on_axis", move |at: f64| rounded(at - zero));
     environment.add_filter("percent", move |seconds: f64| {
         format!("{:.4}", 100.0 * seconds / (end - zero))

@@ -7,7 +7,7 @@ use quorate_diagnosis::Wait;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
 use quorate_model::history::{History, Outage, Periods, Request, between, idle, longest_break};
 use quorate_model::text::time;
-use quorate_model::{FaultAction, State};
+use quorate_model::{FaultAction, Moment, State};
 use quorate_steps::fault;
 use serde::Serialize;
 
@@ -25,11 +25,11 @@ const MAX_BARS: usize = 250;
 /// How many stops of applications are shown.
 const MAX_STOPS: usize = 8;
 
-/// A period on the timeline. Times are in seconds since the run started.
+/// A period on the timeline.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Bar {
-    pub(super) from: f64,
-    pub(super) to: f64,
+    pub(super) from: Moment,
+    pub(super) to: Moment,
     /// CSS classes.
     pub(super) class: String,
     /// The text on the bar.
@@ -97,7 +97,7 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
 }
 
 /// The rows at the top: what each client has seen.
-pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<f64>) -> Vec<Row> {
+pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>) -> Vec<Row> {
     let own = [
         ("reads of the API", &history.requests),
         ("writes to the API", &history.writes),
@@ -134,7 +134,7 @@ fn waits(summary: &Summary) -> Vec<Row> {
     for (name, mut from, waits) in api.chain(stops) {
         for Wait { seconds, reason } in waits {
             let title = format!("{name}: {} {reason}", time(*seconds));
-            let to = from + seconds;
+            let to = from + *seconds;
             bars.entry(name).or_default().push(Bar {
                 from,
                 to,
@@ -151,7 +151,7 @@ fn waits(summary: &Summary) -> Vec<Row> {
 }
 
 /// The row of a client has no gaps, so that "fine" never looks like "not measured".
-fn client(name: &str, requests: &[Request], history: &History, axis: &Range<f64>) -> Row {
+fn client(name: &str, requests: &[Request], history: &History, axis: &Range<Moment>) -> Row {
     let off = history.client_off(name);
     let unmeasured = idle(requests, axis.start, axis.end)
         .into_iter()
@@ -196,7 +196,7 @@ fn client(name: &str, requests: &[Request], history: &History, axis: &Range<f64>
 }
 
 /// The parts of these bars that are on the axis.
-pub(super) fn clipped(bars: Vec<Bar>, axis: &Range<f64>) -> Vec<Bar> {
+pub(super) fn clipped(bars: Vec<Bar>, axis: &Range<Moment>) -> Vec<Bar> {
     let visible = bars
         .into_iter()
         .filter(|it| it.to >= axis.start && it.from <= axis.end);
@@ -246,7 +246,7 @@ fn application(application: &Application) -> Vec<Row> {
 }
 
 /// All faults, each from its injection to its end.
-pub(super) fn faults(history: &History, end: f64) -> Vec<Bar> {
+pub(super) fn faults(history: &History, end: Moment) -> Vec<Bar> {
     let faults = history.faults.iter().map(|fault| {
         let name = fault::describe(&fault.verb, &fault.machine);
         let class = if fault.over.is_some() {
@@ -287,7 +287,7 @@ pub(super) fn lanes(
     events: &[Event],
     history: &History,
     summary: &Summary,
-    axis: &Range<f64>,
+    axis: &Range<Moment>,
 ) -> Vec<Lane> {
     let end = axis.end;
     let has_steps = summary.steps.iter().any(|it| it.start.is_some());
@@ -357,7 +357,7 @@ fn changes_state(what: &EventKind) -> bool {
 }
 
 /// The work on a machine, or on none in particular. Steps have their own row.
-fn work(spans: &[Span], machine: Option<&String>, end: f64) -> Vec<Row> {
+fn work(spans: &[Span], machine: Option<&String>, end: Moment) -> Vec<Row> {
     let spans = spans
         .iter()
         .filter(|span| span.machine.as_ref() == machine && span.step.is_none());
@@ -378,7 +378,7 @@ fn work(spans: &[Span], machine: Option<&String>, end: f64) -> Vec<Row> {
 
 impl Lane {
     /// Adds the state of the machine in this time.
-    fn add(&mut self, from: f64, to: f64, history: &History) {
+    fn add(&mut self, from: Moment, to: Moment, history: &History) {
         for (class, name, bar) in states(history, &self.name) {
             let row = self
                 .rows
@@ -582,8 +582,8 @@ fn pod_bar(pod: &Pod, machine: &str) -> Bar {
 
 fn bar(class: &str, label: &str, title: String) -> Bar {
     Bar {
-        from: 0.0,
-        to: 0.0,
+        from: Moment::START,
+        to: Moment::START,
         class: class.to_owned(),
         label: label.to_owned(),
         title,
@@ -631,12 +631,22 @@ mod tests {
     fn bars(events: &[Event], machine: &str) -> Vec<(String, f64, f64, String)> {
         let summary = Summary::of(events);
         let history = History::of(events);
-        let lanes = lanes(events, &history, &summary, &(0.0..summary.run.seconds));
+        let lanes = lanes(
+            events,
+            &history,
+            &summary,
+            &(Moment::START..summary.run.last_event()),
+        );
         let lane = lanes.into_iter().find(|lane| lane.name == machine).unwrap();
         let bars = |row: Row| {
-            row.bars
-                .into_iter()
-                .map(move |it| (row.name.clone(), it.from, it.to, it.label))
+            row.bars.into_iter().map(move |it| {
+                (
+                    row.name.clone(),
+                    it.from.since_start(),
+                    it.to.since_start(),
+                    it.label,
+                )
+            })
         };
         lane.rows.into_iter().flat_map(bars).collect()
     }
@@ -799,8 +809,8 @@ mod tests {
     #[test]
     fn short_bars_of_a_crowded_row_are_merged_without_gaps() {
         let bars = (0..10_000).map(|n| Bar {
-            from: f64::from(n) / 100.0,
-            to: f64::from(n + 1) / 100.0,
+            from: Moment::from_secs(f64::from(n) / 100.0),
+            to: Moment::from_secs(f64::from(n + 1) / 100.0),
             ..bar("", "", String::new())
         });
         let mut row = Row {
@@ -813,7 +823,7 @@ mod tests {
         assert!(row.bars.windows(2).all(|pair| pair[0].to == pair[1].from));
         assert_eq!(
             (row.bars[0].from, row.bars.last().unwrap().to),
-            (0.0, 100.0)
+            (Moment::START, Moment::from_secs(100.0))
         );
     }
 
@@ -824,8 +834,8 @@ mod tests {
             "work",
             "work",
             bars.map(|(from, to)| Bar {
-                from,
-                to,
+                from: Moment::from_secs(from),
+                to: Moment::from_secs(to),
                 ..bar("", "", String::new())
             }),
         );
@@ -844,7 +854,11 @@ mod tests {
             log.sample(f64::from(tick) / 4.0, !(20..28).contains(&tick), 0.0);
         }
         let history = History::of(&log.finish());
-        let rows = clients(&Summary::default(), &history, &(2.0..30.0));
+        let rows = clients(
+            &Summary::default(),
+            &history,
+            &(Moment::from_secs(2.0)..Moment::from_secs(30.0)),
+        );
         let labels = |row: usize| Vec::from_iter(rows[row].bars.iter().map(|it| it.label.as_str()));
         assert_eq!(labels(0), ["fine", "down", "fine", "not measured", "fine"]);
         assert_eq!(labels(1), ["not measured"]);

@@ -4,8 +4,8 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use quorate_model::FaultAction;
 use quorate_model::event::Ready;
+use quorate_model::{FaultAction, Moment};
 
 use super::*;
 use crate::report::testing;
@@ -66,7 +66,14 @@ fn evidence(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
 fn text(found: &[Line]) -> String {
     found
         .iter()
-        .map(|line| format!("{:.3} {}: {}\n", line.at, line.source, line.text))
+        .map(|line| {
+            format!(
+                "{:.3} {}: {}\n",
+                line.at.since_start(),
+                line.source,
+                line.text
+            )
+        })
         .collect()
 }
 
@@ -130,15 +137,28 @@ fn a_moment_is_a_step_or_a_time() {
 #[test]
 fn errors_name_the_machine_or_the_file() {
     let (temp, log) = evidence(&[("pod-logs.tar.gz", b"no gzip".to_vec())]);
-    let error = |machine| read(&log, temp.path(), machine, &(0.0..=1.0)).unwrap_err();
+    let error = |machine| {
+        read(
+            &log,
+            temp.path(),
+            machine,
+            &(Moment::START..=Moment::from_secs(1.0)),
+        )
+        .unwrap_err()
+    };
     assert_eq!(
         error("master9"),
         "there are no logs of `master9`\n  fix: choose a machine with logs: master2"
     );
     assert!(
-        read(&log, &temp.path().join("x"), "m", &(0.0..=1.0))
-            .unwrap_err()
-            .starts_with("this run has no logs")
+        read(
+            &log,
+            &temp.path().join("x"),
+            "m",
+            &(Moment::START..=Moment::from_secs(1.0))
+        )
+        .unwrap_err()
+        .starts_with("this run has no logs")
     );
     assert!(
         error("master2").contains("machines/master2/pod-logs.tar.gz: "),

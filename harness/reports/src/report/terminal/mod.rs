@@ -13,6 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use progress::Progress;
+use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind};
 use quorate_model::output;
 use quorate_model::record::Recorder;
@@ -90,7 +91,7 @@ impl Terminal {
                             return self;
                         }
                     }
-                    _ = ticks.tick() => self.tick(clock.elapsed().as_secs_f64()),
+                    _ = ticks.tick() => self.tick(Moment::from_secs(clock.elapsed().as_secs_f64())),
                 }
             }
         })
@@ -111,8 +112,8 @@ impl Terminal {
         });
     }
 
-    /// Shows what is running. `now` is in seconds since the start of the run.
-    fn tick(&mut self, now: f64) {
+    /// Shows what is running.
+    fn tick(&mut self, now: Moment) {
         self.guarded(|terminal| {
             terminal
                 .progress

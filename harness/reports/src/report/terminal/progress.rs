@@ -5,8 +5,9 @@ use std::io::{Result, Write};
 use std::time::Duration;
 
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
-use quorate_model::clock::StepClock;
+use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
+use quorate_model::history::StepClock;
 use quorate_model::text::time;
 
 use crate::report::describe::Describer;
@@ -37,11 +38,11 @@ struct Running {
     step: Option<usize>,
     /// Whether it is a part of a step that is already shown.
     nested: bool,
-    start: f64,
+    start: Moment,
     /// What it does or waits for.
     message: String,
     /// When it was last announced, and with which message.
-    announced: (f64, Option<String>),
+    announced: (Moment, Option<String>),
 }
 
 impl Progress {
@@ -127,7 +128,7 @@ impl Progress {
     }
 
     /// Shows what is running.
-    pub(super) fn tick(&mut self, now: f64, out: &mut dyn Write) -> Result<()> {
+    pub(super) fn tick(&mut self, now: Moment, out: &mut dyn Write) -> Result<()> {
         if let Some(status) = &self.status {
             let others = self.running.len().saturating_sub(1);
             let others = if others == 0 {
@@ -150,7 +151,7 @@ impl Progress {
         let mut due = Vec::new();
         for span in self.running.values_mut() {
             let (at, message) = &span.announced;
-            if now - at >= PATIENCE && message.as_ref() != Some(&span.message) {
+            if now - *at >= PATIENCE && message.as_ref() != Some(&span.message) {
                 span.announced = (now, Some(span.message.clone()));
                 let separator = if span.message.is_empty() { "" } else { ": " };
                 due.push(format!("… {}{separator}{}", span.name, span.message));
@@ -213,7 +214,7 @@ impl Progress {
         })
     }
 
-    fn line(&self, at: f64, text: &str, out: &mut dyn Write) -> Result<()> {
+    fn line(&self, at: Moment, text: &str, out: &mut dyn Write) -> Result<()> {
         let text = text.replace('\n', &format!("\n{:>11}", ""));
         let at = self.clock.seconds(at);
         let mut write = || writeln!(out, "[{at:>7.1}s] {text}").and_then(|()| out.flush());

@@ -1,6 +1,7 @@
 //! What to do about a schedule that has failed: repeat it until its frequency is known, and shrink
 //! it until every fault is needed.
 
+use quorate_model::Moment;
 use quorate_model::event::Verdict;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -39,7 +40,7 @@ impl Tried {
         let promise = violated.map_or("the cluster recovers", |it| &it.invariant);
         let failed_at = violated
             .and_then(|it| it.violation.as_ref())
-            .map_or(f64::INFINITY, |it| it.at);
+            .map_or(Moment::NEVER, |it| it.at);
         let faults = summary
             .faults
             .iter()

@@ -273,7 +273,7 @@ fn a_fault_that_came_after_the_failure_is_dropped_at_once() {
     let mut summary = Summary::of(&testing::recorded("violated"));
     summary.faults.truncate(1);
     let mut second = summary.faults[0].clone();
-    for (begun, faults) in [(second.begun, 2), (summary.run.seconds, 1)] {
+    for (begun, faults) in [(second.begun, 2), (summary.run.last_event(), 1)] {
         second.begun = begun;
         summary.faults.splice(1.., [second.clone()]);
         let tried = [Tried::of(&pair, &summary)];

@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures::future::join;
 use jiff::Timestamp;
 use quorate_diagnosis::logs::new_errors;
-use quorate_model::MachineName;
 use quorate_model::snapshot::{Call, MachineSnapshot, UnitSnapshot};
+use quorate_model::{MachineName, Moment};
 use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
 
@@ -56,7 +56,7 @@ pub(super) async fn all(testbed: &Testbed, name: &MachineName) -> Option<Machine
             .find(|it| it.over.is_none())
             .or(history.injected().last());
         (
-            fault.map_or(0.0, |it| it.begun),
+            fault.map_or(Moment::START, |it| it.begun),
             history
                 .injected()
                 .any(|it| history.lost(&it.machine).is_ongoing()),

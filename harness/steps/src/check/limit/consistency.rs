@@ -6,7 +6,7 @@ use quorate_model::event::names::STALENESS;
 use quorate_model::event::{StaleRead, Unit, Window};
 use quorate_model::history::{Request, Seen, SplitBrain, between};
 use quorate_model::text::{format_duration, time};
-use quorate_model::{Doubt, Obstacle};
+use quorate_model::{Doubt, Moment, Obstacle};
 
 use super::number::{Number, measurement};
 use super::{Client, Limit};
@@ -17,7 +17,7 @@ impl Limit<'_> {
     fn stale_reads(
         &self,
         reader: &Client<'_>,
-        since: f64,
+        since: Moment,
     ) -> impl Iterator<Item = &Seen<StaleRead>> {
         let name = reader.traffic.to_string();
         let recent = self
@@ -34,7 +34,12 @@ impl Limit<'_> {
         })
     }
 
-    pub(super) fn staleness(&self, reader: &Client<'_>, bound: Duration, checked: f64) -> Number {
+    pub(super) fn staleness(
+        &self,
+        reader: &Client<'_>,
+        bound: Duration,
+        checked: Moment,
+    ) -> Number {
         let worst = self
             .stale_reads(reader, checked)
             .max_by(|one, other| one.seconds().total_cmp(&other.seconds()));
@@ -89,7 +94,7 @@ impl Limit<'_> {
         let writes = writers.filter_map(|it| {
             between(self.history.app(it), self.window.from, self.window.to).find(|it| it.ok)
         });
-        let written = writes.map(|it| it.done).fold(f64::INFINITY, f64::min);
+        let written = writes.map(|it| it.done).fold(Moment::NEVER, Moment::min);
         let mut reads = readers.iter().flat_map(Client::counted).peekable();
         if reads.peek().is_none() {
             return Err(Doubt::new(

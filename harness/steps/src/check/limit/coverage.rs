@@ -6,7 +6,7 @@ use std::ops::Range;
 use quorate_model::event::Window;
 use quorate_model::history::{Outage, Periods, SHORTEST_OUTAGE, between, idle, longest_break};
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Obstacle};
+use quorate_model::{Doubt, Judgement, Moment, Obstacle};
 
 use super::{Client, ENOUGH_REQUESTS, Limit};
 use crate::check::containers;
@@ -29,7 +29,9 @@ impl Limit<'_> {
             match client.requests.last() {
                 Some(last) => Judgement::False(format!("{problem}: {}", last.why())),
                 None => {
-                    let why = self.why_silent(client, &(0.0..self.window.to)).reason;
+                    let why = self
+                        .why_silent(client, &(Moment::START..self.window.to))
+                        .reason;
                     Judgement::unknown(Obstacle::TooEarly, format!("{problem}: {why}"))
                 }
             }
@@ -182,7 +184,7 @@ impl Limit<'_> {
     }
 
     /// The seconds of the longest outage that a silence could be a part of.
-    fn could_hide(&self, client: &Client<'_>, silence: &Range<f64>) -> f64 {
+    fn could_hide(&self, client: &Client<'_>, silence: &Range<Moment>) -> f64 {
         let mut outage = client.success_before(silence.start)..client.success_after(silence.start);
         if self.is_about_watch() {
             let gaps = self.history.watch_gaps(self.window.from, self.window.to);
@@ -208,7 +210,7 @@ impl Limit<'_> {
 
     /// The times in which a client should have had a request under way, but had none. Time that
     /// is left out makes a silence shorter, but does not end it.
-    fn silences(&self, client: &Client<'_>) -> Vec<Range<f64>> {
+    fn silences(&self, client: &Client<'_>) -> Vec<Range<Moment>> {
         let mut silences = Vec::new();
         for time in idle(client.requests, self.window.from, self.window.to) {
             let has_cause = self.cause_of_silence(client, &time).is_some();
@@ -224,7 +226,7 @@ impl Limit<'_> {
         silences
     }
 
-    fn cause_of_silence(&self, client: &Client<'_>, time: &Range<f64>) -> Option<Doubt> {
+    fn cause_of_silence(&self, client: &Client<'_>, time: &Range<Moment>) -> Option<Doubt> {
         let unsent = self.history.unsent.get(&client.traffic.to_string());
         match unsent
             .into_iter()
@@ -239,7 +241,7 @@ impl Limit<'_> {
         }
     }
 
-    fn why_silent(&self, client: &Client<'_>, time: &Range<f64>) -> Doubt {
+    fn why_silent(&self, client: &Client<'_>, time: &Range<Moment>) -> Doubt {
         self.cause_of_silence(client, time).unwrap_or_else(|| {
             let from = client
                 .traffic

@@ -8,9 +8,9 @@ mod number;
 
 use std::ops::Range;
 
-use quorate_model::Topology;
 use quorate_model::event::{LeftOut, Window, rounded};
 use quorate_model::history::{History, Periods, Request, between};
+use quorate_model::{Moment, Topology};
 
 use super::invariant::{Always, Invariant, Traffic};
 
@@ -66,7 +66,7 @@ impl<'a> Limit<'a> {
     fn exceptions(
         &self,
         machine: Option<&str>,
-        first_success: Option<f64>,
+        first_success: Option<Moment>,
     ) -> Vec<(String, Periods)> {
         let all = self.always.except.iter();
         all.map(|it| {
@@ -132,19 +132,19 @@ impl Client<'_> {
     }
 
     /// The seconds of a period that count.
-    fn seconds(&self, period: Range<f64>) -> f64 {
+    fn seconds(&self, period: Range<Moment>) -> f64 {
         rounded(period.end - period.start - self.left_out.seconds_within(period))
     }
 
     /// When its last success up to this time came, or else when the window begins.
-    fn success_before(&self, at: f64) -> f64 {
+    fn success_before(&self, at: Moment) -> Moment {
         let earlier = &self.requests[..self.requests.partition_point(|it| it.done <= at)];
         let success = earlier.iter().rfind(|it| it.ok);
         success.map_or(self.window.from, |it| it.done.max(self.window.from))
     }
 
     /// When its first success after this time came, or else when the window ends.
-    fn success_after(&self, at: f64) -> f64 {
+    fn success_after(&self, at: Moment) -> Moment {
         let later = &self.requests[self.requests.partition_point(|it| it.done <= at)..];
         let success = later.iter().find(|it| it.ok);
         success.map_or(self.window.to, |it| it.done.min(self.window.to))

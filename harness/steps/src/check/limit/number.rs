@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_model::App;
 use quorate_model::event::{Measurement, Unit, WritesAudit};
 use quorate_model::history::{Outage, between, percentile};
 use quorate_model::text::format_duration;
+use quorate_model::{App, Moment};
 use quorate_syntax::share::Share;
 
 use super::{Client, ENOUGH_REQUESTS, Limit};
@@ -53,7 +53,7 @@ impl Limit<'_> {
 
     /// A violation that later events cannot take back, if there was none at the time `checked`.
     /// This runs all the time, so it must not get slower with the age of the run.
-    pub fn violation_since(&self, checked: f64) -> Option<Violation> {
+    pub fn violation_since(&self, checked: Moment) -> Option<Violation> {
         match self.always.invariant {
             Invariant::OutageBelow(..)
             | Invariant::StalenessBelow(..)
@@ -65,7 +65,7 @@ impl Limit<'_> {
     }
 
     /// Its number, without the outages that were over at the time `checked`.
-    fn measure_since(&self, checked: f64) -> Option<Number> {
+    fn measure_since(&self, checked: Moment) -> Option<Number> {
         const WATCH: &str = "the watch through the balancer";
         let stream = &self.history.stream;
         match &self.always.invariant {
@@ -124,7 +124,7 @@ impl Limit<'_> {
         (audit.at >= self.window.to && audit.acknowledged >= written.max(1)).then_some(audit)
     }
 
-    fn outage(&self, client: &Client<'_>, bound: Duration, checked: f64) -> Number {
+    fn outage(&self, client: &Client<'_>, bound: Duration, checked: Moment) -> Number {
         let on = &client.traffic;
         let (name, what) = match on {
             Traffic::Api => (
@@ -168,7 +168,7 @@ impl Limit<'_> {
         })
     }
 
-    fn gap(&self, writer: &Client<'_>, bound: Duration, checked: f64) -> Number {
+    fn gap(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Number {
         // Look back far enough for a gap of the limit's length, which may be reported late.
         let left_out = writer.left_out.seconds_within(self.window.from..checked);
         let recent = (bound + TOLERANCE).as_secs_f64() + left_out;
@@ -217,7 +217,7 @@ impl Limit<'_> {
                     message: format!(
                         "{amount} of the {what} failed (limit {bound}): {failed} of {all}; {details}"
                     ),
-                    began: failures.map(|it| it.sent).reduce(f64::min),
+                    began: failures.map(|it| it.sent).reduce(Moment::min),
                 }
             },
         ))
@@ -264,7 +264,7 @@ fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
             began: successes
                 .filter(|it| it.latency_ms / 1e3 >= limit)
                 .map(|it| it.sent)
-                .reduce(f64::min),
+                .reduce(Moment::min),
         },
     ))
 }
@@ -277,7 +277,7 @@ fn lost(audit: &WritesAudit) -> Number {
         &format!("of {} {what}", audit.acknowledged),
         |_| Violation {
             message: writes::wrong(audit).unwrap_or_default(),
-            began: audit.losses.iter().map(|it| it.start).reduce(f64::min),
+            began: audit.losses.iter().map(|it| it.start).reduce(Moment::min),
         },
     )
 }

@@ -2,14 +2,14 @@
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::Etcd;
-use quorate_model::{Doubt, Role, Topology};
+use quorate_model::{Doubt, Moment, Role, Topology};
 
 use super::*;
 
 impl Story {
     /// Why nobody could look, unless the check has an answer.
     fn obstacle(&self, check: &Check, since: f64) -> Option<Obstacle> {
-        match judge(check, &topology(), &self.0, since) {
+        match judge(check, &topology(), &self.0, Moment::from_secs(since)) {
             Judgement::Unknown(doubt) => Some(doubt.obstacle),
             _ => None,
         }
@@ -86,8 +86,14 @@ fn a_kubelet_depends_on_other_masters_only_if_they_share_a_virtual_address() {
         .machines
         .retain(|_, machine| machine.role == Role::Master);
     let story = Story::healthy().fault(10.5, 11.0, FaultAction::Kill, "master2");
-    let judged =
-        |topology: &Topology| judge(&is("master1", NodeState::Ready), topology, &story.0, 10.0);
+    let judged = |topology: &Topology| {
+        judge(
+            &is("master1", NodeState::Ready),
+            topology,
+            &story.0,
+            Moment::from_secs(10.0),
+        )
+    };
     assert!(matches!(judged(&sharing), Judgement::Unknown(_)));
     assert_eq!(judged(&alone), Judgement::True);
 }
@@ -179,7 +185,7 @@ fn a_dead_node_explains_nothing_about_the_pods_on_other_nodes() {
             &check,
             &topology(),
             &story.node(60.0, "master3", Ready::Unknown).0,
-            10.0
+            Moment::from_secs(10.0)
         ),
         None
     );
@@ -194,11 +200,11 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
     let story = Story::default().readyz(10.0, "master1", None).until(20.5);
     let reason = "the API server on master1 has not been checked since 10.0 s".to_owned();
     assert_eq!(
-        judge(&check, &topology(), &story.0, 0.0),
+        judge(&check, &topology(), &story.0, Moment::START),
         Doubt {
             obstacle: Quorate,
             reason,
-            since: Some(10.0)
+            since: Some(Moment::from_secs(10.0))
         }
         .into()
     );
@@ -207,7 +213,12 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
 #[test]
 fn most_checks_have_no_details() {
     assert_eq!(
-        details(&all_ready(), &topology(), &Story::healthy().0, 10.0),
+        details(
+            &all_ready(),
+            &topology(),
+            &Story::healthy().0,
+            Moment::from_secs(10.0)
+        ),
         None
     );
 }
@@ -225,7 +236,14 @@ fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
     let story = Story::default()
         .samples(10..12, true)
         .add(12.0, answer("worker1", true));
-    let judged = |story: Story| judge(&Check::new(ApiIs::Reachable), &local, &story.0, 10.0);
+    let judged = |story: Story| {
+        judge(
+            &Check::new(ApiIs::Reachable),
+            &local,
+            &story.0,
+            Moment::from_secs(10.0),
+        )
+    };
     assert!(matches!(judged(story.clone()), Judgement::Unknown(_)));
     assert_eq!(
         judged(story.clone().add(12.0, answer("worker2", true))),

@@ -3,7 +3,7 @@
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Destination, Doubt, Probe};
+use quorate_model::{App, Destination, Doubt, Moment, Probe};
 use quorate_syntax::share::Share;
 
 use super::story::with_limit;
@@ -22,11 +22,13 @@ fn obstacle(result: Result<(), Doubt>) -> Option<Obstacle> {
 
 impl Invariant {
     fn has_worked(&self, story: &Story) -> bool {
-        with_limit(self, &story.0, 0.0, 0.0, |it| it.has_worked()) == Judgement::True
+        with_limit(self, &story.0, 0.0, Moment::START, |it| it.has_worked()) == Judgement::True
     }
 
     fn has_last_evidence(&self, story: &Story, ended: f64) -> Result<(), Doubt> {
-        with_limit(self, &story.0, 0.0, ended, |it| it.has_last_evidence())
+        with_limit(self, &story.0, 0.0, Moment::from_secs(ended), |it| {
+            it.has_last_evidence()
+        })
     }
 
     pub(super) fn was_observed(&self, story: &Story, from: f64) -> Result<(), Doubt> {
@@ -57,7 +59,7 @@ impl Story {
 
     /// Time passes without an event.
     pub(super) fn until(mut self, now: f64) -> Self {
-        self.0.now = now;
+        self.0.now = Moment::from_secs(now);
         self
     }
 }
@@ -222,8 +224,8 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
     let stalled = paused.clone().add(
         20.0,
         EventKind::Stall {
-            from: 11.0,
-            to: 19.0,
+            from: Moment::from_secs(11.0),
+            to: Moment::from_secs(19.0),
         },
     );
     assert_eq!(

@@ -3,7 +3,7 @@
 use quorate_model::event::{EventKind, Ready, Test};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
 use quorate_model::history::ObjectReading;
-use quorate_model::{Direction, FaultAction, Judgement, Peers, Selector, State};
+use quorate_model::{Direction, FaultAction, Judgement, Moment, Peers, Selector, State};
 use serde_json::json;
 
 use super::story::{MASTERS, PODS, Story, topology, wall};
@@ -56,7 +56,7 @@ fn answer(check: &Check, story: &Story) -> char {
     });
     let test = Test {
         check: check.spec().words,
-        began: NOW,
+        began: Moment::from_secs(NOW),
         judgement: Judgement::True,
         found: json!({ "objects": objects }),
     };
@@ -64,7 +64,7 @@ fn answer(check: &Check, story: &Story) -> char {
         check,
         &topology(),
         &story.clone().add(NOW, EventKind::Test(test)).0,
-        NOW,
+        Moment::from_secs(NOW),
     ) {
         Judgement::True => 'y',
         Judgement::False(_) => 'n',

@@ -4,7 +4,7 @@
 use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::event::{Etcd, Readyz, Silence, StreamState, Test, WritesAudit};
 use quorate_model::history::History;
-use quorate_model::{App, Destination, FaultAction, Probe, Service};
+use quorate_model::{App, Destination, FaultAction, Moment, Probe, Service};
 use quorate_syntax::share::Share;
 use serde_json::json;
 
@@ -125,7 +125,7 @@ impl Story {
 
 /// Whether a limit has enough requests.
 fn is_judged(invariant: &Invariant, history: &History, since: f64) -> bool {
-    super::story::with_limit(invariant, history, since, since, |it| {
+    super::story::with_limit(invariant, history, since, Moment::from_secs(since), |it| {
         it.has_last_evidence().is_ok()
     })
 }
@@ -441,7 +441,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
             began + 3.0,
             EventKind::Test(Test {
                 check,
-                began,
+                began: Moment::from_secs(began),
                 judgement,
                 found,
             }),

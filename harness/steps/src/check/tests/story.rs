@@ -7,7 +7,9 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{Etcd, EtcdHash, Event, EventKind, Pod, Ready, Silence, Window, names};
 use quorate_model::history::History;
-use quorate_model::{Doubt, FaultAction, Judgement, MachineName, Placement, State, Topology};
+use quorate_model::{
+    Doubt, FaultAction, Judgement, MachineName, Moment, Placement, State, Topology,
+};
 
 use crate::check::{Always, Check, DaemonSet, Invariant, Limit, judge};
 use crate::fault::reverts;
@@ -38,11 +40,11 @@ pub(super) fn violation(
 ) -> Option<String> {
     match invariant
         .check()
-        .map(|check| judge(check, topology, history, since))
+        .map(|check| judge(check, topology, history, Moment::from_secs(since)))
     {
         Some(Judgement::False(reason)) => Some(reason),
         _ => with_limit(invariant, history, since, history.now, |it| {
-            it.violation_since(since)
+            it.violation_since(Moment::from_secs(since))
         })
         .map(|violation| violation.message),
     }
@@ -63,7 +65,7 @@ pub(super) fn final_violation(
 /// When a violation began.
 pub(super) fn began(invariant: &Invariant, history: &History, since: f64) -> Option<f64> {
     with_limit(invariant, history, since, history.now, |it| {
-        it.measure()?.violation?.began
+        it.measure()?.violation?.began.map(Moment::since_start)
     })
 }
 
@@ -72,7 +74,7 @@ pub(super) fn with_limit<T>(
     invariant: &Invariant,
     history: &History,
     from: f64,
-    steps_ended: f64,
+    steps_ended: Moment,
     ask: impl FnOnce(Limit<'_>) -> T,
 ) -> T {
     let always = Always {
@@ -86,7 +88,7 @@ pub(super) fn with_limit<T>(
         topology: &topology(),
         history,
         window: Window {
-            from,
+            from: Moment::from_secs(from),
             steps_ended,
             to: history.now,
         },
@@ -117,7 +119,7 @@ impl Story {
 
     pub(in crate::check) fn add(mut self, at: f64, what: EventKind) -> Self {
         self.0.apply(&Event {
-            at,
+            at: Moment::from_secs(at),
             wall: wall(at),
             what,
         });
@@ -417,7 +419,7 @@ impl Story {
     }
 
     pub(in crate::check) fn unknown(&self, check: &Check, since: f64, words: &str) {
-        match judge(check, &topology(), &self.0, since) {
+        match judge(check, &topology(), &self.0, Moment::from_secs(since)) {
             Judgement::Unknown(Doubt { reason, .. }) => {
                 assert!(reason.contains(words), "`{words}` is not in: {reason}");
             }
@@ -426,12 +428,15 @@ impl Story {
     }
 
     pub(in crate::check) fn holds(&self, check: &Check, since: f64) {
-        assert_eq!(judge(check, &topology(), &self.0, since), Judgement::True);
+        assert_eq!(
+            judge(check, &topology(), &self.0, Moment::from_secs(since)),
+            Judgement::True
+        );
     }
 
     /// The check does not hold, and all of these words are in the reason.
     pub(in crate::check) fn misses(&self, check: &Check, since: f64, words: &[&str]) {
-        match judge(check, &topology(), &self.0, since) {
+        match judge(check, &topology(), &self.0, Moment::from_secs(since)) {
             Judgement::True => panic!("it holds, but should not for {words:?}"),
             Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) => {
                 for word in words {
