@@ -579,7 +579,7 @@ impl Limit<'_> {
             .all("unsent")
             .iter()
             .filter(|it| it["client"] == client.name);
-        let troubles = Periods::from_iter(unsent.map(|it| Period::new(at(it), at(it))))
+        let troubles = Periods::from_iter(unsent.map(|it| Period::new(at(it) - 0.5, at(it))))
             .and(&self.log.stalls());
         let mut sent = self.log.requests(&client.name).to_vec();
         if !self.is_lenient {

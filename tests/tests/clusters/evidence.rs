@@ -22,6 +22,10 @@ crate::case::cases! {
     Verdicts, Workers: an_observer_survives_the_drain_of_its_node;
     Verdicts, OneMaster: a_run_step_can_create_a_workload_but_does_not_excuse_a_typo;
     Lifecycle, OwnSmall: the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step;
+    Verdicts, Workers: a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down;
+    Verdicts, Workers: at_most_counts_a_pod_that_was_deleted_before_its_step;
+    Verdicts, Workers: a_fault_does_not_last_if_its_pod_gets_a_new_network;
+    Verdicts, Workers: a_pod_stays_paused_if_only_its_sidecar_restarts;
     Verdicts, Workers: a_paused_client_has_no_outage;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
@@ -168,4 +172,30 @@ fn a_frozen_quorate_is_not_blamed_on_the_cluster(bench: Bench) {
         .assert(Broken)
         .assert_reason(&["the host did not let Quorate run"])
         .assert_clean(&bench);
+}
+
+fn a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "etcd-unseen",
+        Broken,
+        &["cannot reach the etcd member"],
+    );
+}
+
+fn at_most_counts_a_pod_that_was_deleted_before_its_step(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "job-runs-twice",
+        Failed,
+        &["deleted, but still on worker1"],
+    );
+}
+
+fn a_fault_does_not_last_if_its_pod_gets_a_new_network(bench: Bench) {
+    assert_verdict(&bench, "new-sandbox", Broken, &["did not last"]);
+}
+
+fn a_pod_stays_paused_if_only_its_sidecar_restarts(bench: Bench) {
+    assert_verdict(&bench, "sidecar-thaws-pod", Failed, &["is frozen"]);
 }

@@ -47,8 +47,10 @@ pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
     };
     super::secrets::learn(testbed).await;
     let (gaps, (), ()) = join3(join_all(machines), record_warnings(testbed), state).await;
-    let gaps: Vec<String> = gaps.into_iter().flatten().collect();
-    span.end(Verdict::Passed, (!gaps.is_empty()).then(|| gaps.join("; ")));
+    for message in gaps.into_iter().flatten() {
+        testbed.recorder.record(EventKind::Caveat { message });
+    }
+    span.end(Verdict::Passed, None);
 }
 
 async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Error> {

@@ -1,7 +1,5 @@
 //! Whether pods reach the pods on other machines over HTTP.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::event::names::PODS;
@@ -10,7 +8,7 @@ use quorate_model::{
     Destination, Doubt, Judgement, MachineName, NetworkPlugin, Obstacle, Placement, Topology,
 };
 use quorate_observe::Relay;
-use quorate_observe::probe::{NoAnswer, failures};
+use quorate_observe::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Words, number, number_schema};
 use serde_json::json;
@@ -21,8 +19,6 @@ use super::key::Key;
 use super::statement::Check;
 use crate::written;
 
-/// The time limit for an answer.
-const TIMEOUT: Duration = Duration::from_secs(2);
 /// The port that the DaemonSet `sh-cgi` listens on.
 pub const PORT: u16 = 8080;
 /// The DaemonSet of the observers, which also tests the user's network plugin.
@@ -204,7 +200,7 @@ async fn reach_from(
 /// Sends an HTTP request from one pod to another, and returns its error if it fails.
 pub async fn request(from: &Relay, address: &str, port: u16) -> Result<Option<NoAnswer>, Doubt> {
     let to = Destination::Http(format!("http://{address}:{port}/"));
-    Ok(failures(from, to, 1, TIMEOUT).await?.pop())
+    Ok(failures(from, to, 1, ANSWER_TIMEOUT).await?.pop())
 }
 
 impl written::Check {

@@ -231,7 +231,8 @@ impl Limit<'_> {
         match unsent
             .into_iter()
             .flatten()
-            .rfind(|it| (time.start..=time.end).contains(&it.at))
+            // After a stall of the relay, a new request may leave before the stalled ones have ended.
+            .rfind(|it| (time.start..=time.end + SHORTEST_OUTAGE.as_secs_f64()).contains(&it.at))
         {
             Some(doubt) => Some(Doubt::clone(doubt)),
             None => self
