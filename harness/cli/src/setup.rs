@@ -36,7 +36,7 @@ pub(crate) struct Args {
     /// Prepare for this provider: docker, libvirt or virtualbox
     ///
     /// For virtualbox, this installs all but VirtualBox itself, and says where to get that.
-    #[arg(long, value_name = "NAME", default_value = "docker", value_parser = engine)]
+    #[arg(long, value_name = "NAME", default_value = "docker", value_parser = provider)]
     provider: SetupProvider,
     /// Stop the Docker daemon if this command has started it, and install nothing
     #[arg(long, conflicts_with = "provider")]
@@ -54,15 +54,15 @@ enum Extra {
 }
 
 /// Reads `--provider`.
-fn engine(name: &str) -> Result<SetupProvider, &'static str> {
-    let mut engines = [
+fn provider(name: &str) -> Result<SetupProvider, &'static str> {
+    let mut providers = [
         SetupProvider::Docker,
         SetupProvider::Libvirt,
         SetupProvider::VirtualBox,
     ]
     .into_iter();
-    engines
-        .find(|engine| engine.name() == name)
+    providers
+        .find(|provider| provider.name() == name)
         .ok_or("write docker, libvirt or virtualbox")
 }
 
@@ -98,9 +98,9 @@ async fn install(args: Args) -> Exit {
 }
 
 /// Says whether a host that has everything can run a scenario.
-async fn confirm(engine: SetupProvider) -> Exit {
+async fn confirm(provider: SetupProvider) -> Exit {
     let topology = scenario::load_topology(None, &LoadOptions::default())?;
-    let examination = examine(&Host::here(), Some(engine.name()), &topology).await?;
+    let examination = examine(&Host::here(), Some(provider.name()), &topology).await?;
     if examination.takes.is_some() {
         return crate::print_text("this host is ready\n");
     }

@@ -52,13 +52,13 @@ impl SetupProvider {
 /// What has to change on a host, in this order.
 #[derive(Debug)]
 pub struct Plan {
-    engine: SetupProvider,
+    provider: SetupProvider,
     /// One tool of each package that is missing.
     packages: Vec<Tool>,
     downloads_vagrant: bool,
     builds_plugin: bool,
     starts_docker: bool,
-    /// The user who has to join the group of the engine.
+    /// The user who has to join the group of the provider.
     joins: Option<String>,
 }
 
@@ -66,25 +66,27 @@ impl Plan {
     /// Finds out what a host lacks. Fails if Quorate cannot install that here.
     pub async fn new(
         host: &Host,
-        engine: SetupProvider,
+        provider: SetupProvider,
         user: Option<&User>,
     ) -> Result<Self, Problem> {
         let system = System::of(host);
         let mut plan = Self {
-            engine,
+            provider,
             packages: Vec::new(),
             downloads_vagrant: system == System::WithoutVagrant && !host.has_tool(&tools::VAGRANT),
             builds_plugin: false,
             starts_docker: false,
             joins: user
-                .filter(|user| engine != SetupProvider::VirtualBox && !user.is_in(engine.name()))
+                .filter(|user| {
+                    provider != SetupProvider::VirtualBox && !user.is_in(provider.name())
+                })
                 .map(|user| user.name.clone()),
         };
         let common = [tools::MACHINES, tools::TREE, tools::IMAGE, tools::DEBIAN];
         for tools in common.into_iter().chain([&[tools::SKOPEO][..]]) {
             plan.need(host, tools);
         }
-        match engine {
+        match provider {
             SetupProvider::Docker => plan.need_docker(host, user).await?,
             SetupProvider::Libvirt => plan.need_libvirt(host, system).await,
             SetupProvider::VirtualBox => plan.need(host, tools::BOX),
@@ -109,7 +111,7 @@ impl Plan {
             plan.need(host, &[tools::USERMOD]);
         }
         if plan.joins.is_some()
-            || engine == SetupProvider::Docker
+            || provider == SetupProvider::Docker
                 && matches!(Daemon::ask(host).await, Daemon::Forbidden)
         {
             plan.need(
@@ -204,7 +206,7 @@ impl Plan {
             lines.push("start   the Docker daemon (`quorate setup --stop` stops it)".to_owned());
         }
         lines.extend(self.joins.iter().map(|user| {
-            let group = self.engine.name();
+            let group = self.provider.name();
             format!("add     {user} to the group {group}, whose members can become root")
         }));
         lines
@@ -236,7 +238,7 @@ impl Plan {
         }
         if let Some(user) = &self.joins {
             let mut join = as_root("/usr/sbin/usermod")?;
-            join.args(["--append", "--groups", self.engine.name(), "--", user]);
+            join.args(["--append", "--groups", self.provider.name(), "--", user]);
             run(&format!("add {user} to the group"), &mut join)?;
         }
         Ok(())

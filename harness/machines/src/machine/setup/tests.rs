@@ -32,21 +32,21 @@ impl Fake {
         self.write(&format!("bin/{name}"), &format!("#!/bin/sh\n{script}\n"));
     }
 
-    async fn plan(&self, engine: SetupProvider, groups: &[&str]) -> Result<Plan, Problem> {
+    async fn plan(&self, provider: SetupProvider, groups: &[&str]) -> Result<Plan, Problem> {
         let user = User {
             name: "ada".to_owned(),
             groups: groups.iter().map(ToString::to_string).collect(),
             uses_sudo: false,
         };
         let host = Host::at(self.0.path(), self.0.path().join("bin"));
-        Plan::new(&host, engine, Some(&user)).await
+        Plan::new(&host, provider, Some(&user)).await
     }
 }
 
 #[tokio::test]
 async fn a_bare_host_gets_all_that_its_provider_needs() {
     let mut text = String::new();
-    for (release, engine) in [
+    for (release, provider) in [
         (DEBIAN, SetupProvider::Docker),
         (DEBIAN, SetupProvider::Libvirt),
         (DEBIAN, SetupProvider::VirtualBox),
@@ -54,8 +54,12 @@ async fn a_bare_host_gets_all_that_its_provider_needs() {
         (UBUNTU, SetupProvider::Libvirt),
         ("ID=fedora\n", SetupProvider::Docker),
     ] {
-        text += &format!("# {}, {}\n", release.lines().next().unwrap(), engine.name());
-        text += &match Fake::bare(release).plan(engine, &[]).await {
+        text += &format!(
+            "# {}, {}\n",
+            release.lines().next().unwrap(),
+            provider.name()
+        );
+        text += &match Fake::bare(release).plan(provider, &[]).await {
             Ok(plan) => plan.to_string(),
             Err(problem) => problem.to_string(),
         };
