@@ -170,7 +170,7 @@ impl Poller {
                 return Ok(status);
             }
         }
-        // Otherwise each poll of a stopped member would start ssh.
+        // Otherwise each poll of a stopped member would go through the relay.
         if self.is_down
             && let Err(error) = within(timeout, "answer", self.member.route.direct.connect()).await
             && error.cause == NoAnswerCause::Refused

@@ -300,7 +300,8 @@ impl Series {
         }
         for comparison in comparisons {
             if mode == Mode::Quiet {
-                lines.extend(regression::verdict(comparison));
+                let verdict = regression::verdict(comparison).into_iter();
+                lines.extend(verdict.map(|line| format!("{}: {line}", comparison.scenario)));
             } else {
                 lines.push(String::new());
                 lines.extend(regression::lines(comparison));
