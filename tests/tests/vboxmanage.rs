@@ -82,6 +82,13 @@ async fn test() -> Result<(), Failed> {
     let vm = Vm::create();
     test_state_and_cable(provider.as_ref(), &vm).await?;
     test_calls_for_running_machines(provider.as_ref(), &vm).await?;
+    let storage = provider.storage().await;
+    check(
+        storage
+            .as_ref()
+            .is_some_and(|it| it.join(&vm.name).is_dir()),
+        &format!("the machine must be in its storage: {storage:?}"),
+    )?;
     let left = || host::created_by("virtualbox", &vm.site.prefix());
     check(
         left() == [vm.name.as_str()],

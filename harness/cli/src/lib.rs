@@ -112,16 +112,13 @@ fn time(text: &str) -> Result<Duration, &'static str> {
 
 /// Runs the command with the arguments of the process.
 pub fn main() -> ExitCode {
-    let code = run_command();
-    // `eval "$(quorate up)"` has the exit code of the last line that it reads.
+    // `eval "$(quorate up)"` has the exit code of the last line that it reads. This line comes first,
+    // because the process may be killed.
     let is_up = std::env::args_os().nth(1).is_some_and(|it| it == "up");
-    if is_up && code != ExitCode::SUCCESS && !std::io::stdout().is_terminal() {
-        let _ = print_text("false\n");
+    let is_help = std::env::args_os().any(|it| it == "--help" || it == "-h");
+    if is_up && !is_help && !std::io::stdout().is_terminal() {
+        let _ = print_text("! true # makes `eval` fail unless more lines follow\n");
     }
-    code
-}
-
-fn run_command() -> ExitCode {
     if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
         tracing_subscriber::fmt()
             .with_env_filter(filter)

@@ -316,6 +316,10 @@ impl Provider for Liar {
         self.honest.findings(host, topology).await
     }
 
+    async fn storage(&self) -> Option<std::path::PathBuf> {
+        self.honest.storage().await
+    }
+
     fn form(&self, own_box: bool) -> Form {
         self.honest.form(own_box)
     }

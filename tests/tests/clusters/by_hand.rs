@@ -100,7 +100,8 @@ impl Desk {
         );
 
         let other = self.0.quorate(&["up", "stacked-5"]);
-        assert!(other.stdout.ends_with(b"false\n"), "`eval` must fail too");
+        let eval = duct::cmd!("bash").stdin_bytes(other.stdout.clone()).run();
+        assert!(eval.is_err(), "`eval` must fail too");
         assert!(
             String::from_utf8_lossy(&other.stderr).contains("run `quorate down` first"),
             "{other:?}"

@@ -1,6 +1,7 @@
 //! A cluster that Quorate builds touches nothing else. The outside is this host and a container on it.
 
 use std::net::{Ipv4Addr, TcpListener};
+use std::time::Duration;
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::terminal::eventually;
@@ -9,6 +10,7 @@ use quorate_scenarios::{Bench, fixture, host, label};
 crate::case::cases! {
     Ci, Company: only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_machine;
     Ci, Company: a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user;
+    Lifecycle, OneMaster: a_cluster_that_is_up_gives_free_space_back_to_the_host;
 }
 
 const KUBECTL: &str = "sudo kubectl --kubeconfig /etc/kubernetes/admin.conf";
@@ -54,8 +56,10 @@ fn addresses(container: &str) -> String {
 fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_machine(bench: Bench) {
     let host = bench.network().hosts().next().unwrap();
     let _servers = [18070, 18071].map(|port| TcpListener::bind((host, port)).unwrap());
-    let master = format!("{}-master1", label(&bench.standing().unwrap()));
-    let stranger = Stranger::start(&inspect(&master, "{{.Image}}"));
+    let table = label(&bench.standing().unwrap());
+    let master = format!("{table}-master1");
+    let image = inspect(&master, "{{.Image}}");
+    let stranger = Stranger::start(&image);
     let outside = addresses(&stranger.0);
     eventually(|| {
         stranger
@@ -86,28 +90,39 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
         }
     };
     let notes = || {
-        let run = bench.run(&fixture("sandbox/waits.yaml"), &[]);
+        let run = bench.run(&fixture("sandbox/looks-up.yaml"), &[]);
         run.assert(Verdict::Passed).summary().caveats.join("\n")
     };
 
     assert_fenced();
     let listed = notes();
     for expected in [
+        "looked up db.example.test,",
         "from the pod default/sh-cgi-",
         &format!("{outside}:80 (tcp)"),
     ] {
         assert!(listed.contains(expected), "{listed}");
     }
 
-    on_master("sudo nft delete table inet quorate-fence");
+    let flush = "sudo nft flush table inet quorate-fence";
+    on_master(flush);
     assert_fenced();
+
+    // As if the firewall of this host had been reloaded.
+    let as_root = "run --rm --network host --cap-add NET_ADMIN";
+    let delete = format!("{as_root} {image} nft delete table inet {table}");
+    host::output("docker", &Vec::from_iter(delete.split(' ')));
     assert!(notes().contains("removed the fence inside master1"));
+    on_master(flush);
+    assert_fenced();
+    notes();
 }
 
 fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(bench: Bench) {
     let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 18071)).unwrap();
     other.set_nonblocking(true).unwrap();
 
+    let bench = bench.env("HELM_KUBEAPISERVER", "http://127.0.0.1:18071");
     let run = bench.run(&fixture("sandbox/meddles.yaml"), &[]);
     run.assert(Verdict::Passed);
     assert!(other.accept().is_err(), "the other cluster got a request");
@@ -120,4 +135,20 @@ fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(b
     let kubectl = |command| bench.succeed(&["ssh", "master1", KUBECTL, command]);
     assert!(!kubectl("get configmaps").contains("untouched"));
     kubectl("delete configmap/replaced namespace/shop --wait=false");
+}
+
+fn a_cluster_that_is_up_gives_free_space_back_to_the_host(bench: Bench) {
+    let on_master = |command| bench.succeed(&["ssh", "master1", command]);
+    let mebibytes = || -> u32 {
+        let used = on_master("sudo du --block-size 1M /disks/system.img | cut --fields 1");
+        used.trim().parse().unwrap()
+    };
+    on_master("sudo dd if=/dev/zero of=/var/large bs=1M count=400 conv=fsync");
+    let full = mebibytes();
+    on_master("sudo rm /var/large && sync");
+    let has_shrunk = (0..30).any(|_| {
+        std::thread::sleep(Duration::from_secs(5));
+        mebibytes() < full - 300
+    });
+    assert!(has_shrunk, "{full} MiB, and then {}", mebibytes());
 }

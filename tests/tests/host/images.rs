@@ -17,6 +17,7 @@ crate::tests! {
     the_next_run_follows_a_tag_that_has_moved, needs Images;
     an_image_that_cannot_be_had_gets_an_error_with_a_fix, needs Images;
     archives_bring_images_by_their_names_and_changes_are_noticed, needs Images;
+    an_image_can_be_discarded_once_it_has_been_rebuilt, needs Images;
 }
 
 const WEB: &str = "registry.invalid/shop/web:1";
@@ -101,4 +102,18 @@ async fn archives_bring_images_by_their_names_and_changes_are_noticed() {
     convert.dir(folder).run().unwrap();
     let oci = bring(folder, &folder.join("oci.tar")).await;
     assert!(oci.keys().eq(["docker.io/library/shop:dev"]), "{oci:?}");
+}
+
+#[tokio::main]
+async fn an_image_can_be_discarded_once_it_has_been_rebuilt() {
+    let temp = tempfile::tempdir().unwrap();
+    let folder = temp.path();
+    let old = bring(folder, &busybox(folder, "shop:dev", "old")).await;
+    let new = bring(folder, &busybox(folder, "shop:dev", "new")).await;
+    let images = Images::at(folder.into(), None, &Recorder::unwritten());
+    for (digests, stays) in [(old, false), (new, true)] {
+        let digest: String = digests.into_values().collect();
+        images.discard(&digest);
+        assert_eq!(images.file(&digest).is_some(), stays);
+    }
 }

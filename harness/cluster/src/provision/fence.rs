@@ -1,25 +1,45 @@
 //! Fences each machine in from the inside. This fence works with every provider, and knows which pod
 //! has sent a packet. Containers get a second one on the host: see docs/decisions/0050.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use ipnet::Ipv4Net;
 use minijinja::context;
 use minijinja::value::Serde;
 use quorate_machines::template::render;
+use quorate_model::fence::Destination;
 
 use crate::provisioner::{Provisioner, Result};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
+/// The `allowed` destinations and the networks `inside` the cluster, each with whether it is allowed. The
+/// most specific one comes first, because a server of the user's may have an address in the range of Services.
+fn rules(allowed: &[Destination], inside: &[Ipv4Net]) -> Vec<(Destination, bool)> {
+    let inside = inside.iter().map(|&network| Destination {
+        network,
+        port: None,
+    });
+    let allowed = allowed.iter().map(|to| (*to, true));
+    let mut rules = Vec::from_iter(inside.map(|to| (to, false)).chain(allowed));
+    rules.sort_by_key(|(to, _)| Reverse(to.network.prefix_len()));
+    rules
+}
+
 /// Raises the fence on all machines, now and after each boot.
 pub(super) async fn raise(provisioner: &Provisioner) -> Result {
     let topology = &provisioner.topology;
     let kubernetes = &provisioner.recipe.kubernetes;
+    let inside = [
+        topology.network,
+        kubernetes.pod_subnet,
+        kubernetes.kubeadm.service_subnet(),
+    ];
     let values = context! {
         host => topology.host_address().to_string(),
-        allowed => Serde(topology.allowed_egress()),
-        inside => Serde([topology.network, kubernetes.pod_subnet, kubernetes.kubeadm.service_subnet()]),
+        rules => Serde(rules(topology.allowed_egress(), &inside)),
     };
     let rules = render(include_str!("fence.nft"), values)?;
     let files = [rules.as_str(), include_str!("fence.service")];
@@ -31,4 +51,17 @@ pub(super) async fn raise(provisioner: &Provisioner) -> Result {
         })
         .await
         .map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_in_the_range_of_services_can_be_allowed_without_opening_that_range() {
+        let allowed = ["0.0.0.0/0:443", "10.100.0.5"].map(|it| Destination::parse(it).unwrap());
+        let rules = rules(&allowed, &["10.96.0.0/12".parse().unwrap()]);
+        let order = Vec::from_iter(rules.iter().map(|(to, _)| to.to_string()));
+        assert_eq!(order, ["10.100.0.5", "10.96.0.0/12", "0.0.0.0/0:443"]);
+    }
 }

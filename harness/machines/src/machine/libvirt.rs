@@ -85,6 +85,15 @@ impl Hypervisor for Libvirt {
         observed(status, format!("domain is {status}, id {id}"), None)
     }
 
+    fn storage(&self) -> Command {
+        virsh(["pool-dumpxml", POOL])
+    }
+
+    fn read_storage<'a>(&self, printed: &'a str) -> Option<&'a str> {
+        let mut lines = printed.lines().map(str::trim);
+        lines.find_map(|it| it.strip_prefix("<path>")?.strip_suffix("</path>"))
+    }
+
     fn objects(&self) -> Vec<Objects> {
         vec![
             Objects {
@@ -145,6 +154,8 @@ mod tests {
             Libvirt.read_interface(printed).as_deref(),
             Some("52:54:00:aa:bb:02")
         );
+        let pool = "<pool type='dir'>\n  <target>\n    <path>/var/lib/libvirt/images</path>\n";
+        assert_eq!(Libvirt.read_storage(pool), Some("/var/lib/libvirt/images"));
         let running = "Id:             7\nName:           quorate-1-master1\nState:          running\nCPU(s):         1\n";
         let state = |printed| {
             let MachineState { state, proof, .. } = Libvirt.read_state(printed);

@@ -322,6 +322,14 @@ impl Fleet {
         self.wait_for_network(cancel).await
     }
 
+    /// Raises the fence on this host again. A reload of the host's firewall may have removed it.
+    pub async fn restore_fence(&self) -> Result<(), MachineError> {
+        if self.in_containers() {
+            docker::fence::load(&self.as_built()?.site).await?;
+        }
+        Ok(())
+    }
+
     /// Connects to all machines, which must be running, and records their state.
     pub async fn connect(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
         let connections = self.topology.machines.keys().map(|name| async move {

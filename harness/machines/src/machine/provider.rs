@@ -95,11 +95,8 @@ pub trait Provider: Power {
         Ok(())
     }
 
-    /// The folder of this host with the disks of its machines, if they get I/O errors when it is
-    /// full. Hypervisors pause their machines instead.
-    async fn storage(&self) -> Option<PathBuf> {
-        None
-    }
+    /// The folder of this host with the disks of its machines, unless it cannot be found.
+    async fn storage(&self) -> Option<PathBuf>;
 
     /// Lists what exists with this prefix.
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError>;

@@ -84,6 +84,14 @@ impl Hypervisor for VirtualBox {
         observed(status, format!("VM is {status} since {changed}"), since)
     }
 
+    fn storage(&self) -> Command {
+        manage(["list", "systemproperties"])
+    }
+
+    fn read_storage<'a>(&self, printed: &'a str) -> Option<&'a str> {
+        Some(value(printed, "Default machine folder")).filter(|it| it.starts_with('/'))
+    }
+
     fn objects(&self) -> Vec<Objects> {
         vec![Objects {
             what: "VM",
@@ -118,13 +126,14 @@ mod tests {
 
     /// The commands that Quorate uses, as documented in the manuals of VirtualBox 6.1, 7.0, 7.1 and
     /// 7.2: <https://www.virtualbox.org/manual/topics/vboxmanage.html>. `tests/tests/vboxmanage.rs` tries them on the real tool.
-    const GRAMMAR: [&str; 10] = [
+    const GRAMMAR: [&str; 11] = [
         "controlvm VM pause",
         "controlvm VM poweroff",
         "controlvm VM resume",
         "controlvm VM setlinkstate2 off",
         "controlvm VM setlinkstate2 on",
         "hostonlyif remove vboxnet0",
+        "list systemproperties",
         "list vms",
         "showvminfo VM --machinereadable",
         "startvm VM --type headless",
@@ -147,6 +156,7 @@ mod tests {
             vm.set_link("VM", "2", false),
             vm.link("VM", "2"),
             vm.state("VM"),
+            vm.storage(),
             vms.list.clone(),
             (vms.remove)(&["VM".to_owned()]).remove(0),
             vm.host_interface("nic2=\"hostonly\"\nhostonlyadapter2=\"vboxnet0\"\n")

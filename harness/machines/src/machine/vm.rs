@@ -2,6 +2,7 @@
 //! see [`Hypervisor`].
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -46,6 +47,10 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     fn state(&self, vm: &str) -> Command;
     /// Parses the output of [`Hypervisor::state`].
     fn read_state(&self, printed: &str) -> MachineState;
+    /// Prints the folder with the disks of the VMs.
+    fn storage(&self) -> Command;
+    /// Finds that folder in the output of [`Hypervisor::storage`].
+    fn read_storage<'a>(&self, printed: &'a str) -> Option<&'a str>;
     /// The VMs, and then what else Vagrant creates for them and may leave behind.
     fn objects(&self) -> Vec<Objects>;
     /// The interface of this host that Vagrant created for the private network, with the command
@@ -177,6 +182,11 @@ impl<H: Hypervisor> Provider for Vms<H> {
         machine: &Machine,
     ) -> Result<String, MachineError> {
         Ok(vagrant.ssh_config(&machine.name).await?)
+    }
+
+    async fn storage(&self) -> Option<PathBuf> {
+        let printed = self.run(&self.0.storage()).await.ok()?.stdout;
+        self.0.read_storage(&printed).map(PathBuf::from)
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {

@@ -44,8 +44,18 @@ type MaskedCopy = fn(&File, &Path) -> io::Result<()>;
 /// reported, but do not fail the run.
 pub(super) async fn collect(testbed: &Testbed) {
     let span = testbed.recorder.span(Phase::CleanUp, "collect logs");
-    if testbed.fleet.is_built() && !secrets::learn(testbed).await && testbed.was_healthy() {
-        testbed.recorder.notice("no API server answers, so Secrets that were created during the steps are not masked in the logs");
+    let mut namespaces = visible_namespaces(testbed);
+    if testbed.fleet.is_built() && !secrets::learn(testbed).await {
+        if testbed.was_healthy() {
+            testbed.recorder.notice("no API server answers, so Secrets that were created during the steps are not masked in the logs");
+        } else {
+            // This run may never have read the Secrets that applications have logged.
+            namespaces = BTreeSet::from(["kube-system"]);
+        }
+    }
+    let pod_files = &pod_files(testbed, &namespaces).join(" ");
+    if let Err(error) = mask_again(&testbed.folder.path().join("logs")) {
+        tracing::warn!(%error, "the output of commands may have Secrets that they have created");
     }
     let each = testbed
         .scenario
@@ -53,7 +63,7 @@ pub(super) async fn collect(testbed: &Testbed) {
         .machines
         .keys()
         .map(|name| async move {
-            let error = collect_from(testbed, name).await.err()?;
+            let error = collect_from(testbed, name, pod_files).await.err()?;
             Some(format!("the logs of {name} are incomplete: {error}"))
         });
     let gaps: Vec<String> = join_all(each).await.into_iter().flatten().collect();
@@ -63,7 +73,22 @@ pub(super) async fn collect(testbed: &Testbed) {
     }
 }
 
-async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error> {
+/// Masks the output of commands again. It may have Secrets that Quorate has read only since.
+fn mask_again(folder: &Path) -> io::Result<()> {
+    for entry in folder.read_dir()? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|it| it == "log") {
+            let text = String::from_utf8_lossy(&std::fs::read(&path)?).into_owned();
+            let masked = secret::mask(&text);
+            if masked != text {
+                std::fs::write(&path, masked)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) -> Result<(), Error> {
     let fleet = &testbed.fleet;
     let relative = format!("machines/{name}");
     let cancel = CancellationToken::new();
@@ -114,10 +139,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName) -> Result<(), Error
         |from, to| std::fs::write(to, masked(from)?),
     );
     let pods = save(
-        session.script(
-            include_str!("pod-logs.sh"),
-            &[&age, &run_age, &pod_files(testbed).join(" ")],
-        ),
+        session.script(include_str!("pod-logs.sh"), &[&age, &run_age, pod_files]),
         "pod-logs.tar.gz",
         FileRole::PodLogs,
         copy_archive,
@@ -144,12 +166,12 @@ pub(super) fn visible_namespaces(testbed: &Testbed) -> BTreeSet<&str> {
 }
 
 /// The patterns of the files to collect. Other people's manifests have secrets that Quorate does not know.
-fn pod_files(testbed: &Testbed) -> Vec<String> {
+fn pod_files(testbed: &Testbed, namespaces: &BTreeSet<&str>) -> Vec<String> {
     let mut files = Vec::new();
     if testbed.fleet.is_built() {
         files.extend(STATIC_PODS.map(|pod| format!("etc/kubernetes/manifests/{pod}.yaml")));
     }
-    for namespace in visible_namespaces(testbed) {
+    for namespace in namespaces {
         // The log before the current one has a time in its name.
         files.extend(
             ["*.log", "*.log.*[0-9]"].map(|log| format!("var/log/pods/{namespace}_*/*/{log}")),

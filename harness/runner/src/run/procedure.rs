@@ -14,6 +14,8 @@ use quorate_steps::procedure::Procedure;
 use quorate_syntax::command;
 use tokio_util::sync::CancellationToken;
 
+use super::render::HELM_OVERRIDES;
+use super::secrets;
 use super::testbed::Testbed;
 
 /// Runs a procedure on this host or on machines. Its output goes to the evidence, to files that
@@ -55,6 +57,10 @@ pub(super) async fn run(
         machines,
         at_once: procedure.at_once,
     });
+    // The reason quotes the output, which may have a Secret that the command has just created.
+    if let Err(Failure::Failed(_) | Failure::Broken(_)) = ended {
+        secrets::learn(testbed).await;
+    }
     ended
 }
 
@@ -219,6 +225,7 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
         ("KUBECONFIG".to_owned(), kubeconfig.display().to_string()),
         ("SSH_CONFIG".to_owned(), config.display().to_string()),
     ];
+    variables.extend(HELM_OVERRIDES.map(|name| (name.to_owned(), String::new())));
     variables.extend(testbed.variables());
     variables.extend(quorate_machines::proxy::bypass(&testbed.scenario.topology));
     Ok(variables)

@@ -1,4 +1,4 @@
-//! Reports the connections that the fence has refused. They show what a workload depends on.
+//! Reports the connections and lookups that the fence has refused. They show what a workload depends on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use quorate_model::MachineName;
 use quorate_model::event::EventKind;
 use serde::Deserialize;
 use serde_json::Value;
@@ -23,28 +24,25 @@ struct RefusedConnection {
     port: u16,
 }
 
+/// What a machine says about its fence.
+struct FenceReport {
+    /// `None` if something has removed or changed the fence.
+    connections: Option<Vec<RefusedConnection>>,
+    /// The address of each pod that has looked up an outside name, with that name.
+    lookups: Vec<(String, String)>,
+}
+
 /// Notes under the verdict what each sender has tried to reach.
 pub(super) async fn report(testbed: &Testbed) {
     let fleet = &testbed.fleet;
     let note = |message| testbed.recorder.record(EventKind::Caveat { message });
-    let each = fleet
-        .machines()
-        .filter(|_| fleet.is_built())
-        .map(async |machine| {
-            let script = fleet
-                .ssh(&machine.name)
-                .ok()?
-                .script(include_str!("refused.sh"), &[]);
-            let output = script
-                .deadline(fleet.timeout(DEADLINE))
-                .output()
-                .await
-                .ok()?;
-            Some((machine.name.as_str(), parse(&output.stdout)))
-        });
+    let machines = fleet.machines().filter(|_| fleet.is_built());
+    let each = machines.map(async |it| Some((&it.name, ask(testbed, &it.name).await?)));
     let mut refused = Vec::new();
-    for (machine, connections) in join_all(each).await.into_iter().flatten() {
-        match connections {
+    let mut lookups = Vec::new();
+    for (machine, report) in join_all(each).await.into_iter().flatten() {
+        lookups.extend(report.lookups);
+        match report.connections {
             Some(connections) => refused.extend(connections.into_iter().map(|it| (machine, it))),
             None if fleet.in_containers() => note(format!(
                 "something removed the fence inside {machine}. The fence on this host does not list what it refuses"
@@ -54,36 +52,62 @@ pub(super) async fn report(testbed: &Testbed) {
             )),
         }
     }
-    if refused.is_empty() {
+    if refused.is_empty() && lookups.is_empty() {
         return;
     }
     let pods = testbed.list::<Pod>("").await.unwrap_or_default();
-    let mut by_sender: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (
-        machine,
-        RefusedConnection {
-            from,
-            to,
-            protocol,
-            port,
-        },
-    ) in refused
-    {
-        let sender = pod_at(&pods, &from).unwrap_or_else(|| format!("{machine} ({from})"));
-        by_sender
-            .entry(sender)
-            .or_default()
-            .insert(format!("{to}:{port} ({protocol})"));
-    }
-    for (sender, destinations) in by_sender {
-        let destinations = Vec::from_iter(destinations).join(", ");
+    let refused = refused.into_iter().map(|(machine, it)| {
+        let sender = pod_at(&pods, &it.from).unwrap_or_else(|| format!("{machine} ({})", it.from));
+        (sender, format!("{}:{} ({})", it.to, it.port, it.protocol))
+    });
+    for (sender, destinations) in by_sender(refused) {
         note(format!(
             "the fence refused connections from {sender} to {destinations}. `allow-egress` in the topology lets them pass"
         ));
     }
+    let lookups = lookups
+        .into_iter()
+        .map(|(from, name)| (pod_at(&pods, &from).unwrap_or(from), name));
+    for (sender, names) in by_sender(lookups) {
+        note(format!(
+            "{sender} looked up {names}, but the cluster knows no outside names"
+        ));
+    }
 }
 
-/// `None` if the machine has no fence.
+/// Each sender with a list of its destinations.
+fn by_sender(
+    attempts: impl Iterator<Item = (String, String)>,
+) -> impl Iterator<Item = (String, String)> {
+    let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (sender, destination) in attempts {
+        all.entry(sender).or_default().insert(destination);
+    }
+    all.into_iter()
+        .map(|(sender, destinations)| (sender, Vec::from_iter(destinations).join(", ")))
+}
+
+/// `None` if the machine does not answer, or has not got its fence yet.
+async fn ask(testbed: &Testbed, machine: &MachineName) -> Option<FenceReport> {
+    let age = testbed.recorder.now().since_start().ceil().to_string();
+    let ssh = testbed.fleet.ssh(machine).ok()?;
+    let script = ssh.script(include_str!("refused.sh"), &[&age]);
+    let output = script.deadline(testbed.fleet.timeout(DEADLINE)).output();
+    let printed = output.await.ok()?.stdout;
+    let mut lines = printed.lines();
+    Some(FenceReport {
+        connections: lines.next().and_then(parse),
+        lookups: lines.filter_map(outside_lookup).collect(),
+    })
+}
+
+/// Resolvers also ask the outside for the short name of a Service that does not exist yet.
+fn outside_lookup(line: &str) -> Option<(String, String)> {
+    let (pod, name) = line.trim_end_matches('.').split_once(' ')?;
+    (name.contains('.') && !name.ends_with(".svc")).then(|| (pod.to_owned(), name.to_owned()))
+}
+
+/// Reads the set `refused`, as nft prints it.
 fn parse(printed: &str) -> Option<Vec<RefusedConnection>> {
     let listed: Value = serde_json::from_str(printed).ok()?;
     let entries = listed["nftables"][1]["set"]["elem"]

@@ -5,6 +5,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use futures::future::{try_join, try_join_all};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Pod, Secret};
 use kube::api::{DeleteParams, ListParams};
@@ -42,9 +43,8 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
     let deadline = testbed.fleet.timeout(CLEAR_TIMEOUT);
     let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
     let work = async {
-        testbed
-            .fleet
-            .connect(&testbed.cancel)
+        let fleet = &testbed.fleet;
+        try_join(fleet.restore_fence(), fleet.connect(&testbed.cancel))
             .await
             .map_err(broken)?;
         forget_restarts(testbed).await?;
@@ -74,7 +74,7 @@ async fn forget_restarts(
             .await
             .map_err(broken)
     });
-    futures::future::try_join_all(each).await.map(drop)
+    try_join_all(each).await.map(drop)
 }
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a

@@ -5,5 +5,6 @@
 mod clock;
 mod common;
 mod crashed;
+mod image;
 mod peers;
 mod pod_logs;

@@ -227,7 +227,10 @@ impl Images {
                 "build it first. If it is in a registry, remove it from `images`: machines pull it by its name",
             ));
         };
-        let entry = Store::new(&step.cache).lock(&id, cancel).await?;
+        let entry = Store::new(&step.cache)
+            .lock(&format!("docker {full}"), cancel)
+            .await?
+            .with_version(&id);
         let digest = match entry.digest() {
             Some(digest) => digest,
             None => {
@@ -255,8 +258,11 @@ impl Images {
         let modified = file.modified().map_err(unreadable())?;
         let images = archive::images(path).map_err(|it| ArtifactError::Failed(it.into()))?;
         for (name, position) in images {
-            let key = format!("{absolute:?} {} {modified:?} {position:?}", file.len());
-            let entry = Store::new(&step.cache).lock(&key, &step.cancel).await?;
+            let version = format!("{} {modified:?} {position:?}", file.len());
+            let entry = Store::new(&step.cache)
+                .lock(&format!("{absolute:?} {name}"), &step.cancel)
+                .await?
+                .with_version(&version);
             let digest = match entry.digest() {
                 Some(digest) => digest,
                 None => {

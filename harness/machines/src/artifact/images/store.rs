@@ -2,7 +2,8 @@
 //!
 //! An image is a folder `sha256-DIGITS`, which appears only when it is complete. Its manifests and
 //! layers are named after their digests too. A file `name-HASH` holds the digest that a name last
-//! stood for. Both can be deleted at any time: then the image is copied again.
+//! stood for, and then the version of its source. Both can be deleted at any time: then the image is
+//! copied again.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,8 @@ pub(super) struct Entry {
     store: Store,
     path: PathBuf,
     work: PathBuf,
+    /// Changes whenever the source of the image does. Empty for a registry.
+    version: String,
     _lock: File,
 }
 
@@ -53,8 +56,8 @@ impl Store {
     pub(super) fn discard(&self, digest: &str) {
         let folder = self.cache.folder(IMAGES);
         let mut entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
-        let is_named =
-            entries.any(|it| std::fs::read_to_string(it.path()).is_ok_and(|it| it == digest));
+        let is_named = entries
+            .any(|it| std::fs::read_to_string(it.path()).is_ok_and(|it| it.starts_with(digest)));
         if let Some(digits) = digits_of(digest).filter(|_| !is_named)
             && let Err(error) = std::fs::remove_dir_all(folder.join(format!("sha256-{digits}")))
         {
@@ -75,12 +78,19 @@ impl Store {
             store: self.clone(),
             path,
             work,
+            version: String::new(),
             _lock: lock,
         })
     }
 }
 
 impl Entry {
+    /// Ignores what the name stood for when its source had another version.
+    pub(super) fn with_version(mut self, version: &str) -> Self {
+        self.version = format!(" {version}");
+        self
+    }
+
     /// An empty folder for temporary files.
     pub(super) fn work(&self) -> &Path {
         &self.work
@@ -88,14 +98,16 @@ impl Entry {
 
     /// The digest that the name last stood for, if the store still has that image.
     pub(super) fn digest(&self) -> Option<String> {
-        let digest = std::fs::read_to_string(&self.path).ok()?;
-        self.store.file(&digest).map(|_| digest)
+        let text = std::fs::read_to_string(&self.path).ok()?;
+        let digest = text.strip_suffix(&self.version)?;
+        self.store.file(digest).map(|_| digest.to_owned())
     }
 
     /// Lets the name stand for an image in the store, and marks both as used now.
     pub(super) fn set_digest(&self, digest: &str) -> Result<()> {
         let part = self.work.join("digest");
-        std::fs::write(&part, digest).map_err(ArtifactError::file("write", &part))?;
+        std::fs::write(&part, [digest, &self.version].concat())
+            .map_err(ArtifactError::file("write", &part))?;
         std::fs::rename(&part, &self.path).map_err(ArtifactError::file("rename", &part))?;
         let cache = &self.store.cache;
         let file = self.store.file(digest);

@@ -32,7 +32,7 @@ pub(in crate::machine) async fn raise(
 }
 
 /// Loads the saved rules, for example after a reboot of the host.
-pub(super) async fn load(site: &Site) -> Result<(), MachineError> {
+pub(in crate::machine) async fn load(site: &Site) -> Result<(), MachineError> {
     let rules = std::fs::read_to_string(file(&site.folder)).map_err(cannot("read the fence"))?;
     let loaded = Command::as_root("nft")
         .arg(rules)

@@ -266,22 +266,23 @@ pub(super) fn kubectl(programs: Option<&Path>) -> Command {
     Command::new(programs.unwrap_or(Path::new("")).join("kubectl"))
 }
 
+/// These variables would lead Helm to another cluster, whatever `KUBECONFIG` says.
+pub(super) const HELM_OVERRIDES: [&str; 6] = [
+    "HELM_KUBEAPISERVER",
+    "HELM_KUBECONTEXT",
+    "HELM_KUBETOKEN",
+    "HELM_KUBECAFILE",
+    "HELM_KUBEASUSER",
+    "HELM_KUBETLS_SERVER_NAME",
+];
+
 /// The user's `helm`, for the cluster of a kubeconfig.
 pub(super) fn helm(kubeconfig: &Path, part: &WorkloadPart) -> Command {
-    // These would lead Helm to another cluster.
-    let cleared = [
-        "HELM_KUBEAPISERVER",
-        "HELM_KUBECONTEXT",
-        "HELM_KUBETOKEN",
-        "HELM_KUBECAFILE",
-        "HELM_KUBEASUSER",
-        "HELM_KUBETLS_SERVER_NAME",
-    ];
     Command::new("helm")
         .env("KUBECONFIG", kubeconfig)
         .env("HELM_NAMESPACE", part.namespace())
         .env("HELM_DRIVER", "secret")
-        .envs(cleared.map(|name| (name, "")))
+        .envs(HELM_OVERRIDES.map(|name| (name, "")))
 }
 
 /// What `helm template` and `helm install` both need to know about a chart.

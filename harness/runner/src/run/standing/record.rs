@@ -19,7 +19,7 @@ use quorate_model::{API_PORT, DEFAULT_NETWORK, Machine, MachineName, Role, Topol
 use quorate_syntax::command::quote;
 use serde::{Deserialize, Serialize};
 
-use crate::run::render::{Rendered, Workloads};
+use crate::run::render::{HELM_OVERRIDES, Rendered, Workloads};
 use crate::run::store::{Folder, Owned, StoreError};
 use crate::run::testbed::Testbed;
 use crate::run::workload::owned;
@@ -298,6 +298,10 @@ pub(super) fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
         "export KUBECONFIG={}",
         quote(&kubeconfig.display().to_string())
     )];
+    let overrides = HELM_OVERRIDES
+        .iter()
+        .filter(|it| std::env::var_os(it).is_some());
+    lines.extend(overrides.map(|name| format!("unset {name}")));
     let programs = testbed.workloads.programs.iter();
     lines.extend(
         programs.map(|it| format!("export PATH=\"$PATH\":{}", quote(&it.display().to_string()))),

@@ -19,17 +19,25 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 /// Trims the disks of the machines, and pauses the machines if the host runs out of space anyway.
 /// The next command that uses the cluster resumes them.
 pub(super) async fn guard(fleet: &Fleet, folder: &Folder) -> Infallible {
+    tokio::select! {
+        never = keep_trimming(fleet, folder) => never,
+        never = pause_when_full(fleet, folder) => never,
+    }
+}
+
+async fn pause_when_full(fleet: &Fleet, folder: &Folder) -> Infallible {
     if let Ok(built) = fleet.as_built()
         && let Some(storage) = built.provider.storage().await
     {
-        let full = async {
-            while lack_of_space(&storage, RESERVE).is_none() {
-                sleep(CHECK_INTERVAL).await;
+        loop {
+            // A run that has just taken the cluster watches the space itself.
+            if lack_of_space(&storage, RESERVE).is_some()
+                && let Ok(Some(_held)) = folder.hold()
+            {
+                pause(fleet).await;
+                break;
             }
-        };
-        tokio::select! {
-            () = full => pause(fleet, folder).await,
-            never = keep_trimming(fleet, folder) => match never {},
+            sleep(CHECK_INTERVAL).await;
         }
     }
     std::future::pending().await
@@ -47,11 +55,7 @@ async fn keep_trimming(fleet: &Fleet, folder: &Folder) -> Infallible {
     }
 }
 
-async fn pause(fleet: &Fleet, folder: &Folder) {
-    // A run that has just taken the cluster watches the space itself.
-    let Ok(Some(_held)) = folder.hold() else {
-        return;
-    };
+async fn pause(fleet: &Fleet) {
     for machine in fleet.machines() {
         if let Err(error) = fleet.pause(&machine.name, &CancellationToken::new()).await {
             tracing::debug!(%error, "{} was not paused", machine.name);

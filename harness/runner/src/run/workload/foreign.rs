@@ -78,7 +78,7 @@ impl Footprint<'_> {
     }
 
     /// Whether the run has created an object, or its pods may have.
-    pub(super) fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
+    fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         let is_from_then = metadata
             .creation_timestamp
             .iter()
@@ -89,14 +89,23 @@ impl Footprint<'_> {
             // An object without content does not say who has created it. Quorate writes some itself.
             !object.namespace.starts_with("quorate-")
         } else if object.kind == "PersistentVolumeClaim" {
-            // It holds data, so it stays unless Kubernetes itself has created it.
-            managers.any(|it| !it.starts_with("kube-") && it != "kubelet")
+            // It holds data.
+            !is_from_kubernetes(metadata)
         } else {
             managers.any(|it| TOOLS.iter().any(|tool| it.starts_with(tool)))
         };
         metadata.deletion_timestamp.is_some()
             || is_from_then && (self.owned.contains(object, metadata.uid.as_ref()) || !is_by_hand)
     }
+}
+
+/// Whether nobody but Kubernetes itself has written an object.
+pub(super) fn is_from_kubernetes(metadata: &ObjectMeta) -> bool {
+    let is_kubernetes = |manager: &str| manager.starts_with("kube-") || manager == "kubelet";
+    metadata.managed_fields.as_ref().is_some_and(|fields| {
+        let mut managers = fields.iter().filter_map(|it| it.manager.as_deref());
+        managers.all(is_kubernetes)
+    })
 }
 
 /// Says that a namespace of Quorate's own stays, if somebody has put their work there.

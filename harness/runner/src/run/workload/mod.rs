@@ -94,8 +94,8 @@ async fn install_own(testbed: &Testbed) -> Result<()> {
         let name = format!("scenario-workload-{}", index + 1);
         let installed = installer.install(&name, rendered).await;
         let claimed = owned::claim_release(&installer, &rendered.part).await;
-        installed.and(claimed)?;
-        owned::record_uids(&installer).await?;
+        let recorded = owned::record_uids(&installer).await;
+        installed.and(claimed).and(recorded)?;
     }
     Ok(())
 }

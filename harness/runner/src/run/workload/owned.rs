@@ -11,8 +11,9 @@ use quorate_cluster::topology::manifest;
 use quorate_engine::failure::{Result, broken};
 use quorate_model::problem::Problem;
 use quorate_model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadSource};
+use quorate_observe::probe::{ANSWER_TIMEOUT, within};
 
-use super::foreign::{Footprint, stays};
+use super::foreign::{Footprint, is_from_kubernetes, stays};
 use super::install::{Installer, missing_namespaces};
 use super::{PAUSE, objects};
 use crate::run::render::Rendered;
@@ -149,8 +150,10 @@ pub(in crate::run) async fn identify(client: &Client, owned: &mut Owned) {
         .objects
         .iter()
         .filter(|it| !owned.uids.contains_key(&it.to_string()));
-    let each = unknown
-        .map(async |it| Some((it.to_string(), objects::get(client, it).await.ok()??.uid()?)));
+    let each = unknown.map(async |it| {
+        let found = within(ANSWER_TIMEOUT, "answer", objects::get(client, it)).await;
+        Some((it.to_string(), found.ok()??.uid()?))
+    });
     let found: Vec<_> = stream::iter(each).buffered(AT_ONCE).collect().await;
     owned.uids.extend(found.into_iter().flatten());
 }
@@ -267,7 +270,7 @@ async fn delete(
     if !footprint
         .owned
         .contains(object, found.metadata.uid.as_ref())
-        && !footprint.includes(object, &found.metadata)
+        && !is_from_kubernetes(&found.metadata)
     {
         return Ok(Deletion::Refused(
             "somebody has replaced the one that Quorate created".to_owned(),
