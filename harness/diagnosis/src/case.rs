@@ -104,11 +104,8 @@ impl<'a> Case<'a> {
     }
 
     pub(crate) fn has_fault(&self, machine: &str) -> bool {
-        let mut faults = self
-            .history
-            .injected()
-            .filter(|it| !matches!(it.verb, FaultAction::InPods { .. }));
-        faults.any(|it| it.machine == machine && it.period().contains(&self.at))
+        let mut faults = self.history.faults_of(machine);
+        faults.any(|it| it.period().contains(&self.at))
     }
 
     /// Whether the API reported a node as Ready when the failure was noticed.

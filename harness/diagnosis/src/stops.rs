@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
+use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, Pod, Ready, rounded};
 use quorate_model::history::{History, Periods};
-use quorate_model::{FaultAction, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -156,10 +156,7 @@ impl ObservedRun<'_> {
     }
 
     fn of_node(&self, node: &str) -> Vec<Stop> {
-        let own = self
-            .history
-            .injected()
-            .filter(|it| it.machine == node && !matches!(it.verb, FaultAction::InPods { .. }));
+        let own = self.history.faults_of(node);
         // Once the node has reported after its fault, that fault explains nothing more.
         let renewals = &self.history.nodes[node].renewals;
         let explained = Periods::from_iter(own.map(|fault| {

@@ -4,15 +4,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::event::EventKind;
+use quorate_model::event::{EventKind, names};
 use quorate_model::history::{History, Liveness};
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
     ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Moment, Obstacle,
-    Selector, Service, Target, Topology,
+    Replicated, Selector, Service, Target, Topology,
 };
+use quorate_observe::probe::locate::RunningPod;
 use quorate_steps::fault::FaultActionExt;
 use sha2::{Digest, Sha256};
 
@@ -22,8 +23,11 @@ use crate::failure::{Result, broken};
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
 /// elects a leader within 2 s.
 const FIND_LEADER: Duration = Duration::from_secs(30);
-/// The pause before the API is asked again for pods or for the holder of a Lease.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+/// The pause before the next look for pods or for the holder of a Lease.
+const ASK_AGAIN: Duration = Duration::from_millis(500);
+
+/// Whatever the distribution, the pods of the cluster's DNS have this label.
+const DNS_LABEL: &str = "k8s-app=kube-dns";
 
 /// The machines of a target, if they were named or chosen before.
 pub fn known(target: &Target, topology: &Topology, history: &History) -> Option<Vec<MachineName>> {
@@ -69,8 +73,10 @@ impl Engine<'_> {
         let (machines, why) = match of {
             None => by_part(self, step, part, span).await?,
             Some(ChoiceArgument::Workload(workload)) => {
+                let since = self.recorder.now();
+                self.world.refresh();
                 search(self, target, span, async || {
-                    most_pods(self, part, Some(workload)).await
+                    most_pods(self, part, workload, &nodes_running(self, workload, since)?)
                 })
                 .await?
             }
@@ -131,6 +137,7 @@ impl Engine<'_> {
             .collect()
     }
 
+    /// Faults in pods count too, so that no random choice can be in their way.
     fn has_fault(&self, machine: &MachineName) -> bool {
         self.monitor
             .history()
@@ -172,7 +179,13 @@ async fn by_part(
         ),
         ChoiceRule::DnsMaster => {
             search(engine, &part, span, async || {
-                most_pods(engine, part, None).await
+                let dns = Selector {
+                    labels: DNS_LABEL.to_owned(),
+                    namespace: None,
+                };
+                let pods = running_pods(engine, &dns).await?;
+                let nodes = Vec::from_iter(pods.into_iter().map(|it| it.machine));
+                most_pods(engine, part, "the cluster's DNS", &nodes)
             })
             .await?
         }
@@ -227,7 +240,8 @@ async fn search(
     }
 }
 
-async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Chosen, Doubt> {
+/// The pods with some labels. The API says which they are, and the history whether they really run.
+async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
     let mut pods = engine.world.pods(selector).await?;
     let none = if pods.is_empty() {
         "no running pod has these labels"
@@ -239,6 +253,11 @@ async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Chosen, Do
     if pods.is_empty() {
         return Err(Doubt::new(Obstacle::Cluster, none));
     }
+    Ok(pods)
+}
+
+async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Chosen, Doubt> {
+    let pods = running_pods(engine, selector).await?;
     let machines = in_order(engine, pods.iter().map(|pod| &pod.machine))?;
     let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
     let why = format!("`{selector}` matches {}", names.join(", "));
@@ -382,14 +401,38 @@ async fn leader(engine: &Engine<'_>, part: ChoiceRule, span: &Span) -> Result<Ma
     in_topology(engine, &name).map_err(|doubt| broken(doubt.reason))
 }
 
-/// The machine with the most pods of a workload or of the cluster's DNS, and how many it runs.
-async fn most_pods(
+/// The node of each running pod of a workload, by a list from `since` or later.
+fn nodes_running(engine: &Engine<'_>, workload: &str, since: Moment) -> Result<Vec<String>, Doubt> {
+    let history = engine.monitor.history();
+    let listed = history.listed.get(names::PODS).and_then(|it| it.at);
+    if listed.is_none_or(|at| at < since) {
+        return Err(Doubt::new(
+            Obstacle::Cluster,
+            "the API does not list the pods",
+        ));
+    }
+    let owners = [
+        workload.to_owned(),
+        Replicated::Deployment.owner(workload),
+        Replicated::StatefulSet.owner(workload),
+    ];
+    let pods = history.pods.values();
+    let pods =
+        pods.filter(|it| owners.contains(&it.owner) && it.phase == "Running" && it.is_live());
+    let nodes = pods.filter_map(|pod| {
+        let node = pod.node.clone()?;
+        (history.liveness(&node, pod.started) == Liveness::Running).then_some(node)
+    });
+    Ok(nodes.collect())
+}
+
+/// The machine with the most pods `of` an application, and how many it runs. `nodes` has the node of each.
+fn most_pods(
     engine: &Engine<'_>,
     part: ChoiceRule,
-    workload: Option<&str>,
+    of: &str,
+    nodes: &[String],
 ) -> Result<Chosen, Doubt> {
-    let nodes = engine.world.placement(workload).await?;
-    let of = workload.unwrap_or("the cluster's DNS");
     let count = |machine: &MachineName| {
         nodes
             .iter()
@@ -398,8 +441,9 @@ async fn most_pods(
     };
     let topology = &engine.scenario.topology;
     let is_master = |name: &MachineName| topology.masters().any(|it| it.name == *name);
+    let history = engine.monitor.history();
     let healthy = candidates(engine, part)
-        .filter(|name| !engine.has_fault(name) && !is_lost(engine, name.as_str()));
+        .filter(|name| history.faults_of(name.as_str()).all(|it| it.over.is_some()));
     match healthy
         .map(|machine| (count(machine), machine))
         .max_by_key(|(count, machine)| (*count, is_master(machine)))
@@ -419,10 +463,7 @@ async fn most_pods(
 }
 
 fn component_leader(service: Service, history: &History, since: Moment) -> Option<String> {
-    let listed = history
-        .listed
-        .get(quorate_model::event::names::COMPONENT_LEASES)?
-        .at?;
+    let listed = history.listed.get(names::COMPONENT_LEASES)?.at?;
     let holder = history
         .leaders
         .get(service.as_str())

@@ -40,7 +40,15 @@ impl Engine<'_> {
         loop {
             let began = self.recorder.now();
             let history = self.monitor.history().clone();
-            let (judgement, found) = self.world.test(check, history, cancel).await;
+            let last_change = history.last_change();
+            let outdated = self
+                .monitor
+                .find(|it| (it.last_change() > last_change).then_some(()));
+            let (judgement, found) = tokio::select! {
+                biased;
+                tested = self.world.test(check, history, cancel) => tested,
+                () = outdated, if check.spec().is_outdated_by_faults => continue,
+            };
             for part in found["untried"]
                 .as_array()
                 .into_iter()

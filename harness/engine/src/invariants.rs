@@ -236,7 +236,7 @@ impl Engine<'_> {
 
     fn breach_of_limit(&self, watched: &WatchedInvariant<'_>, history: &History) -> Option<Breach> {
         // A fault is recorded when it is verified. Until then, nobody knows what is left out.
-        if self.steps_began.get().is_none() || self.is_injecting.get() {
+        if self.steps_began.get().is_none() || history.injection.is_some() {
             return None;
         }
         let limit = self.limit(watched, history, self.window_so_far(history));

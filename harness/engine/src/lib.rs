@@ -43,13 +43,15 @@ use invariants::WatchedInvariant;
 pub use monitor::Monitor;
 use monitor::Tracked;
 use quorate_diagnosis::Diagnosis;
-use quorate_model::event::{EventKind, Marked, NO_LINE, Phase};
+use quorate_model::event::{EventKind, Marked, NO_LINE, Phase, names};
 use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Target};
-use quorate_steps::check::{Check, TOLERANCE};
+use quorate_model::{
+    App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Service, Target,
+};
+use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
 use quorate_steps::fault::{Ended, Fault};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{check, fault};
@@ -94,8 +96,6 @@ pub struct Engine<'a> {
     invariants: Vec<WatchedInvariant<'a>>,
     /// When the first step began.
     steps_began: Cell<Option<Moment>>,
-    /// Whether a fault is being injected or reverted.
-    is_injecting: Cell<bool>,
     /// Once a step has failed: whether its scenario has announced that.
     step_failed_as_known: OnceCell<bool>,
     /// All faults in pods, each with the step that has chosen its machines.
@@ -190,7 +190,6 @@ impl<'a> Engine<'a> {
             seed,
             invariants: scenario.always.iter().map(WatchedInvariant::new).collect(),
             steps_began: Cell::default(),
-            is_injecting: Cell::default(),
             step_failed_as_known: OnceCell::new(),
             faults_in_pods: RefCell::default(),
             untried: RefCell::default(),
@@ -232,6 +231,8 @@ impl<'a> Engine<'a> {
             self.steps_began.set(Some(self.recorder.now()));
             steps.await?;
             self.check_health_again().await?;
+            self.await_requests(self.scenario.limited_apps(), true)
+                .await?;
             self.await_start_up().await
         };
         let watched = async {
@@ -439,6 +440,9 @@ impl<'a> Engine<'a> {
                 .map_or(Ok(()), Err)?;
             // Nobody may have looked for a while, so new evidence must confirm it.
             let confirmation = self.look(check, Tracker::at_once);
+            let CheckSpec { apps, needs, .. } = check.spec();
+            self.await_requests(apps, needs == Some(Service::Haproxy))
+                .await?;
             self.await_answer(check, &[&tracked, &confirmation]).await
         };
         let held = self.test_during(&[check], held).await;
@@ -447,6 +451,26 @@ impl<'a> Engine<'a> {
             self.recorder.record(EventKind::Unseen { step, seconds });
         }
         held
+    }
+
+    /// Waits for the requests that these clients have sent so far. `with_api` adds the usual clients of the
+    /// API. A request that hangs is recorded only when its time is up.
+    async fn await_requests<'b>(
+        &self,
+        apps: impl IntoIterator<Item = &'b App>,
+        with_api: bool,
+    ) -> Result<()> {
+        let mut clients = Vec::from_iter(apps.into_iter().map(ToString::to_string));
+        if with_api {
+            let balancers = self.scenario.topology.balancers();
+            clients.extend(balancers.map(|it| App::ApiFromWorker(it.name.clone()).to_string()));
+            clients.push(names::API.to_owned());
+        }
+        tokio::select! {
+            biased;
+            failure = self.aborted() => Err(failure),
+            () = self.world.await_requests(&clients) => Ok(()),
+        }
     }
 
     /// Waits until all trackers of a check have seen it true. Fails if one is breached.
@@ -698,7 +722,7 @@ impl<'a> Engine<'a> {
                 *from = Peers::Machines(self.machines(step, choice, span).await?);
             }
             let on = self.machines(step, target, span).await?;
-            if matches!(verb, FaultAction::InPods { .. }) {
+            if verb.hits_only_pods() {
                 let choice = self.choosing_step(step, target);
                 self.faults_in_pods
                     .borrow_mut()
@@ -708,7 +732,11 @@ impl<'a> Engine<'a> {
             if !verb.reverts() {
                 self.no_breach(&self.monitor.history())?;
             }
-            self.is_injecting.set(true);
+            let hit = on
+                .iter()
+                .filter(|_| !verb.reverts() && !verb.hits_only_pods());
+            let machines = hit.map(ToString::to_string).collect();
+            self.recorder.record(EventKind::InjectionBegan { machines });
             match verb {
                 FaultAction::Restore => {
                     let spared = self.spared_by(step, target);
@@ -721,7 +749,7 @@ impl<'a> Engine<'a> {
             Ok(on)
         });
         let injected = injected.await;
-        self.is_injecting.set(false);
+        self.recorder.record(EventKind::InjectionEnded);
         match injected {
             Ok(Ok(on)) => Ok(on),
             _ if self.cancel.is_cancelled() => Err(Failure::Interrupted),

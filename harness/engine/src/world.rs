@@ -23,6 +23,9 @@ pub trait World {
     /// Starts the client of an application, unless it runs already.
     fn use_app(&self, app: &App) -> Result<()>;
 
+    /// Waits until the requests that the clients with these names have sent so far are recorded.
+    async fn await_requests(&self, clients: &[String]);
+
     /// Starts clients that the scenario does not have, and waits until each has written.
     async fn add_clients(&self, clients: &[ClientSpec]) -> Result<()>;
 
@@ -62,9 +65,6 @@ pub trait World {
 
     /// Tests the cluster once for a check that needs a test. `history` is what is known so far.
     async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested;
-
-    /// The machine of each running pod of a workload, or of the cluster's DNS.
-    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>, Doubt>;
 
     /// The running pods that a selector matches.
     async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt>;

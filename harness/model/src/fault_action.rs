@@ -162,6 +162,18 @@ impl FaultAction {
         }
     }
 
+    /// Whether it hits only some pods. It is then no fault of their machine.
+    pub fn hits_only_pods(&self) -> bool {
+        matches!(
+            self,
+            Self::InPods { .. }
+                | Self::DeletePod { .. }
+                | Self::KillPod { .. }
+                | Self::FillDisk { pods: Some(_), .. }
+                | Self::SlowDisk { pods: Some(_), .. }
+        )
+    }
+
     /// Whether it reverts faults rather than injecting one.
     pub fn reverts(&self) -> bool {
         matches!(

@@ -13,7 +13,7 @@ use quorate_engine::{OwnStep, Taken, TestRequest};
 use quorate_model::event::Verdict;
 use quorate_model::slowness::slowness;
 use quorate_runner::run::Ready;
-use quorate_steps::written::{Check, Fault, Procedure};
+use quorate_steps::constructors::{Check, Fault, Procedure};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::error::{Error, Result};
@@ -107,7 +107,7 @@ impl Cluster {
     /// Says that the step that you take on the result fails because of the open bug at this link.
     /// The test then passes if it fails just there, and fails if the step passes.
     ///
-    /// For an invariant, use [`Invariant::known_failure`](quorate_steps::written::Invariant::known_failure).
+    /// For an invariant, use [`Invariant::known_failure`](quorate_steps::constructors::Invariant::known_failure).
     ///
     /// ```no_run
     /// # use std::time::Duration;

@@ -75,7 +75,7 @@ pub use error::{Error, Result};
 pub use quorate_model::event::Verdict;
 pub use quorate_model::{Certificate, Service};
 pub use quorate_observe::client::{Client, Endpoint, Outcome, ReadError};
-pub use quorate_steps::written::{
+pub use quorate_steps::constructors::{
     Bandwidth, Check, Clients, Containers, Except, Fault, Invariant, Limit, Load, MachinesOrPods,
     Peers, Pods, Procedure, Rate, Requests, Share, Size, Slowdown, Target, Watch, Writes, kind,
 };

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use quorate_engine::TestRequest;
 use quorate_engine::scenario::{Declaration, Written, WrittenClients};
 use quorate_runner::run::{Link, Ready};
-use quorate_steps::written::{Clients, Fault, Invariant, Load, Procedure, kind};
+use quorate_steps::constructors::{Clients, Fault, Invariant, Load, Procedure, kind};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::cluster::Cluster;
@@ -120,7 +120,7 @@ impl Test {
     /// Announces a fault that you inject later. Disk faults such as [`Fault::fill_disk`] need this,
     /// because etcd must get its own disk when the cluster is built.
     ///
-    /// Other faults need this only if they [name a choice](quorate_steps::written::Target::named) that
+    /// Other faults need this only if they [name a choice](quorate_steps::constructors::Target::named) that
     /// [`always`](Self::always) or [`finally`](Self::finally) refers to.
     #[track_caller]
     pub fn prepare_for(mut self, fault: Fault) -> Self {

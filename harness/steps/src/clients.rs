@@ -22,7 +22,7 @@ use serde_json::{Value as Json, json};
 use tokio_postgres::config::Host;
 
 use crate::check::clients::decode_from;
-use crate::written;
+use crate::constructors;
 
 const MOST_APPLICATIONS: usize = 10;
 /// The longest name that fits into the name of a table, with the id of the run.
@@ -473,7 +473,7 @@ fn pods(
     })
 }
 
-impl written::Clients {
+impl constructors::Clients {
     fn of(settings: Json) -> Self {
         Self {
             settings,
@@ -503,7 +503,7 @@ impl written::Clients {
     /// Clients on these nodes that ask the Sentinel at `url` for the primary with this name.
     ///
     /// YAML: `{ redis: "redis://master1:26379", sentinel: mymaster, from: workers }`
-    pub fn sentinel(url: &str, primary: &str, nodes: impl Into<written::Target>) -> Self {
+    pub fn sentinel(url: &str, primary: &str, nodes: impl Into<constructors::Target>) -> Self {
         Self::redis(url).with("sentinel", primary).from(nodes)
     }
 
@@ -517,7 +517,7 @@ impl written::Clients {
     /// Your own program in an image, which runs in a pod on each of these nodes.
     ///
     /// YAML: `{ image: "kv-client:dev", address: "kv.default.svc:7000", from: workers }`
-    pub fn image(image: &str, address: &str, nodes: impl Into<written::Target>) -> Self {
+    pub fn image(image: &str, address: &str, nodes: impl Into<constructors::Target>) -> Self {
         Self::of(json!({ "image": image, "address": address })).from(nodes)
     }
 
@@ -537,7 +537,7 @@ impl written::Clients {
     /// Gives each of these nodes a client. By default, this host has one.
     ///
     /// YAML: `{ redis: "redis://cache.default.svc", from: workers }`
-    pub fn from(self, nodes: impl Into<written::Target>) -> Self {
+    pub fn from(self, nodes: impl Into<constructors::Target>) -> Self {
         self.with("from", nodes.into())
     }
 
@@ -559,7 +559,7 @@ impl written::Clients {
     /// Lets each client send up to this many writes a second, from 1 to 1000. The default is 4.
     ///
     /// YAML: `{ redis: "redis://master1", rate: 200 }`
-    pub fn rate(self, rate: written::Rate) -> Self {
+    pub fn rate(self, rate: constructors::Rate) -> Self {
         self.with("rate", rate)
     }
 
@@ -575,8 +575,8 @@ impl written::Clients {
 mod tests {
     use std::time::Duration;
 
-    use crate::written::tests::assert_documented;
-    use crate::written::{Clients, Rate, Target};
+    use crate::constructors::tests::assert_documented;
+    use crate::constructors::{Clients, Rate, Target};
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -11,8 +11,8 @@
 
 pub mod check;
 pub mod clients;
+pub mod constructors;
 pub mod fault;
 pub mod load;
 pub mod procedure;
 pub mod upgrade;
-pub mod written;

@@ -6,7 +6,7 @@ use quorate_model::text::format_size;
 use quorate_syntax::{Field, Node, Problems, Scope, Table, number, number_schema, size};
 use serde_json::json;
 
-use crate::written;
+use crate::constructors;
 
 /// What keeps a cluster busy while the steps run.
 #[derive(Debug, Clone, Copy, Default)]
@@ -84,12 +84,12 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Loa
     Some(Load { writes, database })
 }
 
-impl written::Load {
+impl constructors::Load {
     /// Sends 1 to 2000 writes a second to the API, besides the four that Quorate checks. On your
     /// own cluster, the limit is 100.
     ///
     /// YAML: `writes: 200`
-    pub fn writes(rate: written::Rate) -> Self {
+    pub fn writes(rate: constructors::Rate) -> Self {
         Self(json!({ "writes": rate }))
     }
 
@@ -97,7 +97,7 @@ impl written::Load {
     /// for clusters that Quorate builds.
     ///
     /// YAML: `database: 1GiB`
-    pub fn database(size: written::Size) -> Self {
+    pub fn database(size: constructors::Size) -> Self {
         Self(json!({ "database": size }))
     }
 
@@ -105,14 +105,14 @@ impl written::Load {
     ///
     /// YAML: `{ writes: 200, database: 1GiB }`
     pub fn and(self, other: Self) -> Self {
-        Self(written::merged(self.0, other.0))
+        Self(constructors::merged(self.0, other.0))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::tests::assert_documented;
-    use crate::written::{Load, Rate, Size};
+    use crate::constructors::tests::assert_documented;
+    use crate::constructors::{Load, Rate, Size};
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -14,9 +14,9 @@ use quorate_syntax::{
 };
 use serde_json::json;
 
+use crate::constructors::kind;
 use crate::fault::Fault;
-use crate::written::kind;
-use crate::{fault, written};
+use crate::{constructors, fault};
 
 /// The time limit of a step without `within`.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(600);
@@ -183,7 +183,7 @@ pub(super) fn decode_common(
     }
 }
 
-impl written::Procedure<kind::Command> {
+impl constructors::Procedure<kind::Command> {
     /// Runs Bash commands on this host, and fails if they fail. They stop at the first error, and
     /// have ten minutes unless you set [`within`](Self::within). `KUBECONFIG` gives them access to
     /// the cluster.
@@ -203,7 +203,7 @@ impl written::Procedure<kind::Command> {
     /// Runs it as root on these machines, one after the other.
     ///
     /// YAML: `run: { command: make, on: master1 }`
-    pub fn on(self, machines: impl Into<written::Target>) -> Self {
+    pub fn on(self, machines: impl Into<constructors::Target>) -> Self {
         self.with("on", machines.into())
     }
 
@@ -211,7 +211,7 @@ impl written::Procedure<kind::Command> {
     /// afterwards.
     ///
     /// YAML: `run: { command: make, repairs: master2 }`
-    pub fn repairs(self, machines: impl Into<written::Target>) -> Self {
+    pub fn repairs(self, machines: impl Into<constructors::Target>) -> Self {
         self.with_only("repairs", machines.into())
     }
 
@@ -231,7 +231,7 @@ impl written::Procedure<kind::Command> {
     }
 }
 
-impl<K> written::Procedure<K> {
+impl<K> constructors::Procedure<K> {
     /// Begins on all machines at the same time.
     ///
     /// YAML: `run: { command: make, at-once: true }`
@@ -250,7 +250,7 @@ impl<K> written::Procedure<K> {
     /// have only one such fault.
     ///
     /// YAML: `run: { command: make, while: { isolate: master3 } }`
-    pub fn during(self, fault: written::Fault) -> Self {
+    pub fn during(self, fault: constructors::Fault) -> Self {
         self.with_only("while", fault)
     }
 
@@ -269,7 +269,10 @@ impl<K> written::Procedure<K> {
     }
 
     pub(super) fn with(self, key: &str, value: impl serde::Serialize) -> Self {
-        Self(written::with_parameter(self.0, key, value), PhantomData)
+        Self(
+            constructors::with_parameter(self.0, key, value),
+            PhantomData,
+        )
     }
 }
 
@@ -277,8 +280,8 @@ impl<K> written::Procedure<K> {
 mod tests {
     use std::time::Duration;
 
-    use crate::written::tests::assert_documented;
-    use crate::written::{Fault, Procedure};
+    use crate::constructors::tests::assert_documented;
+    use crate::constructors::{Fault, Procedure};
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -7,8 +7,8 @@ use quorate_cluster::topology::kubernetes;
 use quorate_syntax::{Field, Node, Problems, Scope, Table, target};
 use serde_json::{Value as Json, json};
 
+use crate::constructors;
 use crate::procedure::{AT_ONCE, FAILS_WITH, Procedure, UpgradeStep, WHILE, decode_common};
-use crate::written;
 
 /// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run
 /// a second time.
@@ -65,12 +65,12 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
     })
 }
 
-impl written::Procedure<written::kind::Upgrade> {
+impl constructors::Procedure<constructors::kind::Upgrade> {
     /// Upgrades Kubernetes on masters or workers with kubeadm, one after the other. Upgrade the
     /// first master alone: it also changes the configuration of the whole cluster.
     ///
     /// YAML: `upgrade: { on: master1 }`
-    pub fn upgrade(on: impl Into<written::Target>) -> Self {
+    pub fn upgrade(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "upgrade": { "on": on.into() } }), PhantomData)
     }
 
@@ -87,8 +87,8 @@ impl written::Procedure<written::kind::Upgrade> {
 mod tests {
     #[test]
     fn constructors_equal_their_yaml() {
-        use crate::written::Procedure;
-        use crate::written::tests::assert_documented;
+        use crate::constructors::Procedure;
+        use crate::constructors::tests::assert_documented;
 
         let values = [
             Procedure::upgrade("master1"),

@@ -133,7 +133,8 @@ impl<'a> Faults<'a> {
                 "cut-off" => self.off(client).and(&self.separated(machine)),
                 "local-fault" => self
                     .times(|it| {
-                        it.machine == machine && !["partition", "in-pods"].contains(&it.verb)
+                        let is_in_pods = !it.event["pods"].is_null();
+                        it.machine == machine && it.verb != "partition" && !is_in_pods
                     })
                     .and(&self.separated(machine)),
                 "start-up" => {

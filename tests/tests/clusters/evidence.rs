@@ -26,6 +26,8 @@ crate::case::cases! {
     Verdicts, Workers: at_most_counts_a_pod_that_was_deleted_before_its_step;
     Verdicts, Workers: a_fault_does_not_last_if_its_pod_gets_a_new_network;
     Verdicts, Workers: a_pod_stays_paused_if_only_its_sidecar_restarts;
+    Verdicts, Workers: a_hold_waits_for_the_requests_that_hang;
+    Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
     Verdicts, Workers: a_paused_client_has_no_outage;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
@@ -198,4 +200,12 @@ fn a_fault_does_not_last_if_its_pod_gets_a_new_network(bench: Bench) {
 
 fn a_pod_stays_paused_if_only_its_sidecar_restarts(bench: Bench) {
     assert_verdict(&bench, "sidecar-thaws-pod", Failed, &["is frozen"]);
+}
+
+fn a_hold_waits_for_the_requests_that_hang(bench: Bench) {
+    assert_verdict(&bench, "hold-ends-before-its-requests", Failed, &["step 3"]);
+}
+
+fn a_node_that_is_being_drained_need_not_keep_its_pods(bench: Bench) {
+    assert_verdict(&bench, "rolling-drain", Passed, &[]);
 }

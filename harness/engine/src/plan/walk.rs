@@ -582,7 +582,9 @@ impl<'a> Walk<'a> {
                 fix,
             );
         }
-        let active: Vec<_> = self.active.0.iter().collect();
+        let follows_pods = matches!(part, ChoiceRule::WorkerOf | ChoiceRule::DnsMaster);
+        let mut active: Vec<_> = self.active.0.iter().collect();
+        active.retain(|(_, fault)| !(follows_pods && fault.hits_only_pods()));
         let roles = part.roles(self.topology.roles());
         let faulty: usize = roles.iter().map(|role| self.at_least(*role, &active)).sum();
         if of.saturating_sub(faulty) < part.size(of) {

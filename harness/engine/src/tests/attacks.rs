@@ -189,3 +189,33 @@ fn all_times_in_a_verdict_count_from_the_first_step() {
         20.0
     );
 }
+
+#[test]
+fn a_fault_in_pods_does_not_excuse_a_client_on_their_node() {
+    let scenario = |fault| {
+        format!(
+            "always: [{{ api: {{ from: worker1, outage-below: 5s }}, except: {{ during: local-fault, plus: 20s }} }}]
+steps: [{{ hold: 2s }}, {{ {fault} }}, {{ hold: 30s }}]"
+        )
+    };
+    let outage = [(3.0..15.0, ApiDown)];
+    assert_verdict(
+        &scenario("delete-pod: { pods: app=web, on: worker1 }"),
+        &outage,
+        Failed,
+        "",
+    );
+    assert_verdict(
+        &scenario("kill-process: { name: web, on: worker1 }"),
+        &outage,
+        Passed,
+        "",
+    );
+}
+
+#[test]
+fn a_fault_in_pods_does_not_hide_their_worker_from_worker_of() {
+    let text = "steps: [{ pause: { pods: app=agent, on: workers } }, { drain: worker-of web }]";
+    let summary = assert_verdict(text, &[], Passed, "");
+    assert_eq!(summary.faults.last().unwrap().machine, "worker1");
+}

@@ -8,7 +8,7 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
 use quorate_reports::report::Summary;
-use quorate_steps::written::{Check, Fault, Procedure, Requests, Target};
+use quorate_steps::constructors::{Check, Fault, Procedure, Requests, Target};
 use quorate_syntax::Rendering;
 use tokio::sync::{mpsc, oneshot, watch};
 

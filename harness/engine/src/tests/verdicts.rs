@@ -703,8 +703,8 @@ fn targets_are_chosen_when_their_step_runs() {
             "`etcd-leader`: Quorate saw none for 30s",
         ),
         (
-            "{ kill: worker-of db }",
-            "none of the healthy workers runs a pod of db",
+            "{ kill: worker-of sh-cgi }",
+            "none of the healthy workers runs a pod of sh-cgi",
         ),
         (
             "{ isolate: [master2, master3] }, { kill: not-etcd-leader }",

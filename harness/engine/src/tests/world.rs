@@ -876,6 +876,9 @@ impl World for Script<'_> {
         Ok(())
     }
 
+    /// Requests end in the order in which they were sent.
+    async fn await_requests(&self, _: &[String]) {}
+
     fn refresh(&self) {
         self.is_refreshed.set(true);
     }
@@ -1039,18 +1042,7 @@ impl World for Script<'_> {
         (judgement, Json::Null)
     }
 
-    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>, Doubt> {
-        if !self.is_api_up() {
-            return Err(Doubt::new(Obstacle::Cluster, "connection refused"));
-        }
-        Ok(match workload {
-            Some("web") => self.workers().map(ToString::to_string).collect(),
-            Some(_) => Vec::new(),
-            None => vec!["master2".to_owned()],
-        })
-    }
-
-    /// `app=web` runs on the workers, and `role=primary` on the last of them.
+    /// `app=web` runs on the workers, and `role=primary` on the last of them. The DNS runs on master2.
     async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
         if !self.is_api_up() {
             return Err(Doubt::new(Obstacle::Cluster, "connection refused"));
@@ -1058,6 +1050,14 @@ impl World for Script<'_> {
         let machines = match selector.labels.as_str() {
             "app=web" => self.workers().collect(),
             "role=primary" => Vec::from_iter(self.workers().last()),
+            "k8s-app=kube-dns" => self
+                .scenario
+                .topology
+                .masters()
+                .map(|it| &it.name)
+                .skip(1)
+                .take(1)
+                .collect(),
             _ => Vec::new(),
         };
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {

@@ -630,6 +630,13 @@ pub enum EventKind {
         /// The output that proves it.
         proof: String,
     },
+    /// A step begins to inject or revert a fault.
+    InjectionBegan {
+        /// The machines that are getting a fault of their own. Empty for a revert or a fault in pods.
+        machines: Vec<String>,
+    },
+    /// That step has recorded its faults, or has given up.
+    InjectionEnded,
     /// The latest fault on a machine acts only on some of its pods.
     PodsHit {
         /// The name of the machine.

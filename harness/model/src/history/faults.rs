@@ -31,6 +31,15 @@ pub struct ActiveFault {
     pub restored: Option<Moment>,
 }
 
+/// A step that is injecting or reverting a fault. That becomes an [`ActiveFault`] once it is verified.
+#[derive(Debug, Clone)]
+pub struct Injection {
+    /// When it began.
+    pub begun: Moment,
+    /// The machines that are getting a fault of their own.
+    pub machines: Vec<String>,
+}
+
 impl ActiveFault {
     /// The time from the start of its injection to the end of its revert.
     pub fn period(&self) -> Range<Moment> {
@@ -52,6 +61,25 @@ impl History {
     /// All faults, without the reverts that found nothing to revert.
     pub fn injected(&self) -> impl Iterator<Item = &ActiveFault> + Clone {
         self.faults.iter().filter(|it| !it.verb.reverts())
+    }
+
+    /// The faults of a machine itself, without those that hit only some of its pods.
+    pub fn faults_of(&self, machine: &str) -> impl Iterator<Item = &ActiveFault> {
+        self.injected()
+            .filter(move |it| it.machine == machine && !it.verb.hits_only_pods())
+    }
+
+    /// The injection that is under way, if it gives machines a fault.
+    pub fn new_fault(&self) -> Option<&Injection> {
+        self.injection.as_ref().filter(|it| !it.machines.is_empty())
+    }
+
+    /// When the latest fault was verified, or the injection of a [new one](Self::new_fault) began.
+    pub fn last_change(&self) -> Moment {
+        let confirmed = self.injected().map(|it| it.confirmed);
+        confirmed
+            .chain(self.new_fault().map(|it| it.begun))
+            .fold(Moment::START, Moment::max)
     }
 
     /// When a machine was off, paused or rebooting.
@@ -126,16 +154,10 @@ impl History {
     }
 
     /// When a machine had a fault. A partition has two sides, and belongs to the one that is cut
-    /// off. A fault in pods spares their machine.
+    /// off.
     pub fn faulty(&self, machine: &str, topology: &Topology) -> Periods {
-        self.injected()
-            .filter(|it| it.machine == machine)
-            .filter(|it| {
-                !matches!(
-                    it.verb,
-                    FaultAction::Partition { .. } | FaultAction::InPods { .. }
-                )
-            })
+        self.faults_of(machine)
+            .filter(|it| !matches!(it.verb, FaultAction::Partition { .. }))
             .map(ActiveFault::period)
             .chain(self.cut_off(machine, topology).iter())
             .collect()

@@ -16,7 +16,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
-pub use faults::ActiveFault;
+pub use faults::{ActiveFault, Injection};
 use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
 pub use objects::{ObjectReading, ObjectReadings};
@@ -82,6 +82,8 @@ pub struct History {
     pub requests: Vec<Request>,
     /// All faults, in the order in which they were confirmed.
     pub faults: Vec<ActiveFault>,
+    /// The injection that is under way.
+    pub injection: Option<Injection>,
     /// All writes through the balancer, in the order in which they ended.
     pub writes: Vec<Request>,
     /// The latest comparison of the stored writes with the acknowledged ones, by application.
@@ -201,6 +203,8 @@ pub struct NodeStatus {
     pub turns: Vec<(Moment, Ready)>,
     /// Every renewal of its lease by its kubelet, by the clocks of the run and the host, oldest first.
     pub renewals: Vec<(Moment, Timestamp)>,
+    /// When the API reported each of them. One that was stuck on its way arrives much later.
+    pub reports: Vec<Moment>,
 }
 
 /// Machines that a step has chosen.
@@ -490,6 +494,13 @@ impl History {
             }
             EventKind::FirstSnapshot(snapshot) => self.first_snapshot = snapshot.clone().into(),
             EventKind::Snapshot(snapshot) => self.snapshot = snapshot.clone().into(),
+            EventKind::InjectionBegan { machines } => {
+                self.injection = Some(Injection {
+                    begun: event.at,
+                    machines: machines.clone(),
+                });
+            }
+            EventKind::InjectionEnded => self.injection = None,
             EventKind::PodsHit { machine, pods } => {
                 if let Some(fault) = self.faults.iter_mut().rfind(|it| it.machine == *machine) {
                     fault.pods.clone_from(pods);
@@ -633,10 +644,11 @@ impl History {
         // Whatever the node's clock says, the renewal is not younger than its report.
         let ago = ago.max(SignedDuration::ZERO);
         let renewed = event.wall.checked_sub(ago).unwrap_or(event.wall);
-        let renewals = &mut self.nodes.entry(node.to_owned()).or_default().renewals;
+        let node = self.nodes.entry(node.to_owned()).or_default();
         // API servers can report an old renewal again.
-        if renewals.last().is_none_or(|(_, last)| *last < renewed) {
-            renewals.push((event.at - ago.as_secs_f64(), renewed));
+        if node.renewals.last().is_none_or(|(_, last)| *last < renewed) {
+            node.renewals.push((event.at - ago.as_secs_f64(), renewed));
+            node.reports.push(event.at);
         }
     }
 

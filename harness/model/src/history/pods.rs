@@ -1,6 +1,8 @@
 //! Whether a pod really runs. The API goes on reporting the last status of a pod whose machine is
 //! off, paused or cut off.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 use super::History;
@@ -69,6 +71,16 @@ impl History {
             .values()
             .filter_map(move |turns| turns.iter().rfind(|(since, _)| *since <= at));
         then.map(|(_, pod)| pod).filter(|it| is_ready(it))
+    }
+
+    /// For each owner, the pod that last stopped being ready, if that was during the steps.
+    pub fn last_ready_pods(&self) -> impl Iterator<Item = &Pod> {
+        let since = self.clock.first_step().unwrap_or(Moment::NEVER);
+        let turns = self.readiness.values().flat_map(|it| it.windows(2));
+        let losses = turns.filter(|it| is_ready(&it[0].1) && it[1].0 >= since);
+        let mut losses = Vec::from_iter(losses.map(|it| &it[1]));
+        losses.sort_by(|one, other| one.0.total_cmp(&other.0));
+        BTreeMap::from_iter(losses.into_iter().map(|(_, pod)| (&pod.owner, pod))).into_values()
     }
 
     /// The pods that were deleted, each with the time of the run at which that was reported.

@@ -30,6 +30,11 @@ impl StepClock {
         }
     }
 
+    /// When the first step began, if it has.
+    pub fn first_step(self) -> Option<Moment> {
+        self.first_step
+    }
+
     /// The seconds that it shows at a time of the run. Before the first step, they are negative.
     pub fn seconds(self, at: Moment) -> f64 {
         at - self.first_step.unwrap_or_default()

@@ -20,6 +20,7 @@ mod restarts;
 mod route;
 mod sampler;
 mod stream;
+mod under_way;
 mod virtual_address;
 pub mod watch;
 mod writer;
@@ -80,6 +81,7 @@ struct ObserverContext {
     /// Changes when all observers must report the current state again, even if nothing has
     /// changed.
     refresh: tokio::sync::watch::Receiver<u64>,
+    under_way: under_way::RequestsUnderWay,
     cancel: CancellationToken,
 }
 
@@ -181,6 +183,7 @@ impl Observers {
         let context = ObserverContext {
             recorder: recorder.clone(),
             refresh: refreshed,
+            under_way: Default::default(),
             cancel,
         };
         let mut tasks = JoinSet::new();
@@ -288,6 +291,11 @@ impl Observers {
             refresh,
             context,
         })
+    }
+
+    /// Waits until the requests that the clients with these names have sent so far are recorded.
+    pub async fn await_requests(&self, clients: &[String]) {
+        self.context.under_way.ended(clients).await;
     }
 
     /// Makes every observer report the current state again, even if nothing has changed.

@@ -169,6 +169,7 @@ impl Sampler {
     }
 
     async fn request(self: Arc<Self>, request: Arc<Request>) {
+        let _under_way = self.context.under_way.add(&self.name);
         let started = Instant::now();
         let mut server = None;
         let attempt = within(

@@ -484,6 +484,7 @@ mod tests {
         let context = ObserverContext {
             recorder,
             refresh,
+            under_way: Default::default(),
             cancel: cancel.clone(),
         };
         let watching = tokio::spawn(watch(NODES, Api::all(refuses_once()), node, context));

@@ -4,9 +4,6 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
-use kube::{Api, ResourceExt};
 use quorate_engine::failure::{Failure, Result, broken};
 use quorate_engine::scenario::{Step, StepSource};
 use quorate_engine::{Inspection, World};
@@ -16,7 +13,6 @@ use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector};
 use quorate_observe::client::ClientSpec;
-use quorate_observe::probe;
 use quorate_observe::probe::locate::{Holder, RunningPod};
 use quorate_observe::probe::{Observers, locate};
 use quorate_steps::check::{Check, TestContext, Tested};
@@ -79,6 +75,10 @@ impl World for RealWorld<'_> {
         self.observers
             .use_app(app, &scenario.topology, fleet)
             .map_err(broken)
+    }
+
+    async fn await_requests(&self, clients: &[String]) {
+        self.observers.await_requests(clients).await;
     }
 
     async fn add_clients(&self, specs: &[ClientSpec]) -> Result<()> {
@@ -193,29 +193,6 @@ impl World for RealWorld<'_> {
                 cancel,
             })
             .await
-    }
-
-    async fn placement(&self, workload: Option<&str>) -> Result<Vec<String>, Doubt> {
-        let is_meant = |pod: &&Pod| match workload {
-            Some(name) => probe::workload(pod).is_some_and(|(_, owner)| owner == name),
-            // Whatever the distribution, these pods have this label.
-            None => pod
-                .labels()
-                .get("k8s-app")
-                .is_some_and(|app| app == "kube-dns"),
-        };
-        let pods: Api<Pod> = Api::all(self.observers.balancer().clone());
-        let pods = pods
-            .list(&ListParams::default().fields("status.phase=Running"))
-            .await
-            .map_err(|error| Doubt::new(Obstacle::Cluster, probe::chain(&error)))?;
-        let pods = pods
-            .iter()
-            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
-            .filter(is_meant);
-        Ok(pods
-            .filter_map(|pod| Some(probe::machine(pod.spec.as_ref()?.node_name.as_ref()?)))
-            .collect())
     }
 
     async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {

@@ -14,7 +14,7 @@ use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement, targeted}
 use super::key::{CheckFields, Key};
 use super::statement::Check;
 use super::{answers, app, clients, evidence, key};
-use crate::written;
+use crate::constructors;
 
 /// After this many answers per master, one without any answer counts as left out. Other clients
 /// take turns at the balancer too, but by chance that happens less than once in 10,000 times.
@@ -377,7 +377,7 @@ fn sent_since(
     between(&history.requests, since, Moment::NEVER)
 }
 
-impl written::Check {
+impl constructors::Check {
     /// The API answers through the balancer.
     ///
     /// YAML: `api: reachable`
@@ -388,7 +388,7 @@ impl written::Check {
     /// The API servers of these masters are ready. Quorate asks them directly, at `/readyz`.
     ///
     /// YAML: `api: { is: reachable, on: master2 }`
-    pub fn api_reachable_on(masters: impl Into<written::Target>) -> Self {
+    pub fn api_reachable_on(masters: impl Into<constructors::Target>) -> Self {
         Self(json!({ "api": { "is": "reachable", "on": masters.into() } }))
     }
 
@@ -402,7 +402,7 @@ impl written::Check {
     /// The API servers of these masters are not ready. Quorate asks them directly, at `/readyz`.
     ///
     /// YAML: `api: { is: unreachable, on: master2 }`
-    pub fn api_unreachable_on(masters: impl Into<written::Target>) -> Self {
+    pub fn api_unreachable_on(masters: impl Into<constructors::Target>) -> Self {
         Self(json!({ "api": { "is": "unreachable", "on": masters.into() } }))
     }
 
@@ -417,15 +417,15 @@ impl written::Check {
     /// Like [`api_balanced`](Self::api_balanced), but only these masters must have answered.
     ///
     /// YAML: `api: { is: balanced, on: master2 }`
-    pub fn api_balanced_on(masters: impl Into<written::Target>) -> Self {
+    pub fn api_balanced_on(masters: impl Into<constructors::Target>) -> Self {
         Self(json!({ "api": { "is": "balanced", "on": masters.into() } }))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Check;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Check;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -16,7 +16,7 @@ use serde_json::json;
 use super::definition::{CheckSpec, Definition, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
-use crate::written;
+use crate::constructors;
 
 static VALID: Words<()> = Words {
     what: "`valid`",
@@ -159,7 +159,7 @@ fn timestamp(seconds: u64) -> Timestamp {
         .unwrap_or(Timestamp::MAX)
 }
 
-impl written::Check {
+impl constructors::Check {
     /// All API servers and etcd members serve certificates that are valid now.
     ///
     /// YAML: `certificates: valid`
@@ -251,8 +251,8 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        use crate::written::Check;
-        use crate::written::tests::assert_documented;
+        use crate::constructors::Check;
+        use crate::constructors::tests::assert_documented;
 
         let values = [
             Check::certificates_valid(),

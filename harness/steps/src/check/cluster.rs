@@ -23,11 +23,11 @@ use super::key::Key;
 use super::kubelet;
 use super::nodes::{NodeState, has_state};
 use super::statement::Check;
-use crate::written;
+use crate::constructors;
 
 const WORDS: &str = "the cluster working";
-/// How many pods a message names.
-const MOST_PODS: usize = 3;
+/// How many applications a message names.
+const MOST_APPLICATIONS: usize = 3;
 
 static WORKING: Words<ClusterWorking> = Words {
     what: "`working`",
@@ -53,6 +53,7 @@ impl Definition for ClusterWorking {
         CheckSpec {
             needs: Some(Service::Haproxy),
             is_tested: true,
+            is_outdated_by_faults: true,
             watches: &[NODES, LEASES, PODS],
             ..CheckSpec::new(WORDS)
         }
@@ -71,10 +72,12 @@ impl Definition for ClusterWorking {
             .get(WORDS)
             .map_or(since, |it| it.began.max(since));
         let tried = match tried {
-            Judgement::True if began < last_change(history) => Judgement::unknown(
-                Obstacle::TooEarly,
-                "the cluster has not been tried since the last fault",
-            ),
+            Judgement::True | Judgement::False(_) if began < history.last_change() => {
+                Judgement::unknown(
+                    Obstacle::TooEarly,
+                    "the cluster has not been tried since the last fault",
+                )
+            }
             tried => tried,
         };
         let failed = between(&history.requests, began, Moment::NEVER).rfind(|it| !it.ok);
@@ -98,13 +101,13 @@ impl Definition for ClusterWorking {
         let TestContext {
             topology, history, ..
         } = context;
-        if let not_yet @ Judgement::False(_) = nodes_work(topology, history) {
-            return (not_yet, json!({}));
+        let survivors = survivors(topology, history);
+        let nodes = nodes_work(topology, history);
+        if survivors.is_empty() || matches!(nodes, Judgement::False(_)) {
+            return (nodes, json!({}));
         }
         let lost = topology.nodes().filter(|it| is_lost(it, topology, history));
-        Trial::new(context, survivors(topology, history), lost.collect())
-            .run()
-            .await
+        Trial::new(context, survivors, lost.collect()).run().await
     }
 }
 
@@ -130,6 +133,9 @@ fn survivors<'a>(topology: &'a Topology, history: &History) -> Vec<&'a Machine> 
         history.faulty(it.name.as_str(), topology).is_ongoing()
             || is_cut_off(it)
             || has_own_partition(it)
+            || history
+                .new_fault()
+                .is_some_and(|new| new.machines.contains(&it.name.to_string()))
     };
     topology.nodes().filter(|it| !has_fault(it)).collect()
 }
@@ -142,23 +148,19 @@ fn is_lost(node: &Machine, topology: &Topology, history: &History) -> bool {
     history.lost(node.name.as_str()).is_ongoing() || history.is_separated(node, rest, history.now)
 }
 
-/// When the latest fault was injected.
-fn last_change(history: &History) -> Moment {
-    history
-        .injected()
-        .map(|it| it.confirmed)
-        .fold(Moment::START, Moment::max)
-}
-
 /// The survivors are Ready and have reported since the last fault, and the cluster has noticed each
 /// node that it has lost.
 fn nodes_work(topology: &Topology, history: &History) -> Judgement {
     let survivors = survivors(topology, history);
     if survivors.is_empty() {
-        return Judgement::False("every node has a fault".to_owned());
+        return match history.new_fault() {
+            // It may be over as soon as it is verified.
+            Some(_) => Judgement::unknown(Obstacle::TooEarly, "every node is getting a fault"),
+            None => Judgement::False("every node has a fault".to_owned()),
+        };
     }
     let ready = survivors.iter().map(|it| it.name.as_str()).map(|name| {
-        let reported = kubelet::has_reported_since(name, last_change(history), topology, history);
+        let reported = kubelet::has_reported_since(name, history.last_change(), topology, history);
         match (
             has_state(name, NodeState::Ready, topology, history),
             reported,
@@ -184,62 +186,78 @@ fn nodes_work(topology: &Topology, history: &History) -> Judgement {
     Judgement::all(ready.chain(noticed))
 }
 
-/// On the survivors, each application has as many ready pods as before the faults, or no pod that is not
-/// ready. They need not be the same pods: in some applications, only the leader is ready.
+/// The applications on the survivors have kept their ready pods.
 fn pods_stay_ready(topology: &Topology, history: &History) -> Judgement {
     let active = history.injected().filter(|it| it.over.is_none());
-    let Some(first) = active.clone().chain(history.injected()).next() else {
+    let new = history.new_fault().map(|it| it.begun);
+    let faulty_since = active.clone().map(|it| it.begun).next().or(new);
+    let first_fault = history.injected().map(|it| it.begun).next();
+    let Some(before) = faulty_since.or(first_fault).or(history.clock.first_step()) else {
         return Judgement::True;
     };
     let survivors = survivors(topology, history);
-    let counts = |pod: &&Pod| {
+    let counts = |pod: &Pod| {
         let is_hit = active.clone().any(|it| it.pods.contains(&pod.pod));
-        !is_hit
-            && pod
-                .node
-                .as_ref()
-                .is_none_or(|node| survivors.iter().any(|it| it.name.as_str() == node))
+        let is_survivor = |node: &String| survivors.iter().any(|it| it.name.as_str() == node);
+        !is_hit && pod.node.as_ref().is_none_or(is_survivor)
     };
-    let (ready, unready): (Vec<_>, Vec<_>) = history
-        .pods
-        .values()
-        .filter(|it| it.is_live())
-        .filter(counts)
-        .partition(|it| it.ready);
-    let mut missing: BTreeMap<&str, isize> = BTreeMap::new();
-    for pod in history.ready_pods_at(first.begun).filter(counts) {
-        *missing.entry(&pod.owner).or_default() += 1;
+    let mut applications: BTreeMap<&str, Application<'_>> = BTreeMap::new();
+    for pod in history.pods.values().filter(|it| it.is_live()) {
+        let application = applications.entry(&pod.owner).or_default();
+        application.has_ready_pod |= pod.ready;
+        application.pods.extend(counts(pod).then_some(pod));
     }
-    for pod in ready {
-        *missing.entry(&pod.owner).or_default() -= 1;
+    for pod in history.ready_pods_at(before).filter(|it| counts(it)) {
+        applications.entry(&pod.owner).or_default().ready_before += 1;
     }
-    // Without a fault, the scenario may have removed it on purpose.
-    let has_vanished = |owner: &str| {
-        first.over.is_none()
-            && !history
-                .pods
-                .values()
-                .any(|it| it.owner == owner && it.is_live())
-    };
-    if let Some(owner) = missing.keys().find(|it| has_vanished(it)) {
-        return Judgement::False(format!("{owner} has no pod left"));
+    for pod in history.last_ready_pods() {
+        applications
+            .entry(&pod.owner)
+            .or_default()
+            .has_lost_last_pod = counts(pod);
     }
-    let missed = unready
+    let each = applications
         .iter()
-        .filter(|it| missing.get(it.owner.as_str()) > Some(&0));
-    Judgement::all(missed.take(MOST_PODS).map(
-        |Pod {
-             pod, owner, node, ..
-         }| {
-            let node = node.as_deref().unwrap_or("no node");
-            Judgement::False(format!(
-                "{owner} has lost a ready pod: {pod} on {node} is not ready"
-            ))
-        },
-    ))
+        .map(|(owner, it)| it.judge(owner, faulty_since.is_some()));
+    Judgement::all(
+        each.filter(|it| *it != Judgement::True)
+            .take(MOST_APPLICATIONS),
+    )
 }
 
-impl written::Check {
+/// The pods of one owner. Those that have a fault, or whose machine has one, do not count.
+#[derive(Default)]
+struct Application<'a> {
+    /// The pods that count.
+    pods: Vec<&'a Pod>,
+    /// How many were ready before the faults, or else before the steps.
+    ready_before: usize,
+    /// Whether any pod is ready, even one that does not count.
+    has_ready_pod: bool,
+    /// Whether the pod that last stopped being ready counts.
+    has_lost_last_pod: bool,
+}
+
+impl Application<'_> {
+    /// The ready pods need not be the same as before: in some applications, only the leader is ready.
+    fn judge(&self, owner: &str, during_fault: bool) -> Judgement {
+        let (ready, unready): (Vec<&Pod>, Vec<_>) = self.pods.iter().partition(|it| it.ready);
+        let is_down = !self.has_ready_pod && self.has_lost_last_pod;
+        if let Some(Pod { pod, node, .. }) = unready.first()
+            && (is_down || ready.len() < self.ready_before)
+        {
+            let node = node.as_deref().unwrap_or("no node");
+            return Judgement::False(format!(
+                "{owner} has lost a ready pod: {pod} on {node} is not ready"
+            ));
+        }
+        // Without a fault, the scenario may have removed it on purpose.
+        let has_vanished = during_fault && self.ready_before > 0 && !self.has_ready_pod;
+        Judgement::unless(has_vanished.then(|| format!("{owner} has no ready pod left")))
+    }
+}
+
+impl constructors::Check {
     /// The cluster does its job on all machines that have no fault: their nodes and pods stay ready,
     /// the API answers every request, and they all reach a new pod by the name of its Service.
     ///
@@ -252,11 +270,12 @@ impl written::Check {
 #[cfg(test)]
 mod tests {
     use quorate_model::event::{EventKind, Test};
+    use quorate_model::history::StepClock;
     use quorate_model::{Direction, Peers};
 
     use super::*;
     use crate::check::tests::story::{Story, name, topology};
-    use crate::written::tests::assert_documented;
+    use crate::constructors::tests::assert_documented;
 
     /// master1 was killed at 20 s, and the cluster noticed that at 60 s.
     fn survived() -> Story {
@@ -347,6 +366,42 @@ mod tests {
     }
 
     #[test]
+    fn an_application_must_keep_its_pods_from_the_first_step_on() {
+        let mut story = Story::default().pod(5.0, "a", Some("master2"), 1.0);
+        story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
+        let lost = story.pod_as(15.0, "a", Some("master2"), 1.0, "Running", false, false);
+        assert_ne!(pods_stay_ready(&topology(), &lost.0), Judgement::True);
+        // A later fault forgives that only if it hits the same machine.
+        for (machine, holds) in [("master1", false), ("master2", true)] {
+            let later = lost.clone().fault(20.0, 21.0, FaultAction::Kill, machine);
+            assert_eq!(
+                pods_stay_ready(&topology(), &later.0) == Judgement::True,
+                holds
+            );
+        }
+    }
+
+    #[test]
+    fn an_application_without_any_ready_pod_does_not_work_even_if_nothing_is_starting() {
+        let story = Story::default()
+            .pod(5.0, "a", Some("master1"), 1.0)
+            .pod(5.0, "b", Some("master2"), 1.0)
+            .fault(20.0, 21.0, FaultAction::Kill, "master1")
+            .pod_as(60.0, "a", Some("master1"), 1.0, "Running", false, false)
+            .deleted_pod("sh-cgi", 61.0, "b", "master2");
+        assert_ne!(pods_stay_ready(&topology(), &story.0), Judgement::True);
+    }
+
+    #[test]
+    fn a_machine_has_a_fault_from_the_start_of_its_injection() {
+        let machines = vec!["master1".to_owned()];
+        let story = Story::healthy().add(20.0, EventKind::InjectionBegan { machines });
+        assert_eq!(survivors(&topology(), &story.0).len(), 2);
+        let given_up = story.add(21.0, EventKind::InjectionEnded);
+        assert_eq!(survivors(&topology(), &given_up.0).len(), 3);
+    }
+
+    #[test]
     fn a_partition_belongs_to_the_side_that_is_cut_off() {
         let topology = topology();
         for (on, from, is_gone) in [
@@ -383,7 +438,7 @@ mod tests {
     fn constructors_equal_their_yaml() {
         assert_documented(
             include_str!("cluster.rs"),
-            &[written::Check::cluster_working()],
+            &[constructors::Check::cluster_working()],
         );
     }
 }

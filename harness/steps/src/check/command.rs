@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
 use super::key::{CheckFields, Key};
 use super::statement::Check;
-use crate::written;
+use crate::constructors;
 
 /// The time limit for one attempt. The result of a test counts for a little longer than that.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -136,7 +136,7 @@ fn judge(what: &str, ended: Result<(), ProcessError>) -> Judgement {
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// Bash commands succeed on this host. Quorate repeats them every second. The exit status 1
     /// means false, and any higher one that they could not look.
     ///
@@ -148,7 +148,7 @@ impl written::Check {
     /// Like [`command`](Self::command), as root on all of these machines.
     ///
     /// YAML: `{ command: test -e /run/ready, on: master1 }`
-    pub fn command_on(command: impl Into<String>, on: impl Into<written::Target>) -> Self {
+    pub fn command_on(command: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "command": command.into(), "on": on.into() }))
     }
 }
@@ -159,7 +159,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn only_the_exit_status_1_is_false() {
@@ -187,8 +187,8 @@ mod tests {
     #[test]
     fn constructors_equal_their_yaml() {
         let values = [
-            written::Check::command("test -e /run/ready"),
-            written::Check::command_on("test -e /run/ready", "master1"),
+            constructors::Check::command("test -e /run/ready"),
+            constructors::Check::command_on("test -e /run/ready", "master1"),
         ];
         assert_documented(include_str!("command.rs"), &values);
     }

@@ -1,7 +1,7 @@
 //! Which containers have crashed.
 
 use quorate_model::event::{Window, names};
-use quorate_model::history::{ContainerExit, History};
+use quorate_model::history::{ContainerExit, History, Periods};
 use quorate_model::{Doubt, Moment, Obstacle, Topology};
 
 use super::except::Exception;
@@ -22,10 +22,7 @@ pub(super) fn are_reported(
 ) -> Result<(), Doubt> {
     evidence::watched(names::CONTAINERS, history, ended)?;
     for node in topology.nodes().map(|it| it.name.as_str()) {
-        let mut of_all_containers = except.iter().filter(|it| it.containers.is_empty());
-        let is_left_out = of_all_containers
-            .any(|it| it.periods(Some(node), None, topology, history).is_ongoing());
-        if !is_left_out && !history.off(node).is_ongoing() {
+        if !left_out(node, except, topology, history).is_ongoing() {
             kubelet::confirms_node(node, topology, history).map_err(|it| {
                 it.doubt(format!(
                     "nobody has heard from {node} since {}",
@@ -41,6 +38,43 @@ pub(super) fn are_reported(
         ));
     }
     Ok(())
+}
+
+/// Fails if a pod was deleted while its kubelet could not report. Its last crashes have gone with it.
+pub(super) fn none_is_hidden(
+    except: &[Exception],
+    topology: &Topology,
+    history: &History,
+    window: Window,
+) -> Result<(), Doubt> {
+    for (at, pod) in history.deleted_pods().filter(|(at, _)| *at >= window.from) {
+        // Before a kubelet deletes a pod, it reports that its containers have ended.
+        let Some(node) = pod.node.as_deref().filter(|_| pod.started.is_some()) else {
+            continue;
+        };
+        let is_left_out = left_out(node, except, topology, history).overlaps(*at, *at);
+        if !is_left_out && kubelet::was_silent_at(node, *at, topology, history) {
+            let reason = format!(
+                "{} was deleted while the kubelet of {node} was silent, so nobody knows whether it had crashed",
+                pod.pod
+            );
+            return Err(Doubt::new(Obstacle::Cluster, reason));
+        }
+    }
+    Ok(())
+}
+
+/// When no crash on a node would count.
+fn left_out(node: &str, except: &[Exception], topology: &Topology, history: &History) -> Periods {
+    let mut periods = Vec::from_iter(history.off(node).iter());
+    for exception in except.iter().filter(|it| it.containers.is_empty()) {
+        periods.extend(
+            exception
+                .periods(Some(node), None, topology, history)
+                .iter(),
+        );
+    }
+    periods.into_iter().collect()
 }
 
 /// The crashes that no exception leaves out, in the order in which they were reported.

@@ -17,7 +17,7 @@ use serde_json::{Value as Json, json};
 use super::definition::{CheckSpec, Definition, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
-use crate::written;
+use crate::constructors;
 
 /// How long working controllers may take to react on a busy host.
 const REACTION: Duration = Duration::from_secs(5);
@@ -161,7 +161,7 @@ fn ignored(history: &History, stale: &[String]) -> String {
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// A new Service gets its Endpoints from the controller manager within 5 s.
     ///
     /// YAML: `controllers: working`
@@ -193,8 +193,8 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        use crate::written::Check;
-        use crate::written::tests::assert_documented;
+        use crate::constructors::Check;
+        use crate::constructors::tests::assert_documented;
 
         let values = [Check::controllers_working()];
         assert_documented(include_str!("controllers.rs"), &values);

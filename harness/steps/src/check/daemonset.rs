@@ -13,7 +13,7 @@ use super::definition::{CheckSpec, Definition};
 use super::key::Key;
 use super::statement::Check;
 use super::{key, pods};
-use crate::written;
+use crate::constructors;
 
 static PLACEMENTS: Words<Placement> = Words {
     what: "a pod placement",
@@ -99,7 +99,7 @@ impl Definition for DaemonSet {
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// A DaemonSet has one Running and Ready pod on each master, and none elsewhere. Write
     /// `NAMESPACE/NAME` for one outside the `default` namespace.
     ///
@@ -119,8 +119,8 @@ impl written::Check {
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Check;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Check;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -80,6 +80,8 @@ pub struct CheckSpec<'a> {
     pub(crate) instead_of_always: Option<&'static str>,
     /// Whether it needs a test of its own, because the observers do not see enough.
     pub is_tested: bool,
+    /// Whether that test must begin again after each fault.
+    pub is_outdated_by_faults: bool,
     /// Whether that test must begin with the first step, because what it finds then may count later.
     pub needs_past: bool,
     /// The clients that must be started for it.

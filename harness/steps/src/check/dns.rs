@@ -11,7 +11,7 @@ use serde_json::json;
 use super::definition::{CheckSpec, Definition, Requirement, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
-use crate::written;
+use crate::constructors;
 
 /// A Service that every cluster has.
 const SERVICE: &str = "kubernetes.default.svc";
@@ -84,7 +84,7 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Judgement 
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// Pods on every running node can look up the name of a Service.
     ///
     /// YAML: `dns: resolves`
@@ -98,8 +98,8 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        use crate::written::Check;
-        use crate::written::tests::assert_documented;
+        use crate::constructors::Check;
+        use crate::constructors::tests::assert_documented;
 
         let values = [Check::dns_resolves()];
         assert_documented(include_str!("dns.rs"), &values);

@@ -14,7 +14,7 @@ use super::definition::{CheckSpec, Definition};
 use super::evidence;
 use super::key::{CheckFields, Key};
 use super::statement::Check;
-use crate::written;
+use crate::constructors;
 
 /// The states, given the expected number of members.
 static STATES: Words<fn(usize) -> EtcdIs> = Words {
@@ -335,7 +335,7 @@ fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Judgement, Doubt> {
     Err(doubts.into_iter().reduce(Doubt::and).unwrap_or_else(silent))
 }
 
-impl written::Check {
+impl constructors::Check {
     /// All etcd members serve, raise no alarm, follow the same leader and hold the same data.
     ///
     /// YAML: `etcd: healthy`
@@ -368,8 +368,8 @@ impl written::Check {
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Check;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Check;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

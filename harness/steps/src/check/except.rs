@@ -11,7 +11,7 @@ use quorate_syntax::table::{Field, Table, Words, at_most, list};
 use quorate_syntax::{Node, Problems, Scope, duration, name, target};
 use serde_json::{Value as Json, json};
 
-use crate::written;
+use crate::constructors;
 
 /// The key, which stands beside an invariant.
 pub(super) const KEY: &str = "except";
@@ -218,27 +218,27 @@ impl fmt::Display for Exception {
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// The invariant that the check stays true once it has become true, for an application that the
     /// test installs. In a scenario file, this is `except: { during: start-up }`.
-    pub fn after_start_up(mut self) -> written::Invariant {
-        self.0[KEY] = written::Except::start_up().0;
+    pub fn after_start_up(mut self) -> constructors::Invariant {
+        self.0[KEY] = constructors::Except::start_up().0;
         self.into()
     }
 }
 
-impl written::Limit<written::Containers> {
+impl constructors::Limit<constructors::Containers> {
     /// Leaves out the containers with these names, where and when the exception applies.
-    pub fn except_containers(self, names: &[&str], mut exception: written::Except) -> Self {
+    pub fn except_containers(self, names: &[&str], mut exception: constructors::Except) -> Self {
         exception.0["containers"] = json!(names);
         self.except(exception)
     }
 }
 
-impl<K> written::Limit<K> {
+impl<K> constructors::Limit<K> {
     /// Leaves out some clients or some time. Call it again to leave out more. It never excuses a
     /// lost write.
-    pub fn except(mut self, exception: written::Except) -> Self {
+    pub fn except(mut self, exception: constructors::Except) -> Self {
         match &mut self.0[KEY] {
             Json::Array(all) => all.push(exception.0),
             none => *none = Json::Array(vec![exception.0]),
@@ -247,7 +247,7 @@ impl<K> written::Limit<K> {
     }
 }
 
-impl written::Except {
+impl constructors::Except {
     /// The time in which a client's machine is off, or separated from at least half of the etcd
     /// members.
     pub fn cut_off() -> Self {
@@ -270,7 +270,7 @@ impl written::Except {
     }
 
     /// The whole run. Narrow it with [`on`](Self::on) or
-    /// [`except_containers`](written::Limit::except_containers).
+    /// [`except_containers`](constructors::Limit::except_containers).
     pub fn whole_run() -> Self {
         Self(json!({}))
     }
@@ -282,7 +282,7 @@ impl written::Except {
     }
 
     /// Leaves out only the clients or containers on these machines. They cannot be a choice.
-    pub fn on(mut self, machines: impl Into<written::Target>) -> Self {
+    pub fn on(mut self, machines: impl Into<constructors::Target>) -> Self {
         self.0["on"] = json!(machines.into());
         self
     }
@@ -291,8 +291,8 @@ impl written::Except {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::written::tests::assert_valid;
-    use crate::written::{Check, Containers, Except, Writes};
+    use crate::constructors::tests::assert_valid;
+    use crate::constructors::{Check, Containers, Except, Writes};
 
     #[test]
     fn the_constructors_make_valid_exceptions() {

@@ -85,7 +85,7 @@ pub(super) fn confirms_pod(
     has_renewed(machine, needed, topology, history)
 }
 
-/// Whether a kubelet has been unable to learn of a change that was made at this time of the run.
+/// Whether a kubelet has been unable to carry out a change that was made at this time of the run.
 pub(super) fn has_missed(
     machine: &str,
     change: Moment,
@@ -110,8 +110,28 @@ pub(super) fn has_missed(
             it.name.as_str() == machine && lacks_balancers(it, change, topology, history)
         });
     let last = node.renewals.last().map_or(Moment::START, |(at, _)| *at);
-    let was_silent = change - last > SILENT * period(topology) * f64::from(slowness());
-    (was_not_ready || was_disabled || was_cut_off || was_silent) && last < change
+    // Without a fault at that time, a silence that is noticed later may also have begun later.
+    let had_fault = history
+        .faults_of(machine)
+        .any(|it| it.period().contains(&change));
+    let silent_until = if had_fault { history.now } else { change };
+    let was_silent = silent_until - last > SILENT * period(topology) * f64::from(slowness());
+    let is_blind = blind_since(machine, history).is_some_and(|since| since <= change);
+    is_blind || (was_not_ready || was_disabled || was_cut_off || was_silent) && last < change
+}
+
+/// Whether no report of a kubelet arrived for a while around this time of the run.
+pub(super) fn was_silent_at(
+    machine: &str,
+    at: Moment,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    let node = history.nodes.get(machine);
+    let mut times = node.into_iter().flat_map(|it| &it.reports).copied();
+    let before = times.clone().rfind(|it| *it <= at).unwrap_or(Moment::START);
+    let after = times.find(|it| *it > at).unwrap_or(history.now);
+    after - before > SILENT * period(topology) * f64::from(slowness())
 }
 
 /// Whether a node was cut off from all machines that are only balancers, at this time of the run.

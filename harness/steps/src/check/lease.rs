@@ -15,8 +15,8 @@ use serde_json::{Value as Json, json};
 use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement};
 use super::key::{CheckFields, Key};
 use super::statement::Check;
+use crate::constructors;
 use crate::fault::FaultActionExt;
-use crate::written;
 
 static COMPONENTS: Words<Service> = Words {
     what: "a component with a lease",
@@ -173,7 +173,7 @@ impl Definition for LeaseMoved {
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// The lease of the scheduler has moved to another machine since the latest fault. This cannot
     /// be an invariant.
     ///
@@ -203,8 +203,8 @@ impl written::Check {
 mod tests {
     use super::is_same_holder;
     use crate::check::tests::story::Story;
-    use crate::written::Check;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Check;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn another_uuid_is_another_holder_unless_it_follows_the_name_of_a_pod() {

@@ -13,7 +13,7 @@ use super::definition::{CheckSpec, Definition, targeted};
 use super::key::Key;
 use super::statement::Check;
 use super::{key, kubelet};
-use crate::written;
+use crate::constructors;
 
 static READY: Words<NodesAre> = Words {
     what: "`ready`",
@@ -147,7 +147,7 @@ pub(super) fn has_state(
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// All masters and workers are Ready.
     ///
     /// YAML: `nodes: ready`
@@ -158,22 +158,22 @@ impl written::Check {
     /// These masters or workers are Ready.
     ///
     /// YAML: `{ node: master2, is: ready }`
-    pub fn node_ready(node: impl Into<written::Target>) -> Self {
+    pub fn node_ready(node: impl Into<constructors::Target>) -> Self {
         Self(json!({ "node": node.into(), "is": NodeState::Ready }))
     }
 
     /// The Ready condition of all these masters or workers is False or Unknown.
     ///
     /// YAML: `{ node: master2, is: not-ready }`
-    pub fn node_not_ready(node: impl Into<written::Target>) -> Self {
+    pub fn node_not_ready(node: impl Into<constructors::Target>) -> Self {
         Self(json!({ "node": node.into(), "is": NodeState::NotReady }))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Check;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Check;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

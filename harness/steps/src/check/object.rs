@@ -21,7 +21,7 @@ use super::key::{CheckFields, Key};
 use super::kubelet;
 use super::statement::Check;
 use super::wanted::Wanted;
-use crate::written;
+use crate::constructors;
 
 const MOST_OBJECTS: u32 = 10_000;
 
@@ -341,31 +341,35 @@ impl ObjectHas {
         let ObjectReading {
             name, has, started, ..
         } = object;
-        let Some((machine, claims_life)) = object.machine.as_ref().zip(self.wanted.claims_life())
-        else {
+        let Some(machine) = &object.machine else {
             return has.clone();
         };
-        let stopped =
-            |how| Judgement::unless(claims_life.then(|| format!("{name} {how} {machine}")));
-        match history.pod_liveness(&self.in_history(object), machine, *started) {
-            Liveness::Dead => stopped("has died with"),
+        let claims_life = self.wanted.claims_life();
+        let liveness = history.pod_liveness(&self.in_history(object), machine, *started);
+        match (claims_life, liveness) {
+            (Some(true), Liveness::Dead) => {
+                Judgement::False(format!("{name} has died with {machine}"))
+            }
+            (Some(false), Liveness::Dead) => Judgement::True,
             // A pod that is frozen or cut off can go on at any moment.
-            _ if self.at_most.is_some() => has.clone(),
-            // Whether Kubernetes notices that is a fair question.
-            Liveness::Frozen if claims_life => stopped("is frozen on"),
-            _ => match kubelet::confirms_pod(*started, machine, topology, history) {
-                Err(silent)
-                    if silent.obstacle == Obstacle::Cluster
-                        && claims_life
-                        && *has == Judgement::True =>
-                {
-                    silent.judgement(format!(
-                        "nobody has heard from {name} on {machine} since {}",
-                        history.clock.show(silent.since)
-                    ))
+            (Some(_), _) if self.at_most.is_some() => has.clone(),
+            (Some(true), Liveness::Frozen) => {
+                Judgement::False(format!("{name} is frozen on {machine}"))
+            }
+            _ => {
+                let needs_kubelet = match claims_life {
+                    Some(claims_life) => claims_life && *has == Judgement::True,
+                    None => self.wanted.is_about_containers(),
+                };
+                match kubelet::confirms_pod(*started, machine, topology, history) {
+                    Err(silent) if needs_kubelet && silent.obstacle == Obstacle::Cluster => silent
+                        .judgement(format!(
+                            "nobody has heard from {name} on {machine} since {}",
+                            history.clock.show(silent.since)
+                        )),
+                    _ => has.clone(),
                 }
-                _ => has.clone(),
-            },
+            }
         }
     }
 }
@@ -397,7 +401,7 @@ fn at_most(most: usize, each: impl Iterator<Item = (Judgement, String)>) -> Judg
         .map_or(Judgement::True, |(doubt, _)| doubt)
 }
 
-impl written::Check {
+impl constructors::Check {
     /// An object in the `default` namespace, or one without a namespace, has a condition or a
     /// value, exists or is gone. `object` is `KIND/NAME`, or a kind and labels: `pods app=db`.
     /// `has` is what `kubectl wait --for` takes.
@@ -440,7 +444,7 @@ pub(super) mod tests {
     use quorate_model::history::Disturbance;
 
     use super::*;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::tests::assert_documented;
 
     impl ObjectHas {
         /// Judges one list of pods.
@@ -470,6 +474,7 @@ pub(super) mod tests {
             let mut history = History::default();
             let node = history.nodes.entry("a".to_owned()).or_default();
             node.turns.push((Moment::from_secs(5.0), ready));
+            node.ready = if renewed > 5.0 { Ready::True } else { ready };
             node.renewals
                 .push((Moment::from_secs(renewed), Timestamp::UNIX_EPOCH));
             let lists = vec![vec![pod("a", "Running", 1)], vec![pod("b", "Running", 1)]];
@@ -523,9 +528,9 @@ pub(super) mod tests {
     #[test]
     fn constructors_equal_their_yaml() {
         let values = [
-            written::Check::object("deployment/web", "condition=Available"),
-            written::Check::object_in("shop", "pods app=db", "delete"),
-            written::Check::at_most(1, "shop", "pods app=job", "condition=Ready"),
+            constructors::Check::object("deployment/web", "condition=Available"),
+            constructors::Check::object_in("shop", "pods app=db", "delete"),
+            constructors::Check::at_most(1, "shop", "pods app=job", "condition=Ready"),
         ];
         assert_documented(include_str!("object.rs"), &values);
     }
@@ -550,6 +555,13 @@ pub(super) mod tests {
                 "{objects}"
             );
         }
+    }
+
+    pub(in crate::check) fn pods_with(wanted: &str) -> Check {
+        Check::new(ObjectHas {
+            at_most: None,
+            ..limit(0, wanted)
+        })
     }
 
     const RUNNING: &str = "jsonpath={.status.phase}=Running";

@@ -17,7 +17,7 @@ use super::daemonset::DaemonSet;
 use super::definition::{CheckSpec, Definition, Requirement, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
-use crate::written;
+use crate::constructors;
 
 /// The port that the DaemonSet `sh-cgi` listens on.
 pub const PORT: u16 = 8080;
@@ -155,7 +155,7 @@ impl PodsConnected {
             // A pod from before a boot stays, so that it is missed.
             if !topology.machines.contains_key(&machine)
                 || matches!(
-                    history.liveness(machine.as_str(), None),
+                    history.pod_liveness(&pod.pod, machine.as_str(), None),
                     Liveness::Dead | Liveness::Frozen
                 )
             {
@@ -203,7 +203,7 @@ pub async fn request(from: &Relay, address: &str, port: u16) -> Result<Option<No
     Ok(failures(from, to, 1, ANSWER_TIMEOUT).await?.pop())
 }
 
-impl written::Check {
+impl constructors::Check {
     /// All running pods of a DaemonSet reach each other across machines, over HTTP on port 8080.
     /// Write `NAMESPACE/NAME` for one outside the `default` namespace.
     ///
@@ -295,8 +295,8 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        use crate::written::Check;
-        use crate::written::tests::assert_documented;
+        use crate::constructors::Check;
+        use crate::constructors::tests::assert_documented;
 
         let values = [
             Check::pods_connected("sh-cgi"),

@@ -13,7 +13,7 @@ use super::definition::{CheckSpec, Definition, targeted};
 use super::key::{CheckFields, Key};
 use super::statement::Check;
 use super::{key, pods};
-use crate::written;
+use crate::constructors;
 
 const COUNT: Field = Field::required("pods: 4", "Exact number of Running and Ready pods", || {
     number_schema(1, 1000)
@@ -128,7 +128,7 @@ impl Definition for Replicas {
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// A Deployment has exactly this many Running and Ready pods, from 1 to 1000. Write
     /// `NAMESPACE/NAME` for one outside the `default` namespace.
     ///
@@ -143,7 +143,7 @@ impl written::Check {
     pub fn deployment_ready_on(
         name: impl Into<String>,
         pods: u32,
-        on: impl Into<written::Target>,
+        on: impl Into<constructors::Target>,
     ) -> Self {
         Self(json!({ "deployment": name.into(), "pods": pods, "on": on.into() }))
     }
@@ -162,7 +162,7 @@ impl written::Check {
     pub fn statefulset_ready_on(
         name: impl Into<String>,
         pods: u32,
-        on: impl Into<written::Target>,
+        on: impl Into<constructors::Target>,
     ) -> Self {
         Self(json!({ "statefulset": name.into(), "pods": pods, "on": on.into() }))
     }
@@ -174,8 +174,8 @@ fn counted(pods: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::written::tests::assert_documented;
-    use crate::written::{Check, Target};
+    use crate::constructors::tests::assert_documented;
+    use crate::constructors::{Check, Target};
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -9,7 +9,7 @@ use super::definition::{CheckSpec, Definition, Requirement};
 use super::evidence;
 use super::key::Key;
 use super::statement::Check;
-use crate::written;
+use crate::constructors;
 
 static HELD: Words<VirtualAddressHeld> = Words {
     what: "`held`",
@@ -86,7 +86,7 @@ impl Definition for VirtualAddressHeld {
     }
 }
 
-impl written::Check {
+impl constructors::Check {
     /// Exactly one machine has the virtual address of the API.
     ///
     /// YAML: `virtual-address: held`
@@ -97,8 +97,8 @@ impl written::Check {
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Check;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Check;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -60,6 +60,11 @@ impl Wanted {
         }
     }
 
+    /// Whether it is about the containers of a pod, which only its kubelet reports.
+    pub(super) fn is_about_containers(&self) -> bool {
+        matches!(self, Self::Value { path, .. } if path.to_lowercase().contains("containerstatuses"))
+    }
+
     pub(super) fn parse(text: &str) -> Option<Self> {
         match text.split_once('=') {
             None if text == "create" => Some(Self::Create),

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
 use super::key::Key;
-use crate::written;
+use crate::constructors;
 
 pub(super) static KEY: Key = Key::machines(
     "change-address: master2",
@@ -42,20 +42,20 @@ fn spec() -> FaultSpec {
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Gives machines another address on the private network. [`restore`](Self::restore) reverts
     /// it.
     ///
     /// YAML: `change-address: master2`
-    pub fn change_address(on: impl Into<written::Target>) -> Self {
+    pub fn change_address(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "change-address": on.into() }))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

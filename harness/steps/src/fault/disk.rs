@@ -18,7 +18,7 @@ use super::in_pods::ON;
 use super::key::{FaultFields, Key, Shape};
 use super::tools::FaultTools;
 use super::{etcd, pod};
-use crate::written;
+use crate::constructors;
 
 /// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
 const NEVER_FREE: u64 = ETCD_DISK / 4 * 3;
@@ -133,7 +133,9 @@ async fn pod_ids(
         unreachable!("only verbs of this module get here");
     };
     let pods = pod::find(tools, machine, pods.clone()).await?;
-    Ok(pods.iter().filter_map(ResourceExt::uid).collect())
+    let ids = pods.iter().filter_map(ResourceExt::uid).collect();
+    tools.active.remember_hit(machine, verb, pods);
+    Ok(ids)
 }
 
 fn decode_fill(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
@@ -221,11 +223,11 @@ fn slow(rate: u64) -> FaultSpec {
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Fills the file system that holds etcd's data. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `fill-disk: { on: master2 }`
-    pub fn fill_disk(on: impl Into<written::Target>) -> Self {
+    pub fn fill_disk(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "fill-disk": { "on": on.into() } }))
     }
 
@@ -233,7 +235,10 @@ impl written::Fault {
     /// MiB.
     ///
     /// YAML: `fill-disk: { on: master2, leave: 1MiB }`
-    pub fn fill_disk_leaving(on: impl Into<written::Target>, size: written::Size) -> Self {
+    pub fn fill_disk_leaving(
+        on: impl Into<constructors::Target>,
+        size: constructors::Size,
+    ) -> Self {
         Self(json!({ "fill-disk": { "on": on.into(), "leave": size } }))
     }
 
@@ -241,7 +246,7 @@ impl written::Fault {
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `slow-disk: { on: master2, rate: 1MiB }`
-    pub fn slow_disk(on: impl Into<written::Target>, per_second: written::Size) -> Self {
+    pub fn slow_disk(on: impl Into<constructors::Target>, per_second: constructors::Size) -> Self {
         Self(json!({ "slow-disk": { "on": on.into(), "rate": per_second } }))
     }
 
@@ -249,7 +254,7 @@ impl written::Fault {
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `fill-disk: { pods: app=db, on: worker1 }`
-    pub fn fill_volumes(selector: impl Into<String>, on: impl Into<written::Target>) -> Self {
+    pub fn fill_volumes(selector: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "fill-disk": { "pods": selector.into(), "on": on.into() } }))
     }
 
@@ -259,8 +264,8 @@ impl written::Fault {
     /// YAML: `slow-disk: { pods: app=db, on: worker1, rate: 1MiB }`
     pub fn slow_volumes(
         selector: impl Into<String>,
-        on: impl Into<written::Target>,
-        per_second: written::Size,
+        on: impl Into<constructors::Target>,
+        per_second: constructors::Size,
     ) -> Self {
         Self(
             json!({ "slow-disk": { "pods": selector.into(), "on": on.into(), "rate": per_second } }),
@@ -270,8 +275,8 @@ impl written::Fault {
 
 #[cfg(test)]
 mod tests {
-    use crate::written::tests::assert_documented;
-    use crate::written::{Fault, Size};
+    use crate::constructors::tests::assert_documented;
+    use crate::constructors::{Fault, Size};
 
     #[test]
     fn constructors_equal_their_yaml() {

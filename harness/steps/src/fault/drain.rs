@@ -19,7 +19,7 @@ use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::{FaultFields, Key, Shape};
 use super::tools::FaultTools;
-use crate::written;
+use crate::constructors;
 
 /// The annotation of a node that Quorate has cordoned. It outlives a run that is killed.
 const CORDONED: &str = "quorate/cordoned";
@@ -217,19 +217,19 @@ async fn uncordon(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confi
     Ok(Confirmation { begun, proof })
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Cordons nodes and evicts their pods. It fails if the pods are not gone after five minutes,
     /// for example because of a PodDisruptionBudget. [`restore`](Self::restore) uncordons them.
     ///
     /// YAML: `drain: worker1`
-    pub fn drain(on: impl Into<written::Target>) -> Self {
+    pub fn drain(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "drain": on.into() }))
     }
 
     /// Like [`drain`](Self::drain), with a shorter time limit.
     ///
     /// YAML: `drain: { on: worker1, within: 2m }`
-    pub fn drain_within(on: impl Into<written::Target>, limit: Duration) -> Self {
+    pub fn drain_within(on: impl Into<constructors::Target>, limit: Duration) -> Self {
         Self(json!({ "drain": { "on": on.into(), "within": format_duration(limit) } }))
     }
 }
@@ -237,8 +237,8 @@ impl written::Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn a_drain_leaves_the_pods_that_belong_to_the_node() {

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
 use super::key::{FaultFields, Key, ON, Shape};
-use crate::written;
+use crate::constructors;
 
 /// With less, Quorate may be unable to log in and revert the fault.
 const LEAST: u64 = 64 << 20;
@@ -68,12 +68,12 @@ fn spec(leave: u64) -> FaultSpec {
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Uses up the memory of machines until only `leave` is available. That must be at least
     /// 64 MiB. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `eat-memory: { on: master2, leave: 100MiB }`
-    pub fn eat_memory(on: impl Into<written::Target>, leave: written::Size) -> Self {
+    pub fn eat_memory(on: impl Into<constructors::Target>, leave: constructors::Size) -> Self {
         Self(json!({ "eat-memory": { "on": on.into(), "leave": leave } }))
     }
 }
@@ -229,8 +229,8 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        use crate::written::tests::assert_documented;
-        use crate::written::{Fault, Size};
+        use crate::constructors::tests::assert_documented;
+        use crate::constructors::{Fault, Size};
 
         let values = [Fault::eat_memory("master2", Size::mib(100))];
         assert_documented(include_str!("eat_memory.rs"), &values);

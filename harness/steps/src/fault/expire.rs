@@ -10,7 +10,7 @@ use super::error::Result;
 use super::etcd;
 use super::key::{FaultFields, Key, ON, Shape};
 use super::tools::FaultTools;
-use crate::written;
+use crate::constructors;
 
 static CERTIFICATE: Words<Certificate> = Words {
     what: "a certificate",
@@ -111,12 +111,12 @@ fn spec(certificate: Certificate) -> FaultSpec {
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Replaces a certificate of the control plane with one that has expired, and restarts the
     /// program that uses it. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `expire: { certificate: apiserver, on: master2 }`
-    pub fn expire(certificate: Certificate, on: impl Into<written::Target>) -> Self {
+    pub fn expire(certificate: Certificate, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "expire": { "certificate": certificate, "on": on.into() } }))
     }
 }
@@ -125,8 +125,8 @@ impl written::Fault {
 mod tests {
     use quorate_model::Certificate;
 
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -11,7 +11,7 @@ use super::error::{FaultError, Result};
 use super::etcd;
 use super::key::Key;
 use super::tools::FaultTools;
-use crate::written;
+use crate::constructors;
 
 pub(super) static KEY: Key = Key::machines(
     "fill-etcd: master2",
@@ -148,20 +148,20 @@ async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confir
     Ok(Confirmation { begun, proof })
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Fills etcd's database to its quota. This raises the alarm `NOSPACE`, which stops writes in
     /// the whole cluster. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `fill-etcd: master2`
-    pub fn fill_etcd(on: impl Into<written::Target>) -> Self {
+    pub fn fill_etcd(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "fill-etcd": on.into() }))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -11,7 +11,7 @@ use super::error::{FaultError, Result};
 use super::in_pods;
 use super::key::{Key, Shape};
 use super::tools::FaultTools;
-use crate::written;
+use crate::constructors;
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -76,19 +76,19 @@ async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result
     })
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Unplugs machines or pods from the network. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `isolate: master2`
-    pub fn isolate(on: impl Into<written::MachinesOrPods>) -> Self {
+    pub fn isolate(on: impl Into<constructors::MachinesOrPods>) -> Self {
         Self(json!({ "isolate": on.into() }))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::definition::{FaultSpec, Script, args};
 use super::in_pods;
 use super::key::{FaultFields, Key, Shape};
-use crate::written;
+use crate::constructors;
 
 /// Drops packets in the machine.
 const SCRIPT: &str = include_str!("network.sh");
@@ -240,14 +240,14 @@ fn block(ports: &[u16], direction: Direction) -> FaultSpec {
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Drops all packets between the machines `on` and the machines `from`.
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `partition: { on: master1, from: others }`
     pub fn partition(
-        on: impl Into<written::MachinesOrPods>,
-        from: impl Into<written::Peers>,
+        on: impl Into<constructors::MachinesOrPods>,
+        from: impl Into<constructors::Peers>,
     ) -> Self {
         Self(json!({ "partition": on.into().with(json!({ "from": from.into() })) }))
     }
@@ -256,8 +256,8 @@ impl written::Fault {
     ///
     /// YAML: `partition: { on: master1, from: others, direction: in }`
     pub fn partition_incoming(
-        on: impl Into<written::MachinesOrPods>,
-        from: impl Into<written::Peers>,
+        on: impl Into<constructors::MachinesOrPods>,
+        from: impl Into<constructors::Peers>,
     ) -> Self {
         Self::partition(on, from).only(Direction::In)
     }
@@ -266,8 +266,8 @@ impl written::Fault {
     ///
     /// YAML: `partition: { on: master1, from: others, direction: out }`
     pub fn partition_outgoing(
-        on: impl Into<written::MachinesOrPods>,
-        from: impl Into<written::Peers>,
+        on: impl Into<constructors::MachinesOrPods>,
+        from: impl Into<constructors::Peers>,
     ) -> Self {
         Self::partition(on, from).only(Direction::Out)
     }
@@ -277,7 +277,7 @@ impl written::Fault {
     ///
     /// YAML: `block: { on: master2, ports: [2379, 2380] }`
     pub fn block(
-        on: impl Into<written::MachinesOrPods>,
+        on: impl Into<constructors::MachinesOrPods>,
         ports: impl IntoIterator<Item = u16>,
     ) -> Self {
         let ports: Vec<u16> = ports.into_iter().collect();
@@ -288,7 +288,7 @@ impl written::Fault {
     ///
     /// YAML: `block: { on: master2, ports: [2379, 2380], direction: in }`
     pub fn block_incoming(
-        on: impl Into<written::MachinesOrPods>,
+        on: impl Into<constructors::MachinesOrPods>,
         ports: impl IntoIterator<Item = u16>,
     ) -> Self {
         Self::block(on, ports).only(Direction::In)
@@ -299,21 +299,21 @@ impl written::Fault {
     ///
     /// YAML: `block: { on: master2, ports: [2379, 2380], direction: out }`
     pub fn block_outgoing(
-        on: impl Into<written::MachinesOrPods>,
+        on: impl Into<constructors::MachinesOrPods>,
         ports: impl IntoIterator<Item = u16>,
     ) -> Self {
         Self::block(on, ports).only(Direction::Out)
     }
 
     fn only(self, direction: Direction) -> Self {
-        Self(written::with_parameter(self.0, "direction", direction))
+        Self(constructors::with_parameter(self.0, "direction", direction))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::tests::assert_documented;
-    use crate::written::{Fault, Peers};
+    use crate::constructors::tests::assert_documented;
+    use crate::constructors::{Fault, Peers};
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
 use super::key::{FaultFields, Key, Shape};
-use crate::written;
+use crate::constructors;
 
 /// The time limit of `inject` and of `revert`.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -153,14 +153,14 @@ fn spec(fault: OwnFault) -> FaultSpec {
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// A fault of your own. The Bash commands run as root on the machines. `verify` exits with 0 if
     /// the fault is active, and with 1 if it is not. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `fault: { name: x, on: master2, inject: touch x, verify: test -e x, revert: rm x }`
     pub fn own(
         name: &str,
-        on: impl Into<written::Target>,
+        on: impl Into<constructors::Target>,
         inject: &str,
         verify: &str,
         revert: &str,
@@ -179,9 +179,9 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
     use crate::fault::tools::{COMMON, EXPLAINED, GONE, REFUSED};
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
 
     const INJECT: &str = "touch $FLAG";
     const VERIFY: &str = "test -e $FLAG";

@@ -17,7 +17,7 @@ use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::{Key, Shape};
 use super::tools::FaultTools;
-use crate::written;
+use crate::constructors;
 
 const FIELDS: &[Field] = &[
     Field::required(
@@ -217,7 +217,7 @@ fn running_containers(pod: &Pod) -> Vec<String> {
     ids.filter(is_id).map(str::to_owned).collect()
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Deletes the running pods that a label selector matches, and waits until they are gone. Add
     /// ` in NAMESPACE` if pods in several namespaces have these labels.
     ///
@@ -229,7 +229,7 @@ impl written::Fault {
     /// Like [`delete_pod`](Self::delete_pod), but only on these nodes.
     ///
     /// YAML: `delete-pod: { pods: app=db, on: worker1 }`
-    pub fn delete_pod_on(selector: impl Into<String>, on: impl Into<written::Target>) -> Self {
+    pub fn delete_pod_on(selector: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "delete-pod": { "pods": selector.into(), "on": on.into() } }))
     }
 
@@ -244,7 +244,7 @@ impl written::Fault {
     /// Like [`kill_pod`](Self::kill_pod), but only on these nodes.
     ///
     /// YAML: `kill-pod: { pods: app=db, on: worker1 }`
-    pub fn kill_pod_on(selector: impl Into<String>, on: impl Into<written::Target>) -> Self {
+    pub fn kill_pod_on(selector: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "kill-pod": { "pods": selector.into(), "on": on.into() } }))
     }
 }
@@ -252,8 +252,8 @@ impl written::Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn only_running_containers_with_a_real_id_are_killed() {

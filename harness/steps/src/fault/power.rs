@@ -19,7 +19,7 @@ use super::error::{FaultError, Result};
 use super::key::{Key, Shape};
 use super::tools::FaultTools;
 use super::{in_pods, restore};
-use crate::written;
+use crate::constructors;
 
 pub(super) static KILL: Key = Key::machines(
     "kill: master2",
@@ -307,32 +307,32 @@ async fn restart_from_inside(
     )))
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Cuts the power to machines. [`start`](Self::start) reverts it.
     ///
     /// YAML: `kill: master2`
-    pub fn kill(on: impl Into<written::Target>) -> Self {
+    pub fn kill(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "kill": on.into() }))
     }
 
     /// Shuts machines down cleanly. [`start`](Self::start) reverts it.
     ///
     /// YAML: `stop: master2`
-    pub fn stop(on: impl Into<written::Target>) -> Self {
+    pub fn stop(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "stop": on.into() }))
     }
 
     /// Powers machines on after [`kill`](Self::kill) or [`stop`](Self::stop).
     ///
     /// YAML: `start: master2`
-    pub fn start(on: impl Into<written::Target>) -> Self {
+    pub fn start(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "start": on.into() }))
     }
 
     /// Shuts machines down cleanly and powers them on again.
     ///
     /// YAML: `reboot: master2`
-    pub fn reboot(on: impl Into<written::Target>) -> Self {
+    pub fn reboot(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "reboot": on.into() }))
     }
 
@@ -340,22 +340,22 @@ impl written::Fault {
     /// incomplete.
     ///
     /// YAML: `crash: master2`
-    pub fn crash(on: impl Into<written::Target>) -> Self {
+    pub fn crash(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "crash": on.into() }))
     }
 
     /// Freezes machines or pods: nothing in them runs. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `pause: master2`
-    pub fn pause(on: impl Into<written::MachinesOrPods>) -> Self {
+    pub fn pause(on: impl Into<constructors::MachinesOrPods>) -> Self {
         Self(json!({ "pause": on.into() }))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::definition::FaultSpec;
 use super::key::{Key, ON, Shape};
-use crate::written;
+use crate::constructors;
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -32,11 +32,11 @@ pub(super) fn spec() -> FaultSpec {
     FaultSpec::brief(KEY.name())
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Ends all faults on these machines, the latest first.
     ///
     /// YAML: `restore: master2`
-    pub fn restore(on: impl Into<written::Target>) -> Self {
+    pub fn restore(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "restore": on.into() }))
     }
 
@@ -44,15 +44,15 @@ impl written::Fault {
     /// or of your own fault.
     ///
     /// YAML: `restore: { on: master2, only: pause }`
-    pub fn restore_only(on: impl Into<written::Target>, fault: &str) -> Self {
+    pub fn restore_only(on: impl Into<constructors::Target>, fault: &str) -> Self {
         Self(json!({ "restore": { "on": on.into(), "only": fault } }))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

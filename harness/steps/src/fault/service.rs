@@ -11,7 +11,7 @@ use serde_json::json;
 use super::definition::{FaultSpec, Script, args};
 use super::key::{Decode, FaultFields, Key, ON, Shape};
 use super::restore;
-use crate::written;
+use crate::constructors;
 
 /// Controls systemd units.
 const UNIT: &str = include_str!("unit.sh");
@@ -234,26 +234,29 @@ fn kill_process(name: &str) -> FaultSpec {
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Stops a service and keeps it down: a [`Service`], or the name of any systemd unit.
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `stop-service: { service: etcd, on: master2 }`
-    pub fn stop_service(service: impl Into<String>, on: impl Into<written::Target>) -> Self {
+    pub fn stop_service(service: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "stop-service": { "service": service.into(), "on": on.into() } }))
     }
 
     /// Kills the processes of a service. kubelet or systemd restarts them.
     ///
     /// YAML: `kill-service: { service: etcd, on: master2 }`
-    pub fn kill_service(service: impl Into<String>, on: impl Into<written::Target>) -> Self {
+    pub fn kill_service(service: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "kill-service": { "service": service.into(), "on": on.into() } }))
     }
 
     /// Stops a service and starts it again.
     ///
     /// YAML: `restart-service: { service: etcd, on: master2 }`
-    pub fn restart_service(service: impl Into<String>, on: impl Into<written::Target>) -> Self {
+    pub fn restart_service(
+        service: impl Into<String>,
+        on: impl Into<constructors::Target>,
+    ) -> Self {
         Self(json!({ "restart-service": { "service": service.into(), "on": on.into() } }))
     }
 
@@ -261,7 +264,7 @@ impl written::Fault {
     /// folder.
     ///
     /// YAML: `kill-process: { name: calico-node, on: master2 }`
-    pub fn kill_process(name: impl Into<String>, on: impl Into<written::Target>) -> Self {
+    pub fn kill_process(name: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "kill-process": { "name": name.into(), "on": on.into() } }))
     }
 }
@@ -270,8 +273,8 @@ impl written::Fault {
 mod tests {
     use quorate_model::Service;
 
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

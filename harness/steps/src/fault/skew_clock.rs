@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
 use super::key::{Key, ON, Shape};
-use crate::written;
+use crate::constructors;
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -59,12 +59,12 @@ fn spec(by: SignedDuration) -> FaultSpec {
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Sets the clock of machines forward by 1 ms to 24 h. This needs virtual machines.
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `skew-clock: { on: master2, by: 5m }`
-    pub fn skew_clock_forward(on: impl Into<written::Target>, by: Duration) -> Self {
+    pub fn skew_clock_forward(on: impl Into<constructors::Target>, by: Duration) -> Self {
         Self(json!({ "skew-clock": { "on": on.into(), "by": format_duration(by) } }))
     }
 
@@ -72,7 +72,7 @@ impl written::Fault {
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `skew-clock: { on: master2, by: -5m }`
-    pub fn skew_clock_back(on: impl Into<written::Target>, by: Duration) -> Self {
+    pub fn skew_clock_back(on: impl Into<constructors::Target>, by: Duration) -> Self {
         let by = format!("-{}", format_duration(by));
         Self(json!({ "skew-clock": { "on": on.into(), "by": by } }))
     }
@@ -82,8 +82,8 @@ impl written::Fault {
 mod tests {
     use std::time::Duration;
 
-    use crate::written::Fault;
-    use crate::written::tests::assert_documented;
+    use crate::constructors::Fault;
+    use crate::constructors::tests::assert_documented;
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 use super::definition::{FaultSpec, Script, args};
 use super::in_pods;
 use super::key::{FaultFields, Key, Shape};
-use crate::written;
+use crate::constructors;
 
 /// The proof waits this long for an answer.
 const LONGEST: Duration = Duration::from_secs(2);
@@ -130,22 +130,25 @@ fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultS
     }
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Limits, delays or drops what machines or pods send.
     /// [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `slow: { on: master2, delay: 50ms }`
-    pub fn slow(on: impl Into<written::MachinesOrPods>, slowdown: written::Slowdown) -> Self {
+    pub fn slow(
+        on: impl Into<constructors::MachinesOrPods>,
+        slowdown: constructors::Slowdown,
+    ) -> Self {
         let parameters = on.into().with(slowdown.0);
         Self(json!({ "slow": parameters }))
     }
 }
 
-impl written::Slowdown {
+impl constructors::Slowdown {
     /// Limits the bandwidth, from 8 kbit/s to 10 Gbit/s.
     ///
     /// YAML: `slow: { on: master2, rate: 1mbit }`
-    pub fn rate(rate: written::Bandwidth) -> Self {
+    pub fn rate(rate: constructors::Bandwidth) -> Self {
         Self(json!({ "rate": rate }))
     }
 
@@ -159,7 +162,7 @@ impl written::Slowdown {
     /// Drops a whole percentage of the packets at random. This needs a kernel with netem.
     ///
     /// YAML: `slow: { on: master2, loss: 5% }`
-    pub fn loss(share: written::Share) -> Self {
+    pub fn loss(share: constructors::Share) -> Self {
         Self(json!({ "loss": share }))
     }
 
@@ -167,7 +170,7 @@ impl written::Slowdown {
     ///
     /// YAML: `slow: { on: master2, rate: 1mbit, loss: 5% }`
     pub fn and(self, other: Self) -> Self {
-        Self(written::merged(self.0, other.0))
+        Self(constructors::merged(self.0, other.0))
     }
 }
 
@@ -175,8 +178,8 @@ impl written::Slowdown {
 mod tests {
     use std::time::Duration;
 
-    use crate::written::tests::assert_documented;
-    use crate::written::{Bandwidth, Fault, Share, Slowdown};
+    use crate::constructors::tests::assert_documented;
+    use crate::constructors::{Bandwidth, Fault, Share, Slowdown};
 
     #[test]
     fn constructors_equal_their_yaml() {

@@ -11,7 +11,7 @@ use super::error::{FaultError, Result};
 use super::etcd;
 use super::key::Key;
 use super::tools::FaultTools;
-use crate::written;
+use crate::constructors;
 
 pub(super) static KEY: Key = Key::machines(
     "wipe: master2",
@@ -269,11 +269,11 @@ async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confir
     })
 }
 
-impl written::Fault {
+impl constructors::Fault {
     /// Stops etcd members and deletes their data. [`restore`](Self::restore) replaces the members.
     ///
     /// YAML: `wipe: master2`
-    pub fn wipe(on: impl Into<written::Target>) -> Self {
+    pub fn wipe(on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "wipe": on.into() }))
     }
 }
@@ -304,8 +304,8 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        use crate::written::Fault;
-        use crate::written::tests::assert_documented;
+        use crate::constructors::Fault;
+        use crate::constructors::tests::assert_documented;
 
         let values = [Fault::wipe("master2")];
         assert_documented(include_str!("wipe.rs"), &values);

@@ -134,7 +134,16 @@ impl Limit<'_> {
             }
             Invariant::OnePrimary(_) => self.lacks_primaries(&clients),
             Invariant::StalenessBelow(on, _) => return self.has_read_new_writes(on, &clients),
-            Invariant::NoneCrashed | Invariant::Stays(_) => None,
+            Invariant::NoneCrashed => {
+                let except = &self.always.except;
+                return containers::none_is_hidden(
+                    except,
+                    self.topology,
+                    self.history,
+                    self.window,
+                );
+            }
+            Invariant::Stays(_) => None,
             Invariant::OutageBelow(..)
             | Invariant::ErrorShareBelow(..)
             | Invariant::LatencyBelow(..) => {

@@ -1,14 +1,14 @@
 //! Every fault of power and network against every check of pods, while the API goes on reporting them as running.
 
-use quorate_model::event::{EventKind, Ready, Test};
+use quorate_model::event::{EventKind, Ready, Test, Window};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
 use quorate_model::history::ObjectReading;
-use quorate_model::{Direction, FaultAction, Judgement, Moment, Peers, Selector, State};
+use quorate_model::{Direction, FaultAction, Judgement, Moment, Peers, Selector, Service, State};
 use serde_json::json;
 
 use super::story::{MASTERS, PODS, Story, topology, wall};
-use crate::check::object::tests::ready_pods;
-use crate::check::{Check, PodsConnected, judge};
+use crate::check::object::tests::{pods_with, ready_pods};
+use crate::check::{Check, PodsConnected, containers, judge, kubelet};
 
 const VICTIM: &str = "master1";
 const POD: &str = "sh-cgi-master1";
@@ -95,7 +95,7 @@ fn all_checks_agree_on_whether_a_pod_runs() {
             },
             Frozen,
             "nnn",
-            3,
+            2,
         ),
         (FaultAction::Isolate, Unconfirmed, "??n", 3),
         (FaultAction::ChangeAddress, Unconfirmed, "??n", 3),
@@ -148,5 +148,48 @@ fn all_checks_agree_on_whether_a_pod_runs() {
             connected,
             "{verb:?}"
         );
+    }
+}
+
+#[test]
+fn a_kubelet_without_its_runtime_has_not_stopped_a_deleted_pod() {
+    let service = Service::Containerd;
+    for (verb, has_missed) in [
+        (FaultAction::StopService { service }, true),
+        (FaultAction::FillEtcd, false),
+    ] {
+        let history = after(&verb).0;
+        let deleted = Moment::from_secs(95.0);
+        assert_eq!(
+            kubelet::has_missed(VICTIM, deleted, &topology(), &history),
+            has_missed
+        );
+    }
+}
+
+#[test]
+fn an_old_count_of_restarts_is_no_evidence() {
+    let check = pods_with("jsonpath={.status.containerStatuses[0].restartCount}=0");
+    assert_eq!(answer(&check, &after(&FaultAction::Isolate)), '?');
+    assert_eq!(answer(&check, &after(&FaultAction::FillEtcd)), 'y');
+}
+
+#[test]
+fn a_pod_that_is_deleted_behind_a_partition_takes_its_crashes_with_it() {
+    for (verb, is_hidden) in [
+        (FaultAction::Isolate, true),
+        (FaultAction::Kill, false),
+        (FaultAction::FillEtcd, false),
+    ] {
+        let deleted = after(&verb).pod_as(NOW, POD, Some(VICTIM), STARTED, "absent", false, true);
+        // This renewal was stuck on its way.
+        let deleted = deleted.lease(NOW + 1.0, VICTIM, NOW - 5.0);
+        let window = Window {
+            from: Moment::START,
+            steps_ended: deleted.0.now,
+            to: deleted.0.now,
+        };
+        let seen = containers::none_is_hidden(&[], &topology(), &deleted.0, window);
+        assert_eq!(seen.is_err(), is_hidden, "{verb:?}");
     }
 }

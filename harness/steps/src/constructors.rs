@@ -35,7 +35,7 @@ pub use units::{Bandwidth, Rate, Share, Size};
 /// machines without active faults.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use quorate::{Fault, Target};
 ///
 /// let one = Fault::reboot("master2");
@@ -246,7 +246,7 @@ impl<T: AsRef<str>> From<&Vec<T>> for Target {
 /// Pods for a fault that spares the rest of their nodes.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use quorate::{Fault, Peers, Pods};
 ///
 /// let frozen = Fault::pause(Pods::with("app=db").on("worker1"));
@@ -344,7 +344,7 @@ impl<T: Into<Target>> From<T> for Peers {
 /// Something that breaks on machines, or a step that reverts it.
 ///
 /// ```
-/// # mod quorate { pub use quorate_steps::written::*; pub use quorate_model::Service; }
+/// # mod quorate { pub use quorate_steps::constructors::*; pub use quorate_model::Service; }
 /// use std::time::Duration;
 ///
 /// use quorate::{Fault, Peers, Service, Share, Slowdown, Target};
@@ -370,7 +370,7 @@ pub struct Slowdown(pub(crate) Json);
 /// `!check` is true if the check is false. If nobody can tell, neither is true.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use quorate::Check;
 ///
 /// let ready = Check::nodes_ready();
@@ -416,7 +416,7 @@ impl Invariant {
 /// [`Containers`] create one.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use quorate::Writes;
 ///
 /// let open_bug = Writes::to("db").none_lost().known_failure("https://example.com/issues/1");
@@ -450,7 +450,7 @@ impl From<Check> for Invariant {
 /// The clients or the time that a limit leaves out. In a scenario file, this is `except`.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use std::time::Duration;
 ///
 /// use quorate::{Except, Writes};
@@ -466,7 +466,7 @@ pub struct Except(pub(crate) Json);
 /// A command of yours or an upgrade of Kubernetes. It runs while Quorate observes the cluster.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use std::time::Duration;
 ///
 /// use quorate::{Fault, Procedure, Target};
@@ -484,7 +484,7 @@ pub struct Procedure<K>(pub(crate) Json, pub(crate) PhantomData<K>);
 /// What keeps the cluster busy during a test. By default, a cluster is almost idle.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use quorate::{Load, Rate, Size};
 ///
 /// let busy = Load::writes(Rate::per_second(200)).and(Load::database(Size::gib(1)));
@@ -497,7 +497,7 @@ pub struct Load(pub(crate) Json);
 /// back at the end.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use quorate::{Clients, Target, Writes};
 ///
 /// let db = Clients::postgres("postgres://app@db-rw.default.svc/app")

@@ -12,7 +12,7 @@ use quorate_model::ChoiceRule;
 use quorate_syntax::Rendering;
 use serde_json::{Value as Json, json};
 
-use crate::written::*;
+use crate::constructors::*;
 
 /// What comes before the YAML in the docs of a constructor.
 const YAML: &str = "/// YAML: `";
@@ -135,8 +135,8 @@ fn documented_in(folder: &str) -> Vec<Json> {
     let mut all = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        // The targets in `written.rs` have a test of their own.
-        if path.extension().is_some_and(|it| it == "rs") && !path.ends_with("written.rs") {
+        // The targets in `constructors.rs` have a test of their own.
+        if path.extension().is_some_and(|it| it == "rs") && !path.ends_with("constructors.rs") {
             let source = std::fs::read_to_string(&path).unwrap();
             let yaml = documented(&source);
             assert!(
@@ -249,7 +249,7 @@ fn missing(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
 #[test]
 fn every_key_and_word_of_the_language_has_a_constructor() {
     let mut values = combinations();
-    for folder in ["src/fault", "src/check", "src/written", "src"] {
+    for folder in ["src/fault", "src/check", "src/constructors", "src"] {
         values.extend(documented_in(folder));
     }
     let values: Vec<&Json> = values.iter().collect();

@@ -12,7 +12,7 @@ use super::{Check, Limit, Rate, Share, Target, kind, with_parameter};
 /// A request that Quorate sends again and again. End with a check or a limit.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use quorate::{Requests, Share, Target};
 ///
 /// let shop = Requests::http("http://master1:30080/")
@@ -25,7 +25,7 @@ use super::{Check, Limit, Rate, Share, Target, kind, with_parameter};
 /// Each kind has only the methods that make sense for it:
 ///
 /// ```compile_fail,E0599
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// quorate::Requests::tcp("master1:5432").header("Host", "db");
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub struct Requests<K>(Json, PhantomData<K>);
 /// check or a limit.
 ///
 /// ```
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// use quorate::Writes;
 ///
 /// let limit = Writes::to("db").none_lost();
@@ -46,7 +46,7 @@ pub struct Requests<K>(Json, PhantomData<K>);
 /// A lost write counts whichever client has sent it, so this does not compile:
 ///
 /// ```compile_fail,E0599
-/// # use quorate_steps::written as quorate;
+/// # use quorate_steps::constructors as quorate;
 /// quorate::Writes::to("db").from("worker1").none_lost();
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -318,7 +318,7 @@ impl Containers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::written::tests::{Written, assert_documented};
+    use crate::constructors::tests::{Written, assert_documented};
 
     #[test]
     fn constructors_equal_their_yaml() {

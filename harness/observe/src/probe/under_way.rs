@@ -1,0 +1,32 @@
+//! The requests that have been sent, but not recorded yet.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// The name of the client of each request, with a token that is cancelled when the request ends.
+#[derive(Debug, Clone, Default)]
+pub(super) struct RequestsUnderWay(Arc<Mutex<Vec<(String, CancellationToken)>>>);
+
+impl RequestsUnderWay {
+    /// Adds a request, which ends when the result is dropped.
+    pub(super) fn add(&self, client: &str) -> DropGuard {
+        let ended = CancellationToken::new();
+        let mut all = self.all();
+        all.retain(|(_, ended)| !ended.is_cancelled());
+        all.push((client.to_owned(), ended.clone()));
+        ended.drop_guard()
+    }
+
+    /// Waits for those that these clients have sent so far.
+    pub(super) async fn ended(&self, clients: &[String]) {
+        let all = self.all().clone();
+        for (_, ended) in all.iter().filter(|(client, _)| clients.contains(client)) {
+            ended.cancelled().await;
+        }
+    }
+
+    fn all(&self) -> MutexGuard<'_, Vec<(String, CancellationToken)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
