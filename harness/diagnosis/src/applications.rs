@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot};
 
-use crate::Finding;
 use crate::case::{Case, is_dns};
 use crate::finding::{application, list};
+use crate::{Finding, Stop};
 
 /// The default of `unhealthy-zone-threshold`, in percent.
 const NO_EVICTIONS: usize = 55;
@@ -14,14 +14,52 @@ const SPREAD: &str =
     "run two or more pods, and keep them on different machines with `topologySpreadConstraints`";
 
 pub(crate) fn without_pods(case: &Case<'_>) -> Vec<Finding> {
+    pods_by_owner(case)
+        .iter()
+        .filter_map(|(owner, pods)| explain(case, owner, pods))
+        .collect()
+}
+
+/// A finding for each of these applications, which have stopped with a lost machine.
+pub(crate) fn stranded(case: &Case<'_>, stops: &[&Stop]) -> Vec<Finding> {
+    let by_owner = pods_by_owner(case);
+    let each = stops.iter().map(|stop| {
+        let pods = by_owner.get(stop.name.as_str()).into_iter().flatten();
+        let (stranded, others): (Vec<&PodSnapshot>, Vec<_>) =
+            pods.partition(|it| case.is_lost(&it.node));
+        let obstacle = obstacle(case, &stop.name, &stranded, &others);
+        on_one_machine(&stop.name, &stop.machine, "", obstacle)
+            .seen([format!("it had no ready pod for {:.0} s", stop.seconds)])
+    });
+    each.collect()
+}
+
+/// `need` ends the sentence. `obstacle` says why the pods are not replaced, and what to change.
+fn on_one_machine(
+    owner: &str,
+    machines: impl IntoIterator<Item = impl AsRef<str>>,
+    need: &str,
+    obstacle: Option<(String, &str)>,
+) -> Finding {
+    let finding = Finding::new(format!(
+        "all pods of {} were on {}{need}",
+        application(owner),
+        list(machines)
+    ));
+    match obstacle {
+        Some((seen, change)) => finding
+            .seen([seen])
+            .change(format!("{SPREAD}. Or {change}")),
+        None => finding.change(SPREAD),
+    }
+}
+
+fn pods_by_owner<'a>(case: &Case<'a>) -> BTreeMap<&'a str, Vec<&'a PodSnapshot>> {
     let mut by_owner: BTreeMap<&str, Vec<&PodSnapshot>> = BTreeMap::new();
     for pod in case.snapshot.pods.iter().filter(|it| !it.owner.is_empty()) {
         by_owner.entry(&pod.owner).or_default().push(pod);
     }
     by_owner
-        .iter()
-        .filter_map(|(owner, pods)| explain(case, owner, pods))
-        .collect()
 }
 
 fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Finding> {
@@ -68,12 +106,7 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
     let (seen, change) =
         obstacle.filter(|_| has_moved || others.iter().any(|it| it.trouble.is_some()))?;
     Some(if has_moved {
-        Finding::new(format!(
-            "all pods of {name} were on {}{need}",
-            list(machines)
-        ))
-        .seen([seen])
-        .change(format!("{SPREAD}. Or {change}"))
+        on_one_machine(owner, machines, &need, Some((seen, change)))
     } else {
         Finding::new(format!("{name} has no ready pod{need}"))
             .seen([seen])

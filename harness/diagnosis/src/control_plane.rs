@@ -8,6 +8,8 @@ use crate::case::Case;
 use crate::finding::list;
 
 const CONTROLLER_MANAGER: &str = "kube-controller-manager";
+pub(crate) const NOTICE_SOONER: &str =
+    "lower `node-monitor-grace-period` of the controller manager. Its default is 40s or 50s";
 
 pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
     let members = &case.history.etcd;
@@ -162,7 +164,9 @@ pub(crate) fn not_noticed(case: &Case<'_>, node: &str) -> Option<Finding> {
     }
     let flags = ["node-monitor-grace-period", "node-monitor-period"]
         .map(|it| case.flag(CONTROLLER_MANAGER, it));
-    Some(finding.seen(flags.into_iter().flatten()).change(
-        "lower `node-monitor-grace-period` of the controller manager. Its default is 40s or 50s",
-    ))
+    Some(
+        finding
+            .seen(flags.into_iter().flatten())
+            .change(NOTICE_SOONER),
+    )
 }

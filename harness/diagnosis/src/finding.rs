@@ -24,20 +24,25 @@ impl Finding {
         }
     }
 
-    pub(crate) fn seen(mut self, evidence: impl IntoIterator<Item = impl Into<String>>) -> Self {
+    /// Adds observations or settings that show it.
+    #[must_use]
+    pub fn seen(mut self, evidence: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.seen.extend(evidence.into_iter().map(Into::into));
         self
     }
 
-    pub(crate) fn change(self, change: impl Into<String>) -> Self {
+    /// Says what to change.
+    #[must_use]
+    pub fn change(self, change: impl Into<String>) -> Self {
         Self {
             change: Some(change.into()),
             ..self
         }
     }
 
-    pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
-        let mut lines = vec![("because", self.because.clone())];
+    /// Its lines, each with a label. The first one gets this `label`.
+    pub fn lines(&self, label: &'static str) -> Vec<(&'static str, String)> {
+        let mut lines = vec![(label, self.because.clone())];
         lines.extend((!self.seen.is_empty()).then(|| ("seen", self.seen.join("; "))));
         lines.extend(self.change.clone().map(|it| ("change", it)));
         lines

@@ -2,7 +2,8 @@
 //! changes a verdict.
 //!
 //! [`diagnose`] follows what a cluster needs from the bottom up. Each module looks at one link, and
-//! reports a finding only if it can show that this link is broken.
+//! reports a finding only if it can show that this link is broken. [`weaknesses()`] asks the same links
+//! about a run that has passed.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -17,6 +18,7 @@ mod machines;
 mod services;
 mod stops;
 mod waits;
+mod weaknesses;
 
 use quorate_model::Moment;
 use quorate_model::history::History;
@@ -28,6 +30,7 @@ use self::case::Case;
 pub use self::finding::Finding;
 pub use self::stops::{Recovery, Stop, stops};
 pub use self::waits::{ApiOutage, Wait, api_outages};
+pub use self::weaknesses::weaknesses;
 
 /// The most findings in a diagnosis.
 pub const MOST_FINDINGS: usize = 3;
@@ -58,7 +61,7 @@ pub struct Diagnosis {
 impl Diagnosis {
     /// Its lines, each with a label.
     pub fn lines(&self) -> Vec<(&'static str, String)> {
-        let mut lines = Vec::from_iter(self.findings.iter().flat_map(Finding::lines));
+        let mut lines = Vec::from_iter(self.findings.iter().flat_map(|it| it.lines("because")));
         if lines.is_empty() {
             lines.push(("because", "no cause found".to_owned()));
         }

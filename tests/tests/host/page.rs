@@ -550,7 +550,7 @@ fn open_series(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
 }
 
 fn the_page_of_a_suite_begins_with_what_to_fix() {
-    let names = ["balancer-lost", "frozen-tcp"];
+    let names = ["tcp-check", "balancer-lost"];
     let runs = [0, 1].map(|index| (names[index], json!({ "listed": index })));
     let (state, mut browser) = open_series(&json!({ "list": names }), &runs);
     let change = "document.querySelector('.advice strong')";
@@ -559,7 +559,7 @@ fn the_page_of_a_suite_begins_with_what_to_fix() {
     let bottom = browser.eval(&format!("{change}.getBoundingClientRect().bottom"));
     assert!(bottom.as_f64().unwrap() < DESKTOP.height.into());
     let link = browser.eval("document.querySelector('.advice a').href");
-    let report = state.path().join("runs/frozen-tcp/report.html");
+    let report = state.path().join("runs/tcp-check/report.html");
     assert_eq!(link, format!("file://{}", report.display()));
     let widths = "[...document.querySelectorAll('.strip')].map((it) => it.offsetWidth)";
     assert_eq!(browser.eval(&format!("new Set({widths}).size")), 1);

@@ -148,22 +148,9 @@ impl Requests {
         if 4 * self.spells.iter().map(|it| it.failed).sum::<usize>() < self.failed {
             return None;
         }
-        let (share, time) = figures(worst);
-        Some((share, time + &worst_of("worst", spells.count())))
+        let time = format!("{:.0} s", worst.seconds().max(1.0));
+        Some((share(worst), time + &worst_of("worst", spells.count())))
     }
-
-    /// The same for the spells that reach into this time.
-    pub(crate) fn worst_spell_between(&self, from: Moment, to: Moment) -> Option<(String, String)> {
-        let spells = self
-            .spells
-            .iter()
-            .filter(|it| it.failed >= FEW && it.start < to && it.end > from);
-        spells.max_by_key(|spell| spell.failed).map(figures)
-    }
-}
-
-fn figures(spell: &Spell) -> (String, String) {
-    (share(spell), format!("{:.0} s", spell.seconds().max(1.0)))
 }
 
 fn worst_of(worst: &str, count: usize) -> String {

@@ -212,6 +212,16 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
             add("Kubernetes", &failure.warnings);
         }
     }
+    // Beside a failure, these would look like its cause.
+    let weaknesses = summary
+        .weaknesses
+        .iter()
+        .filter(|_| summary.failure.is_none());
+    for weakness in weaknesses.take(MOST_FINDINGS) {
+        for (label, text) in weakness.lines("weakness") {
+            add(label, &[text]);
+        }
+    }
     add(
         "stopped",
         &Vec::from_iter(summary.stops.iter().take(STOPS).map(ToString::to_string)),

@@ -47,6 +47,8 @@ impl Summary {
         summary.applications = applications(&history, from, to, summary.steps_ended());
         summary.observed = observed(&history, from, to, summary.steps_ended());
         summary.stops = quorate_diagnosis::stops(events, &history, from..summary.steps_ended());
+        summary.weaknesses =
+            quorate_diagnosis::weaknesses(events, &history, &summary.stops, summary.steps_ended());
         summary.api_outages = quorate_diagnosis::api_outages(events, &history, from..to);
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);

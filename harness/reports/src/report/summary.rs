@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use quorate_diagnosis::{ApiOutage, Diagnosis, Stop};
+use quorate_diagnosis::{ApiOutage, Diagnosis, Finding, Stop};
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use quorate_model::history::StepClock;
@@ -38,6 +38,9 @@ pub struct Summary {
     /// The nodes without a fault that became NotReady, and the applications that lost all their pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stops: Vec<Stop>,
+    /// The causes of what its faults have cost, whatever the verdict.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub weaknesses: Vec<Finding>,
     /// Where the time of long outages of the API went.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub api_outages: Vec<ApiOutage>,

@@ -8,8 +8,6 @@ use quorate_model::history::{History, log};
 use quorate_model::record::EVENTS;
 
 use super::picture::Picture;
-use super::weakness;
-use super::weakness::Sign;
 use crate::report::Summary;
 
 /// A run that has ended.
@@ -20,7 +18,6 @@ pub struct Finished {
     /// Its verdict and its numbers.
     pub summary: Summary,
     pub(super) picture: Picture,
-    pub(super) signs: Vec<Sign>,
 }
 
 impl Finished {
@@ -35,7 +32,6 @@ impl Finished {
         Self {
             folder: folder.to_owned(),
             picture: Picture::of(&summary, &history),
-            signs: weakness::signs(&summary, &history),
             summary,
         }
     }

@@ -7,15 +7,10 @@ use quorate_model::event::{Event, EventKind};
 use quorate_model::record::EVENTS;
 use serde_json::json;
 
-use super::weakness::Kind;
+use super::weakness::Severity;
 use super::*;
 use crate::report::testing::recorded;
 use crate::report::{Summary, testing};
-
-fn kinds(events: &[Event]) -> Vec<Kind> {
-    let signs = Finished::of(Path::new("/"), events).signs;
-    signs.iter().map(|sign| sign.kind).collect()
-}
 
 fn page(goal: Goal, runs: Vec<(Task, Vec<Event>)>) -> Page {
     let done = |(task, events): (Task, Vec<Event>)| {
@@ -38,21 +33,45 @@ fn text(page: &Page) -> String {
 }
 
 #[test]
-fn each_weakness_is_named_where_its_pattern_is_and_nowhere_else() {
+fn each_weakness_is_named_where_a_run_shows_it_and_nowhere_else() {
     for (name, expected) in [
-        ("frozen-tcp", &[Kind::BlindBalancer][..]),
-        ("frozen-readyz", &[]),
-        ("balancer-lost", &[Kind::OneBalancer]),
-        ("worker-lost", &[Kind::SlowToNotice]),
-        ("dns-together", &[Kind::DnsOnOneMachine]),
-        ("one-pod", &[Kind::PodsOnOneMachine]),
-        ("passed", &[]),
-        ("quorum-lost", &[]),
-        ("failed", &[Kind::BlindBalancer, Kind::Failure]),
-        ("broken", &[]),
+        (
+            "tcp-check",
+            "the balancer on balancer keeps sending requests to master2",
+        ),
+        (
+            "balancer-lost",
+            "all clients reach the API through balancer",
+        ),
+        (
+            "worker-lost",
+            "requests to http://master1:30081/ failed until Kubernetes noticed the loss of worker1",
+        ),
+        (
+            "one-pod",
+            "all pods of the Deployment one-pod were on worker1",
+        ),
+        ("frozen-readyz", ""),
+        ("passed", ""),
+        ("quorum-lost", ""),
+        ("broken", ""),
     ] {
-        assert_eq!(kinds(&recorded(name)), expected, "{name}");
+        let weaknesses = list(vec![recorded(name)]).weaknesses.unwrap();
+        let titles = Vec::from_iter(weaknesses.into_iter().map(|it| it.title));
+        assert_eq!(titles.join("\n"), expected, "{name}");
     }
+}
+
+#[test]
+fn findings_with_the_same_remedy_are_one_weakness() {
+    let page = list(
+        ["dns-together", "one-pod", "one-pod"]
+            .map(recorded)
+            .to_vec(),
+    );
+    let spread = page.weaknesses.unwrap().pop().unwrap();
+    let scenarios = Vec::from_iter(spread.evidence.iter().map(|it| &it.scenario));
+    assert_eq!(scenarios, ["dns-together", "one-pod"]);
 }
 
 #[test]
@@ -76,17 +95,17 @@ fn lost_writes_of_an_application_come_before_everything_else() {
             },
         );
     }
-    let page = list(vec![recorded("frozen-tcp"), testing::failed(), lossy]);
-    let kinds: Vec<Kind> = page.weaknesses.unwrap().iter().map(|it| it.kind).collect();
+    let page = list(vec![recorded("tcp-check"), testing::failed(), lossy]);
+    let severities = Vec::from_iter(page.weaknesses.unwrap().iter().map(|it| it.severity));
     assert_eq!(
-        kinds,
-        [Kind::LostWrites, Kind::Failure, Kind::BlindBalancer]
+        severities,
+        [Severity::LostWrites, Severity::Failed, Severity::Tolerated]
     );
 }
 
 #[test]
 fn the_page_of_a_suite() {
-    let names = ["balancer-lost", "worker-lost", "frozen-tcp", "broken"];
+    let names = ["balancer-lost", "worker-lost", "tcp-check", "broken"];
     let page = list(names.map(recorded).to_vec());
     insta::assert_snapshot!("suite", text(&page));
     insta::assert_snapshot!("suite-markdown", page.markdown());
@@ -208,19 +227,6 @@ fn a_broken_run_counts_until_its_series_is_resumed() {
     assert_eq!(ledger.done(&series).len(), 2);
     ledger.resumed = 2;
     assert_eq!(ledger.done(&series).len(), 1);
-}
-
-#[test]
-fn no_balancer_is_blamed_if_quorate_chooses_the_master() {
-    for (name, value) in [("api", "masters"), ("load-balancer.on", "workers")] {
-        let mut events = recorded("frozen-tcp");
-        for event in &mut events {
-            if let EventKind::Settings { settings } = &mut event.what {
-                settings.insert(name.to_owned(), value.to_owned());
-            }
-        }
-        assert_eq!(kinds(&events), [], "{name}");
-    }
 }
 
 #[test]

@@ -108,9 +108,8 @@ impl Page {
         };
         match &plan.goal {
             Goal::List(_) => {
-                let signs = done.iter().map(|it| (&it.run.summary, &it.run.signs[..]));
                 page.question = "What should I fix first?".to_owned();
-                page.weaknesses = Some(weakness::ranked(signs));
+                page.weaknesses = Some(weakness::ranked(&runs));
                 page.figures = figures(&runs);
             }
             Goal::Variants(variants) => {

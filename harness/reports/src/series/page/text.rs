@@ -150,18 +150,7 @@ fn weakness((weakness, number): (&Weakness, usize)) -> Section {
         let label = if index == 0 { "seen" } else { "" };
         lines.extend(labelled(label, &format!("{}: {}", it.scenario, it.text)));
     }
-    lines.extend(labelled("change", weakness.change));
-    lines.extend(
-        weakness
-            .bought
-            .iter()
-            .flat_map(|it| labelled("measured", it)),
-    );
-    lines.extend(
-        weakness
-            .option
-            .map(|it| format!("  try it    run again with {it}")),
-    );
+    lines.extend(weakness.change.iter().flat_map(|it| labelled("change", it)));
     Section {
         title: format!("{number}. {}", weakness.title),
         lines,
