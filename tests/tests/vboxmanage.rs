@@ -82,12 +82,11 @@ async fn test() -> Result<(), Failed> {
     let vm = Vm::create();
     test_state_and_cable(provider.as_ref(), &vm).await?;
     test_calls_for_running_machines(provider.as_ref(), &vm).await?;
-    let storage = provider.storage().await;
+    let storage = provider.storage().await.ok_or("it must have a storage")?;
+    let info = host::output(TOOL, &["showvminfo", &vm.name, "--machinereadable"]);
     check(
-        storage
-            .as_ref()
-            .is_some_and(|it| it.join(&vm.name).is_dir()),
-        &format!("the machine must be in its storage: {storage:?}"),
+        info.contains(&format!("CfgFile=\"{}/", storage.display())),
+        &format!("the machine must be in {storage:?}"),
     )?;
     let left = || host::created_by("virtualbox", &vm.site.prefix());
     check(

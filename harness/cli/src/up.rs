@@ -3,6 +3,7 @@
 use std::fs::{DirBuilder, File};
 use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
+use std::process::ExitCode;
 
 use quorate_model::problem::Problem;
 use quorate_model::{output, paths};
@@ -51,7 +52,13 @@ pub(crate) async fn run(args: Args) -> Exit {
                 out,
                 "\nThe cluster stays until `quorate down`. To break it, run `quorate console`.\nFor kubectl, Helm and k9s:"
             )?;
-            print_text(&(record.exports.join("\n") + "\n"))?;
+            let exports = record.exports.join("\n") + "\n";
+            if code == ExitCode::SUCCESS {
+                print_text(&exports)?;
+            } else {
+                // On the standard output, they would let an `eval` succeed.
+                write!(out, "{exports}")?;
+            }
         }
         Some(None) => writeln!(
             out,

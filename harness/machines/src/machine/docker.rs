@@ -200,6 +200,7 @@ impl Provider for Docker {
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
         let [containers, networks] = objects();
         containers.remove(prefix).await?;
+        remove_unstarted_helpers().await;
         // Otherwise, `quorate runs --machines` could ask for a restore that is about to happen.
         let lock = sysctl::lock(&CancellationToken::new()).await;
         networks.remove(prefix).await?;
@@ -212,6 +213,16 @@ impl Provider for Docker {
 
     async fn unrestored(&self) -> Option<String> {
         sysctl::advice().await
+    }
+}
+
+/// Removes the containers of as-root.sh that never started, because Quorate was killed just then.
+async fn remove_unstarted_helpers() {
+    let filters = ["--filter=label=quorate.root", "--filter=until=5s"];
+    let prune = docker(["container", "prune", "--force"]).args(filters);
+    // This fails while another run does the same.
+    if let Err(error) = prune.output().await {
+        tracing::debug!(%error, "unused containers may stay");
     }
 }
 

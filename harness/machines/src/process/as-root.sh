@@ -25,6 +25,6 @@ supervisor='
   wait $!'
 
 # A pipe that is also open for writing never ends.
-exec "${docker[@]}" run --rm --interactive --log-driver none --volume /:/host --network host --userns host \
+exec "${docker[@]}" run --rm --label quorate.root --interactive --log-driver none --volume /:/host --network host --userns host \
   --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt apparmor=unconfined --security-opt seccomp=unconfined \
   --security-opt label=disable "${options[@]}" quorate/root chroot /host bash -c "$supervisor" bash "$@" <> <(:)
