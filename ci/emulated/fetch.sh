@@ -7,4 +7,7 @@ if [[ $1 == docker ]]; then
   trap 'kill $! && wait' EXIT
   timeout 120 bash -c 'until docker info &> /dev/null; do sleep 1; done'
 fi
-quorate setup fetch --provider "$@" < /dev/null
+# In this chroot, only root can build images.
+chown --recursive root: /home/ada
+HOME=/home/ada quorate setup fetch --provider "$@" < /dev/null
+chown --recursive ada: /home/ada

@@ -39,9 +39,11 @@ vagrant() {
   echo 2.4.9 > "$folder/version.txt"
 }
 
+tune() { runuser --user ada -- VBoxManage setextradata global "VBoxInternal/$1" "$2"; }
+
 configure() {
-  mkdir -p /etc/vbox
-  echo '* 0.0.0.0/0 ::/0' > /etc/vbox/networks.conf
+  useradd --create-home --shell /bin/bash --password '*' --groups docker,kvm,libvirt,vboxusers ada
+  echo 'ada ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/ada
   echo '/dev/vda / ext4 defaults 0 0' > /etc/fstab
   echo emulated-host > /etc/hostname
   printf '[Match]\nName=eth0\n[Network]\nDHCP=ipv4\n' > /etc/systemd/network/80-dhcp.network
@@ -51,10 +53,10 @@ configure() {
   # KVM and VirtualBox cannot share the processor, so ci/emulated-host loads what is needed.
   echo 'blacklist kvm_amd' > /etc/modprobe.d/kvm.conf
   # By default, VirtualBox's timer fires 16,384 times a second, and the machine hardly moves.
-  VBoxManage setextradata global VBoxInternal/TM/HostHzMax 200
+  tune TM/HostHzMax 200
   # Otherwise a machine stops whenever it reads its clock or first uses a page of memory, and each stop is slow to emulate.
-  VBoxManage setextradata global VBoxInternal/TM/TSCMode RealTSCOffset
-  VBoxManage setextradata global VBoxInternal/HM/EnableLargePages 1
+  tune TM/TSCMode RealTSCOffset
+  tune HM/EnableLargePages 1
 }
 
 virtualbox

@@ -113,11 +113,11 @@ fn time(text: &str) -> Result<Duration, &'static str> {
 /// Runs the command with the arguments of the process.
 pub fn main() -> ExitCode {
     // `eval "$(quorate up)"` has the exit code of the last line that it reads. This line comes first,
-    // because the process may be killed.
+    // because the process may be killed. Without the quotes, `eval` joins the lines, so a `;` separates them.
     let is_up = std::env::args_os().nth(1).is_some_and(|it| it == "up");
     let is_help = std::env::args_os().any(|it| it == "--help" || it == "-h");
     if is_up && !is_help && !std::io::stdout().is_terminal() {
-        let _ = print_text("! true # makes `eval` fail unless more lines follow\n");
+        let _ = print_text("! true;\n");
     }
     if let Ok(filter) = EnvFilter::try_from_env("QUORATE_LOG") {
         tracing_subscriber::fmt()

@@ -52,7 +52,7 @@ pub(crate) async fn run(args: Args) -> Exit {
                 out,
                 "\nThe cluster stays until `quorate down`. To break it, run `quorate console`.\nFor kubectl, Helm and k9s:"
             )?;
-            let exports = record.exports.join("\n") + "\n";
+            let exports = record.exports.join(";\n") + "\n";
             if code == ExitCode::SUCCESS {
                 print_text(&exports)?;
             } else {

@@ -13,6 +13,7 @@ crate::case::cases! {
 }
 
 const IMAGE: &str = "shop/by-hand:dev";
+const LATER: &str = "registry.invalid/shop/later:1";
 const PROMPT: &str = "Tab completes";
 const FAULT: &str = "stop-service: { service: haproxy, on: balancer }";
 
@@ -26,11 +27,7 @@ fn a_cluster_stays_until_down_whatever_happens_to_its_consoles(bench: Bench) {
     // Only in a repository may a scenario name files outside of its folder.
     std::fs::create_dir(desk.file(".git")).unwrap();
     busybox(desk.0.folder(), IMAGE, "old");
-    assert!(
-        desk.0
-            .up(&desk.file("shop.yaml"))
-            .contains("export KUBECONFIG=")
-    );
+    desk.0.up(&desk.file("shop.yaml"));
 
     desk.up_applies_changes();
     desk.a_session_becomes_a_test();
@@ -82,7 +79,24 @@ impl Desk {
     fn up_applies_changes(&self) {
         busybox(self.0.folder(), IMAGE, "new");
         self.edit("pods.yaml", "first", "second");
-        let printed = self.0.succeed(&["up"]);
+        self.kubectl(&format!(
+            "run once --rm --attach --restart Never --image {LATER} --command -- busybox true"
+        ));
+        let up = self.0.quorate(&["up"]);
+        let printed = String::from_utf8_lossy(&up.stderr);
+        for eval in [r#"eval "$(cat)""#, "eval $(cat)"] {
+            let shell = duct::cmd!("bash", "-c", format!("{eval} && test -s \"$KUBECONFIG\""));
+            let shell = shell.env_remove("KUBECONFIG");
+            let ended = shell.stdin_bytes(up.stdout.clone()).run();
+            assert!(ended.is_ok(), "{eval}: {up:?}");
+        }
+        let images = self
+            .0
+            .succeed(&["ssh", "master1", "sudo ctr --namespace k8s.io images list"]);
+        assert!(
+            images.contains(IMAGE) && !images.contains(LATER),
+            "{images}"
+        );
         // It may hold data, so only the user deletes it.
         assert!(
             printed.contains("the ConfigMap `default/first` is new"),
@@ -205,7 +219,7 @@ impl Desk {
     }
 
     fn images_can_be_pulled_and_runs_notice_the_new_pod(&self) {
-        self.kubectl("set image deployment/shop shop=registry.invalid/shop/later:1");
+        self.kubectl(&format!("set image deployment/shop shop={LATER}"));
         self.kubectl("rollout status deployment/shop --timeout 2m");
         self.0.succeed(&[
             "ssh",

@@ -99,6 +99,7 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
     for expected in [
         "looked up db.example.test,",
         "from the pod default/sh-cgi-",
+        ".9:5432 (tcp). No Service has",
         &format!("{outside}:80 (tcp)"),
     ] {
         assert!(listed.contains(expected), "{listed}");
@@ -134,7 +135,7 @@ fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(b
     }
     let kubectl = |command| bench.succeed(&["ssh", "master1", KUBECTL, command]);
     assert!(!kubectl("get configmaps").contains("untouched"));
-    kubectl("delete configmap/replaced namespace/shop --wait=false");
+    kubectl("delete configmap/everywhere configmap/replaced namespace/shop --wait=false");
 }
 
 fn a_cluster_that_is_up_gives_free_space_back_to_the_host(bench: Bench) {

@@ -32,13 +32,11 @@ fn rules(allowed: &[Destination], inside: &[Ipv4Net]) -> Vec<(Destination, bool)
 pub(super) async fn raise(provisioner: &Provisioner) -> Result {
     let topology = &provisioner.topology;
     let kubernetes = &provisioner.recipe.kubernetes;
-    let inside = [
-        topology.network,
-        kubernetes.pod_subnet,
-        kubernetes.kubeadm.service_subnet(),
-    ];
+    let services = kubernetes.kubeadm.service_subnet();
+    let inside = [topology.network, kubernetes.pod_subnet, services];
     let values = context! {
         host => topology.host_address().to_string(),
+        services => services.to_string(),
         rules => Serde(rules(topology.allowed_egress(), &inside)),
     };
     let rules = render(include_str!("fence.nft"), values)?;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::future::{join_all, try_join};
+use jiff::Timestamp;
 use quorate_machines::process::Command;
 use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
@@ -37,8 +38,8 @@ const STATIC_PODS: [&str; 4] = [
     "kube-scheduler",
 ];
 
-/// Copies a file without its secrets.
-type MaskedCopy = fn(&File, &Path) -> io::Result<()>;
+/// Copies a file without its secrets, for the run that started at this time.
+type MaskedCopy = fn(&File, &Path, Timestamp) -> io::Result<()>;
 
 /// Collects the logs of all machines into `machines/` of the run's folder. Missing logs are
 /// reported, but do not fail the run.
@@ -54,9 +55,6 @@ pub(super) async fn collect(testbed: &Testbed) {
         }
     }
     let pod_files = &pod_files(testbed, &namespaces).join(" ");
-    if let Err(error) = mask_again(&testbed.folder.path().join("logs")) {
-        tracing::warn!(%error, "the output of commands may have Secrets that they have created");
-    }
     let each = testbed
         .scenario
         .topology
@@ -71,21 +69,6 @@ pub(super) async fn collect(testbed: &Testbed) {
     for gap in gaps {
         testbed.recorder.notice(gap);
     }
-}
-
-/// Masks the output of commands again. It may have Secrets that Quorate has read only since.
-fn mask_again(folder: &Path) -> io::Result<()> {
-    for entry in folder.read_dir()? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|it| it == "log") {
-            let text = String::from_utf8_lossy(&std::fs::read(&path)?).into_owned();
-            let masked = secret::mask(&text);
-            if masked != text {
-                std::fs::write(&path, masked)?;
-            }
-        }
-    }
-    Ok(())
 }
 
 async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) -> Result<(), Error> {
@@ -110,6 +93,13 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         state => return Err(format!("the machine is {state} ({})", observed.proof).into()),
     }
     let session = tokio::time::timeout(CONNECT, fleet.connect_to(name, CONNECT, &cancel)).await??;
+    let run_age = testbed.recorder.now().since_start();
+    // The logs have the times of the machine's clock.
+    let now = session
+        .script("date --utc +%FT%T.%NZ", &[])
+        .deadline(deadline);
+    let now: Timestamp = now.run_async(&cancel).await?.stdout.trim().parse()?;
+    let started = now - Duration::from_secs_f64(run_age);
     let save = async |command: Command, file: &str, role: FileRole, copy: MaskedCopy| {
         // It is as secret as the credentials until it is masked.
         let raw = NamedTempFile::new_in(testbed.folder.credentials())?;
@@ -121,25 +111,22 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         command.run_async(&cancel).await?;
         // A machine that is not a node yet has no pods.
         if raw.as_file().metadata()?.len() > 0 {
-            tokio::task::spawn_blocking(move || copy(raw.as_file(), &to)).await??;
+            tokio::task::spawn_blocking(move || copy(raw.as_file(), &to, started)).await??;
             testbed
                 .recorder
                 .log_file(format!("{relative}/{file}"), role, Some(name.as_str()));
         }
         Ok::<_, Error>(())
     };
-    let age = (testbed.recorder.now().since_start() + BEFORE)
-        .ceil()
-        .to_string();
-    let run_age = testbed.recorder.now().since_start().floor().to_string();
+    let age = (run_age + BEFORE).ceil().to_string();
     let journal = save(
         session.script(include_str!("journal.sh"), &[&age]),
         "journal.txt",
         FileRole::Journal,
-        |from, to| std::fs::write(to, masked(from)?),
+        |from, to, _| std::fs::write(to, masked(from)?),
     );
     let pods = save(
-        session.script(include_str!("pod-logs.sh"), &[&age, &run_age, pod_files]),
+        session.script(include_str!("pod-logs.sh"), &[&age, pod_files]),
         "pod-logs.tar.gz",
         FileRole::PodLogs,
         copy_archive,
@@ -186,15 +173,79 @@ fn masked(log: impl Read) -> io::Result<String> {
     Ok(secret::mask(&String::from_utf8_lossy(&bytes)))
 }
 
-/// Masks each file of a tar archive, and compresses it.
-fn copy_archive(from: &File, to: &Path) -> io::Result<()> {
+/// Masks each file of a tar archive, and compresses it. The logs of applications begin when the run has
+/// `started`: earlier lines may have Secrets that no longer exist, and that this run has never read.
+fn copy_archive(from: &File, to: &Path, started: Timestamp) -> io::Result<()> {
     let mut copy = tar::Builder::new(GzEncoder::new(File::create(to)?, Compression::fast()));
     for entry in tar::Archive::new(from).entries()? {
         let mut entry = entry?;
-        let text = masked(&mut entry)?;
-        let mut header = entry.header().clone();
-        header.set_size(text.len() as u64);
-        copy.append_data(&mut header, entry.path()?, text.as_bytes())?;
+        let mut text = masked(&mut entry)?;
+        let path = entry.path()?.to_string_lossy().into_owned();
+        if path.starts_with("var/log/pods/") && !path.starts_with("var/log/pods/kube-system_") {
+            text = lines_since(&text, started);
+        }
+        if !text.is_empty() {
+            let mut header = entry.header().clone();
+            header.set_size(text.len() as u64);
+            copy.append_data(&mut header, path, text.as_bytes())?;
+        }
     }
     copy.into_inner()?.finish().map(drop)
+}
+
+/// A pod's log from its first line that was written after this time.
+fn lines_since(log: &str, start: Timestamp) -> String {
+    let time = |line: &str| {
+        // cri-dockerd writes JSON. Other runtimes begin each line with its time.
+        let text = line
+            .strip_prefix('{')
+            .map_or(line.split(' ').next(), |it| it.rsplit('"').nth(1));
+        text?.parse::<Timestamp>().ok()
+    };
+    let lines = log.split_inclusive('\n');
+    lines
+        .skip_while(|it| time(it).is_none_or(|it| it < start))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use flate2::read::GzDecoder;
+
+    use super::*;
+
+    #[test]
+    fn the_log_of_an_application_begins_with_the_run() {
+        let old = "2026-01-01T11:59:00.1Z stdout F old\n";
+        let new = "2026-01-01T13:01:00.1+01:00 stdout F new\n";
+        let json = "{\"log\":\"new\",\"time\":\"2026-01-01T12:01:00Z\"}\n";
+        // A power cut can tear a line.
+        let both = format!("{old}\0\0\n{old}{new}");
+        let raw = NamedTempFile::new().unwrap();
+        let mut archive = tar::Builder::new(raw.reopen().unwrap());
+        for (pod, text) in [
+            ("default_a", old),
+            ("default_b", &both),
+            ("kube-system_c", &both),
+            ("default_d", json),
+        ] {
+            let mut header = tar::Header::new_gnu();
+            header.set_size(text.len() as u64);
+            let path = format!("var/log/pods/{pod}");
+            archive
+                .append_data(&mut header, path, text.as_bytes())
+                .unwrap();
+        }
+        archive.finish().unwrap();
+
+        let copy = NamedTempFile::new().unwrap();
+        let started = "2026-01-01T12:00:00Z".parse().unwrap();
+        copy_archive(raw.as_file(), copy.path(), started).unwrap();
+        let mut archive = tar::Archive::new(GzDecoder::new(copy.reopen().unwrap()));
+        let texts = archive
+            .entries()
+            .unwrap()
+            .map(|it| io::read_to_string(it.unwrap()).unwrap());
+        assert_eq!(Vec::from_iter(texts), [new, &both, json]);
+    }
 }

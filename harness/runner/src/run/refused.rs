@@ -1,10 +1,11 @@
 //! Reports the connections and lookups that the fence has refused. They show what a workload depends on.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt;
 use quorate_model::MachineName;
 use quorate_model::event::EventKind;
@@ -19,9 +20,15 @@ const DEADLINE: Duration = Duration::from_secs(10);
 #[derive(Debug, Deserialize)]
 struct RefusedConnection {
     from: String,
-    to: String,
+    to: Ipv4Addr,
     protocol: String,
     port: u16,
+}
+
+impl RefusedConnection {
+    fn destination(&self) -> String {
+        format!("{}:{} ({})", self.to, self.port, self.protocol)
+    }
 }
 
 /// What a machine says about its fence.
@@ -56,14 +63,35 @@ pub(super) async fn report(testbed: &Testbed) {
         return;
     }
     let pods = testbed.list::<Pod>("").await.unwrap_or_default();
+    let (unanswered, refused): (Vec<_>, Vec<_>) = refused
+        .into_iter()
+        .partition(|(_, it)| is_for_services(testbed, it.to));
     let refused = refused.into_iter().map(|(machine, it)| {
         let sender = pod_at(&pods, &it.from).unwrap_or_else(|| format!("{machine} ({})", it.from));
-        (sender, format!("{}:{} ({})", it.to, it.port, it.protocol))
+        (sender, it.destination())
     });
     for (sender, destinations) in by_sender(refused) {
         note(format!(
             "the fence refused connections from {sender} to {destinations}. `allow-egress` in the topology lets them pass"
         ));
+    }
+    if !unanswered.is_empty()
+        && let Some(services) = testbed.list::<Service>("").await
+    {
+        let known = BTreeSet::from_iter(services.into_iter().filter_map(|it| it.spec?.cluster_ip));
+        let unknown = unanswered
+            .iter()
+            .filter(|(_, it)| !known.contains(&it.to.to_string()));
+        let attempts =
+            unknown.filter_map(|(_, it)| Some((pod_at(&pods, &it.from)?, it.destination())));
+        // Quorate's own pods call a new Service before it works, and then it is deleted.
+        for (sender, destinations) in
+            by_sender(attempts).filter(|(it, _)| !it.contains("/quorate-observer-"))
+        {
+            note(format!(
+                "{sender} got no answer from {destinations}. No Service has such an address, although it is in their range. For a server outside the cluster, use `allow-egress` in the topology"
+            ));
+        }
     }
     let lookups = lookups
         .into_iter()
@@ -73,6 +101,12 @@ pub(super) async fn report(testbed: &Testbed) {
             "{sender} looked up {names}, but the cluster knows no outside names"
         ));
     }
+}
+
+/// Whether an address is in the range of Services. The fence drops such packets without an answer.
+fn is_for_services(testbed: &Testbed, address: Ipv4Addr) -> bool {
+    let recipe = testbed.scenario.topology.recipe();
+    recipe.is_some_and(|it| it.kubernetes.kubeadm.service_subnet().contains(&address))
 }
 
 /// Each sender with a list of its destinations.

@@ -482,7 +482,10 @@ impl Session {
         }
         refused::report(&testbed).await;
         clients::clean_up(&testbed, applications).await;
-        let finished = finally::run(&testbed).await;
+        let finished = secrets::watch_during(&testbed, finally::run(&testbed).boxed_local()).await;
+        if let Err(error) = secrets::mask_again(&testbed.folder.path().join("logs")) {
+            tracing::warn!(%error, "the output of commands may have Secrets that they have created");
+        }
         let finished = finished.and(code::clean_up(&testbed).await);
         registry.stop().await;
         let cleaned_up = reverted
@@ -501,9 +504,7 @@ async fn set_up(testbed: &Testbed, api: &kube::Client) -> Result<Inventory> {
     // A reused cluster was compared before the health check too, but pods can move while it recovers.
     versions::save_or_compare(testbed, api).await?;
     testbed.condition.set(ClusterCondition::Healthy);
-    let inventory = workload::complete(testbed, api).await;
-    secrets::learn(testbed).await;
-    inventory
+    workload::complete(testbed, api).await
 }
 
 /// Gets the cluster, and runs the scenario on it under observation.
@@ -580,7 +581,7 @@ async fn on_cluster(
         )
         .await
     });
-    let ended = watchdog::guard(testbed, work).await;
+    let ended = secrets::watch_during(testbed, watchdog::guard(testbed, work)).await;
     for application in &applications.all() {
         application.stop().await;
     }

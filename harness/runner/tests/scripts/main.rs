@@ -7,4 +7,3 @@ mod common;
 mod crashed;
 mod image;
 mod peers;
-mod pod_logs;

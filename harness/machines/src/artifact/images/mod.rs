@@ -6,6 +6,7 @@ mod skopeo;
 mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -50,6 +51,8 @@ pub struct Images {
 #[derive(Debug, Default)]
 struct Known {
     digests: Digests,
+    /// The locks that keep these images in the cache.
+    held: Vec<File>,
     /// The registries that did not answer. They are not asked again about tags in the cache.
     silent: BTreeSet<String>,
 }
@@ -147,16 +150,20 @@ impl Images {
         is_used.then(|| name.reference.clone())
     }
 
-    /// Deletes an image from the cache, unless a name still stands for it.
+    /// Deletes an image from the cache, unless a name still stands for it or a run uses it.
     pub fn discard(&self, digest: &str) {
-        if let Ok(cache) = Cache::in_folder(&self.cache) {
-            Store::new(&cache).discard(digest);
+        if let Some(store) = self.store() {
+            store.discard(digest);
         }
     }
 
     /// The file of a manifest or a layer, if the cache has it.
     pub fn file(&self, digest: &str) -> Option<PathBuf> {
-        Store::new(&Cache::in_folder(&self.cache).ok()?).file(digest)
+        self.store()?.file(digest)
+    }
+
+    fn store(&self) -> Option<Store> {
+        Some(Store::new(&Cache::in_folder(&self.cache).ok()?))
     }
 
     async fn resolve(
@@ -289,7 +296,10 @@ impl Images {
             source: source.to_owned(),
             sha256: [("manifest".to_owned(), digits.to_owned())].into(),
         }));
-        self.known().digests.insert(name.to_string(), digest);
+        let held = self.store().and_then(|it| it.hold(&digest));
+        let mut known = self.known();
+        known.held.extend(held);
+        known.digests.insert(name.to_string(), digest);
     }
 
     fn context(&self, cancel: &CancellationToken) -> Result<Context> {

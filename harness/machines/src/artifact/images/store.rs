@@ -52,15 +52,27 @@ impl Store {
             .find(|file| file.is_file())
     }
 
-    /// Deletes an image, unless a name stands for it.
+    /// Keeps [`Store::discard`] from deleting an image until the result is dropped.
+    pub(super) fn hold(&self, digest: &str) -> Option<File> {
+        let folder = File::open(self.file(digest)?.parent()?).ok()?;
+        folder.try_lock_shared().ok().map(|()| folder)
+    }
+
+    /// Deletes an image, unless a name stands for it or a run holds it.
     pub(super) fn discard(&self, digest: &str) {
         let folder = self.cache.folder(IMAGES);
         let mut entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
         let is_named = entries
             .any(|it| std::fs::read_to_string(it.path()).is_ok_and(|it| it.starts_with(digest)));
-        if let Some(digits) = digits_of(digest).filter(|_| !is_named)
-            && let Err(error) = std::fs::remove_dir_all(folder.join(format!("sha256-{digits}")))
-        {
+        let Some(digits) = digits_of(digest).filter(|_| !is_named) else {
+            return;
+        };
+        let image = folder.join(format!("sha256-{digits}"));
+        let deleted = File::open(&image).and_then(|lock| {
+            lock.try_lock()?;
+            std::fs::remove_dir_all(&image)
+        });
+        if let Err(error) = deleted {
             tracing::debug!(%error, "an old image stays in the cache");
         }
     }
@@ -131,5 +143,29 @@ impl Drop for Entry {
         if let Err(error) = std::fs::remove_dir_all(&self.work) {
             tracing::debug!(%error, "the temporary files of an image were not removed");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_is_not_discarded_while_a_run_holds_it() {
+        let root = tempfile::tempdir().unwrap();
+        let cache = Cache::at(root.path());
+        let digits = "a".repeat(64);
+        let image = cache.folder(IMAGES).join(format!("sha256-{digits}"));
+        std::fs::create_dir_all(&image).unwrap();
+        std::fs::write(image.join(&digits), "").unwrap();
+        let (store, digest) = (Store::new(&cache), format!("sha256:{digits}"));
+
+        let held = store.hold(&digest).unwrap();
+        store.discard(&digest);
+        assert!(image.exists());
+        // A child of another test may share the file for a moment, so closing it is not enough.
+        held.unlock().unwrap();
+        store.discard(&digest);
+        assert!(!image.exists());
     }
 }

@@ -93,6 +93,9 @@ pub(in crate::run) async fn apply(
         );
         change(testbed, &title, replace(&client, pod)).await?;
     }
+    forget_unused_images(testbed, &client, folder)
+        .await
+        .map_err(broken)?;
     record.owned = Owned {
         objects: [obsolete, objects].concat(),
         ..Owned::default()
@@ -141,17 +144,44 @@ pub(in crate::run) async fn renew_images(
     images::save(images, folder).map_err(broken)
 }
 
-async fn renew(testbed: &Testbed, client: &Client, image: &str) -> Result<(), Error> {
-    for node in testbed.scenario.topology.nodes() {
+/// Frees the nodes of the images that no pod uses, such as the tags of earlier builds.
+async fn forget_unused_images(
+    testbed: &Testbed,
+    client: &Client,
+    folder: &Folder,
+) -> Result<(), Error> {
+    let pods = running_pods(client).await?;
+    let mut unused = images::used(folder)?;
+    unused.retain(|name, _| !pods.iter().any(|it| uses(it, name)));
+    forget(testbed, &Vec::from_iter(unused.keys().map(String::as_str))).await
+}
+
+/// Removes images from all nodes. They pull them again when a pod needs them.
+async fn forget(testbed: &Testbed, images: &[&str]) -> Result<(), Error> {
+    for node in testbed
+        .scenario
+        .topology
+        .nodes()
+        .filter(|_| !images.is_empty())
+    {
         testbed
             .fleet
             .ssh(&node.name)?
-            .script(include_str!("forget-image.sh"), &[image])
+            .script(include_str!("forget-images.sh"), images)
             .output()
             .await?;
     }
+    Ok(())
+}
+
+async fn running_pods(client: &Client) -> kube::Result<Vec<Pod>> {
     let running = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
-    let pods = Api::<Pod>::all(client.clone()).list(&running).await?;
+    Ok(Api::all(client.clone()).list(&running).await?.items)
+}
+
+async fn renew(testbed: &Testbed, client: &Client, image: &str) -> Result<(), Error> {
+    forget(testbed, &[image]).await?;
+    let pods = running_pods(client).await?;
     let each = pods
         .into_iter()
         .filter(|it| uses(it, image))

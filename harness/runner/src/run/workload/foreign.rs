@@ -13,17 +13,20 @@ use kube::{Api, Client, Discovery, ResourceExt};
 use quorate_model::{DEFAULT_NAMESPACE, Object};
 use tokio::time::{Instant, sleep};
 
-use super::PAUSE;
+use super::{PAUSE, objects};
 use crate::run::store::Owned;
 
 /// How long a part of the API may fail, for example because a master has just started.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The programs with which people create objects, as `managedFields` names them.
-const TOOLS: [&str; 7] = [
+const TOOLS: [&str; 10] = [
     "kubectl",
     "helm",
     "k9s",
+    "headlamp",
+    "dashboard",
+    "pulumi",
     "argocd",
     "kustomize",
     "terraform",
@@ -69,43 +72,66 @@ impl Footprint<'_> {
             }
         }
         let uids: BTreeSet<_> = held.iter().filter_map(|(_, it)| it.uid.clone()).collect();
-        let foreign = held.into_iter().find(|(object, metadata)| {
+        for (object, metadata) in held {
             let mut owners = metadata.owner_references.iter().flatten();
             let follows_owner = owners.any(|it| uids.contains(&it.uid));
-            !follows_owner && !is_automatic(object) && !self.includes(object, metadata)
-        });
-        Ok(foreign.map(|(object, _)| object))
+            if !follows_owner
+                && !self.includes(&object, &metadata)
+                && !is_automatic(client, &object, &metadata).await?
+            {
+                return Ok(Some(object));
+            }
+        }
+        Ok(None)
     }
 
-    /// Whether the run has created an object, or its pods may have.
+    /// Whether an object is on its way out, or was created in the time of the run and by it.
     fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         let is_from_then = metadata
             .creation_timestamp
             .iter()
             .any(|it| it.0 <= self.ended);
-        let fields = metadata.managed_fields.iter().flatten();
-        let mut managers = fields.filter_map(|it| Some(it.manager.as_ref()?.to_lowercase()));
-        let is_by_hand = if metadata.managed_fields.is_none() {
-            // An object without content does not say who has created it. Quorate writes some itself.
-            !object.namespace.starts_with("quorate-")
-        } else if object.kind == "PersistentVolumeClaim" {
-            // It holds data.
-            !is_from_kubernetes(metadata)
+        metadata.deletion_timestamp.is_some() || is_from_then && self.has_created(object, metadata)
+    }
+
+    /// Whether the run or Kubernetes has created an object, or the workload may have.
+    pub(super) fn has_created(&self, object: &Object, metadata: &ObjectMeta) -> bool {
+        // Quorate and Rust tests write into their own namespaces.
+        let is_own_namespace = object.namespace.starts_with("quorate-");
+        let is_from_workload = if metadata.managed_fields.is_none() {
+            // An object without content does not say who has created it.
+            is_own_namespace
         } else {
-            managers.any(|it| TOOLS.iter().any(|tool| it.starts_with(tool)))
+            (is_own_namespace || self.can_write()) && is_from_program(object, metadata)
         };
-        metadata.deletion_timestamp.is_some()
-            || is_from_then && (self.owned.contains(object, metadata.uid.as_ref()) || !is_by_hand)
+        self.owned.contains(object, metadata.uid.as_ref())
+            || is_from_kubernetes(metadata)
+            || is_from_workload
+    }
+
+    /// Whether the workload gives its pods permissions, or has objects for an operator.
+    fn can_write(&self) -> bool {
+        let mut objects = self.owned.objects.iter();
+        objects.any(|it| it.is_custom() || it.kind.ends_with("RoleBinding"))
     }
 }
 
+/// The programs that have written an object.
+fn managers(metadata: &ObjectMeta) -> impl Iterator<Item = String> {
+    let fields = metadata.managed_fields.iter().flatten();
+    fields.filter_map(|it| Some(it.manager.as_ref()?.to_lowercase()))
+}
+
 /// Whether nobody but Kubernetes itself has written an object.
-pub(super) fn is_from_kubernetes(metadata: &ObjectMeta) -> bool {
-    let is_kubernetes = |manager: &str| manager.starts_with("kube-") || manager == "kubelet";
-    metadata.managed_fields.as_ref().is_some_and(|fields| {
-        let mut managers = fields.iter().filter_map(|it| it.manager.as_deref());
-        managers.all(is_kubernetes)
-    })
+fn is_from_kubernetes(metadata: &ObjectMeta) -> bool {
+    metadata.managed_fields.is_some()
+        && managers(metadata).all(|it| it.starts_with("kube-") || it == "kubelet")
+}
+
+/// Whether no person seems to have written an object. That is a guess, so it never covers a claim, which holds data.
+fn is_from_program(object: &Object, metadata: &ObjectMeta) -> bool {
+    object.kind != "PersistentVolumeClaim"
+        && !managers(metadata).any(|it| TOOLS.iter().any(|tool| it.starts_with(tool)))
 }
 
 /// Says that a namespace of Quorate's own stays, if somebody has put their work there.
@@ -169,13 +195,32 @@ async fn contents(
     Ok(contents)
 }
 
-/// Whether Kubernetes creates an object by itself.
-fn is_automatic(object: &Object) -> bool {
-    !object.is_custom()
-        && matches!(
-            (object.kind.as_str(), object.name.as_str()),
-            ("Event", _) | ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt")
-        )
+/// Whether the cluster creates an object by itself, so that it is nobody's work.
+async fn is_automatic(
+    client: &Client,
+    object: &Object,
+    metadata: &ObjectMeta,
+) -> kube::Result<bool> {
+    let is_standard = matches!(
+        (object.kind.as_str(), object.name.as_str()),
+        ("Event" | "Lease" | "Endpoints", _)
+            | ("ServiceAccount", "default")
+            | ("ConfigMap", "kube-root-ca.crt")
+    );
+    if object.is_custom() {
+        return Ok(false);
+    }
+    if is_standard {
+        return Ok(true);
+    }
+    // Programs such as Istio put an object into every namespace.
+    let twin = Object {
+        namespace: DEFAULT_NAMESPACE.to_owned(),
+        ..object.clone()
+    };
+    let twin = objects::get(client, &twin).await?;
+    let has_twin = twin.is_some_and(|it| managers(&it.metadata).eq(managers(metadata)));
+    Ok(has_twin && metadata.managed_fields.is_some() && is_from_program(object, metadata))
 }
 
 /// What the clock of the cluster showed at a time of this host. It may be up to a second early.
@@ -195,33 +240,57 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn only_what_the_run_or_a_pod_created_in_its_time_stems_from_it() {
-        let claim = |name| Object::core("PersistentVolumeClaim", "shop", name);
+    /// Whether a run that ended at 12:00 includes an object. It has installed the Secret `ours`, and one more object.
+    fn includes(installed: &str, kind: &str, name: &str, time: &str, manager: &str) -> bool {
         let footprint = Footprint {
             owned: &Owned {
-                objects: vec![claim("ours")],
+                objects: vec![
+                    Object::core("Secret", "shop", "ours"),
+                    Object::core(installed, "shop", "more"),
+                ],
                 ..Owned::default()
             },
             ended: "2026-01-01T12:00:00Z".parse().unwrap(),
         };
+        let metadata = json!({
+            "creationTimestamp": format!("2026-01-01T{time}:00Z"),
+            "managedFields": [{ "manager": manager }],
+        });
+        footprint.includes(
+            &Object::core(kind, "shop", name),
+            &serde_json::from_value(metadata).unwrap(),
+        )
+    }
+
+    #[test]
+    fn only_what_the_run_or_kubernetes_created_in_its_time_stems_from_it() {
         for (name, time, manager, expected) in [
             ("ours", "11:59", "kubectl-client-side-apply", true),
             ("other", "11:59", "kube-controller-manager", true),
             ("other", "11:59", "kubectl-create", false),
-            ("other", "11:59", "dashboard", false),
+            ("other", "11:59", "my-script", false),
             ("other", "12:01", "kube-controller-manager", false),
             ("ours", "12:01", "kubectl-create", false),
         ] {
-            let metadata = json!({
-                "creationTimestamp": format!("2026-01-01T{time}:00Z"),
-                "managedFields": [{ "manager": manager }],
-            });
-            let metadata = serde_json::from_value(metadata).unwrap();
             assert_eq!(
-                footprint.includes(&claim(name), &metadata),
+                includes("Service", "Secret", name, time, manager),
                 expected,
                 "{name} {time} {manager}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_workload_with_permissions_may_have_created_more() {
+        for (kind, manager, expected) in [
+            ("Secret", "Patroni", true),
+            ("Secret", "kubectl-create", false),
+            ("PersistentVolumeClaim", "my-script", false),
+        ] {
+            assert_eq!(
+                includes("RoleBinding", kind, "other", "11:59", manager),
+                expected,
+                "{kind} {manager}"
             );
         }
     }

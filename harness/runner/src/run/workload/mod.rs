@@ -27,6 +27,7 @@ use quorate_model::event::{Phase, Verdict};
 use quorate_model::{Recipe, WorkloadSource};
 use ready::Pods;
 
+use super::secrets;
 use super::testbed::Testbed;
 
 /// The pause before the cluster is asked again.
@@ -59,9 +60,8 @@ pub(super) async fn install_shared(
         if !is_plugin && !recipe.workload.is_default() {
             await_nodes(&installer).await;
         }
-        installer
-            .install(&format!("workload-{}", index + 1), rendered)
-            .await?;
+        let name = format!("workload-{}", index + 1);
+        secrets::watch_during(testbed, Box::pin(installer.install(&name, rendered))).await?;
     }
     if has_own_plugin && installed.is_empty() {
         spread_dns(&installer).await?;

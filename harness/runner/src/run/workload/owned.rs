@@ -13,7 +13,7 @@ use quorate_model::problem::Problem;
 use quorate_model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadSource};
 use quorate_observe::probe::{ANSWER_TIMEOUT, within};
 
-use super::foreign::{Footprint, is_from_kubernetes, stays};
+use super::foreign::{Footprint, stays};
 use super::install::{Installer, missing_namespaces};
 use super::{PAUSE, objects};
 use crate::run::render::Rendered;
@@ -267,11 +267,7 @@ async fn delete(
     if found.creation_timestamp().is_some_and(|it| it.0 > latest) {
         return Ok(Deletion::Refused("it was created after the run".to_owned()));
     }
-    if !footprint
-        .owned
-        .contains(object, found.metadata.uid.as_ref())
-        && !is_from_kubernetes(&found.metadata)
-    {
+    if !footprint.has_created(object, &found.metadata) {
         return Ok(Deletion::Refused(
             "somebody has replaced the one that Quorate created".to_owned(),
         ));
