@@ -85,17 +85,12 @@ impl Footprint<'_> {
         Ok(None)
     }
 
-    /// Whether an object is on its way out, or was created in the time of the run and by it.
+    /// Whether an object is being deleted, or may stem from the run.
     fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         let is_from_then = metadata
             .creation_timestamp
             .iter()
             .any(|it| it.0 <= self.ended);
-        metadata.deletion_timestamp.is_some() || is_from_then && self.has_created(object, metadata)
-    }
-
-    /// Whether the run or Kubernetes has created an object, or the workload may have.
-    pub(super) fn has_created(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         // Quorate and Rust tests write into their own namespaces.
         let is_own_namespace = object.namespace.starts_with("quorate-");
         let is_from_workload = if metadata.managed_fields.is_none() {
@@ -104,9 +99,13 @@ impl Footprint<'_> {
         } else {
             (is_own_namespace || self.can_write()) && is_from_program(object, metadata)
         };
-        self.owned.contains(object, metadata.uid.as_ref())
-            || is_from_kubernetes(metadata)
-            || is_from_workload
+        metadata.deletion_timestamp.is_some()
+            || is_from_then && (self.has_created(object, metadata) || is_from_workload)
+    }
+
+    /// Whether it is certain that the run or Kubernetes has created an object.
+    pub(super) fn has_created(&self, object: &Object, metadata: &ObjectMeta) -> bool {
+        self.owned.contains(object, metadata.uid.as_ref()) || is_from_kubernetes(metadata)
     }
 
     /// Whether the workload gives its pods permissions, or has objects for an operator.
@@ -201,26 +200,23 @@ async fn is_automatic(
     object: &Object,
     metadata: &ObjectMeta,
 ) -> kube::Result<bool> {
-    let is_standard = matches!(
-        (object.kind.as_str(), object.name.as_str()),
-        ("Event" | "Lease" | "Endpoints", _)
-            | ("ServiceAccount", "default")
-            | ("ConfigMap", "kube-root-ca.crt")
-    );
-    if object.is_custom() {
-        return Ok(false);
+    match (object.kind.as_str(), object.name.as_str()) {
+        _ if object.is_custom() => Ok(false),
+        ("Event", _) | ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt") => {
+            Ok(true)
+        }
+        _ if metadata.managed_fields.is_none() || !is_from_program(object, metadata) => Ok(false),
+        ("Lease" | "Endpoints", _) => Ok(true),
+        // Programs such as Istio put an object into every namespace.
+        _ => {
+            let twin = Object {
+                namespace: DEFAULT_NAMESPACE.to_owned(),
+                ..object.clone()
+            };
+            let twin = objects::get(client, &twin).await?;
+            Ok(twin.is_some_and(|it| managers(&it.metadata).eq(managers(metadata))))
+        }
     }
-    if is_standard {
-        return Ok(true);
-    }
-    // Programs such as Istio put an object into every namespace.
-    let twin = Object {
-        namespace: DEFAULT_NAMESPACE.to_owned(),
-        ..object.clone()
-    };
-    let twin = objects::get(client, &twin).await?;
-    let has_twin = twin.is_some_and(|it| managers(&it.metadata).eq(managers(metadata)));
-    Ok(has_twin && metadata.managed_fields.is_some() && is_from_program(object, metadata))
 }
 
 /// What the clock of the cluster showed at a time of this host. It may be up to a second early.
