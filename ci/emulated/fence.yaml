@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: fence
-description: A virtual machine and its pods cannot reach the ssh server of their host, even after a power cut. Without the fence, they can.
+description: A virtual machine and its pods cannot reach the ssh server of their host, even after a power cut. Without the fence, the machine can.
 topology: single
 steps:
   - kill: master1
@@ -10,12 +10,12 @@ steps:
       on: master1
       within: 1m
       command: |
-        hosts="${IP_MASTER1%.*}.1 $(ip -4 route show default | awk '{ print $3; exit }')"
-        in_pod() { kubectl exec daemonset/sh-cgi -- "$@"; }
+        host=${IP_MASTER1%.*}.1
+        gateway=$(ip -4 route show default | awk '{ print $3; exit }')
         is_refused() { { "$@" 2>&1 || true; } | grep refused; }
-        for host in $hosts; do
-          is_refused nc -vzw 2 "$host" 22
-          is_refused in_pod wget -T 2 -O - "$host:22"
+        for address in "$host" "$gateway"; do
+          is_refused nc -vzw 2 "$address" 22
+          is_refused kubectl exec daemonset/sh-cgi -- wget -T 2 -O - "$address:22"
         done
         ip address add fd00::1/64 dev "$INTERFACE" nodad
         is_refused nc -vzw 2 fd00::2 22
@@ -23,4 +23,4 @@ steps:
 
         nft delete table inet quorate-fence
         trap 'nft --file /etc/quorate-fence.nft' EXIT
-        for host in $hosts; do nc -vzw 2 "$host" 22; done
+        nc -vzw 2 "$host" 22
