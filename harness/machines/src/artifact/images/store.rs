@@ -158,7 +158,8 @@ mod tests {
         let image = cache.folder(IMAGES).join(format!("sha256-{digits}"));
         std::fs::create_dir_all(&image).unwrap();
         std::fs::write(image.join(&digits), "").unwrap();
-        let (store, digest) = (Store::new(&cache), format!("sha256:{digits}"));
+        let store = Store::new(&cache);
+        let digest = format!("sha256:{digits}");
 
         let held = store.hold(&digest).unwrap();
         store.discard(&digest);
