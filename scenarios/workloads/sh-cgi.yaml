@@ -17,6 +17,8 @@ spec:
       - name: sh-cgi
         image: hectorvido/sh-cgi
         imagePullPolicy: IfNotPresent
+        # Without a request, a pod gets almost no CPU time while its machine is busy.
+        resources: {requests: {cpu: 50m}}
         ports:
         - containerPort: 8080
         readinessProbe:

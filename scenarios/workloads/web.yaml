@@ -33,6 +33,7 @@ spec:
       - name: sh-cgi
         image: hectorvido/sh-cgi
         imagePullPolicy: IfNotPresent
+        resources: {requests: {cpu: 50m}}
         readinessProbe:
           httpGet: {path: /, port: 8080}
           periodSeconds: 1

@@ -2,8 +2,8 @@
 
 #![allow(clippy::print_stdout)]
 
-use std::fs::Permissions;
-use std::io::PipeWriter;
+use std::fs::{File, Permissions};
+use std::io::{PipeWriter, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -46,7 +46,7 @@ struct Tutorial {
 }
 
 impl Tutorial {
-    /// Brings the cluster up as a reader of the tutorial would.
+    /// Brings the cluster up as a reader of the tutorial would, but with a fence.
     fn up() -> Self {
         let recorder = Recorder::unwritten();
         let cancel = CancellationToken::new();
@@ -69,6 +69,11 @@ impl Tutorial {
             .dir(workspace().join("examples/tutorial"))
             .run()
             .unwrap();
+        let common = File::options()
+            .append(true)
+            .open(folder.path().join("provision/common.sh"));
+        let fence = std::fs::read(fixture("fence-tutorial.sh")).unwrap();
+        common.unwrap().write_all(&fence).unwrap();
         let env = [("IMAGE", image), ("NETWORK", prefix)];
         let tutorial = Self {
             _cleanup: Cleanup::new(folder.path(), network),
