@@ -10,6 +10,8 @@ use quorate_scenarios::{Bench, fixture, host, label};
 crate::case::cases! {
     Ci, Company: only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_machine;
     Ci, Company: a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user;
+    Lifecycle, OneMaster, Helm: a_workload_is_removed_in_spite_of_upgrades_jobs_and_finalizers;
+    Lifecycle, OneMaster: a_definition_stays_with_an_object_of_the_user;
     Lifecycle, OneMaster: a_cluster_that_is_up_gives_free_space_back_to_the_host;
 }
 
@@ -136,6 +138,21 @@ fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(b
     let kubectl = |command| bench.succeed(&["ssh", "master1", KUBECTL, command]);
     assert!(!kubectl("get configmaps").contains("untouched"));
     kubectl("delete configmap/everywhere configmap/replaced namespace/shop --wait=false");
+}
+
+fn a_workload_is_removed_in_spite_of_upgrades_jobs_and_finalizers(bench: Bench) {
+    for _ in 0..2 {
+        let run = bench.run(&fixture("sandbox/removal/hard-to-remove.yaml"), &[]);
+        run.assert(Verdict::Passed);
+    }
+}
+
+fn a_definition_stays_with_an_object_of_the_user(bench: Bench) {
+    let run = bench.run(&fixture("sandbox/removal/route-of-the-user.yaml"), &[]);
+    run.assert(Verdict::Passed);
+    let kubectl = |command| bench.succeed(&["ssh", "master1", KUBECTL, command]);
+    kubectl("get httproute mine");
+    kubectl("delete crd httproutes.gateway.networking.k8s.io");
 }
 
 fn a_cluster_that_is_up_gives_free_space_back_to_the_host(bench: Bench) {

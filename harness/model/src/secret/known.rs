@@ -90,8 +90,8 @@ impl Known {
         }
         // Programs print parts of a file such as `.pgpass`, and escape these characters in many ways.
         for word in value.split(|c: char| c.is_whitespace() || "\"'&,:;<=>".contains(c)) {
-            if looks_generated(word) {
-                self.add_spellings(word);
+            for part in path_of(word).chain([word]).filter(|it| looks_generated(it)) {
+                self.add_spellings(part);
             }
         }
         if let Ok(Ok(decoded)) = STANDARD.decode(value).map(String::from_utf8)
@@ -146,6 +146,14 @@ fn is_ordinary(value: &str) -> bool {
         || value == "cluster.local"
         || value.parse::<std::net::IpAddr>().is_ok();
     is_of_cluster || value.len() < 6 || value.len() <= 12 && WORD.is_match(value)
+}
+
+/// The segments of the path, if a word is the end of a URL such as `//host/hooks/TOKEN`.
+fn path_of(word: &str) -> impl Iterator<Item = &str> {
+    let path = word.trim_start_matches('/').split_once('/');
+    let path = path.filter(|_| word.len() <= LONGEST);
+    path.into_iter()
+        .flat_map(|(_, path)| path.split(['/', '?']))
 }
 
 /// Whether a word is more like a password than like a name, a path or a setting.

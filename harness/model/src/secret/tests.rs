@@ -124,6 +124,18 @@ fn a_name_is_no_secret_even_if_a_chart_gets_it() {
 
 #[test]
 fn a_password_within_a_secret_file_is_masked_alone() {
-    remember("postgres-0:5432:shop:app:Xk29dLq0wZ");
-    assert_eq!(mask("Xk29dLq0wZ for postgres-0"), "(secret) for postgres-0");
+    remember("postgres-0:5432:shop:app:Xk29d?Lq0wZ");
+    assert_eq!(
+        mask("Xk29d?Lq0wZ for postgres-0"),
+        "(secret) for postgres-0"
+    );
+}
+
+#[test]
+fn a_token_within_a_url_of_a_secret_file_is_masked_alone() {
+    remember("to: ops\nurl: https://shop-production-alerting-0/hooks/Zq81LmXw93Kd?v=2");
+    assert_eq!(
+        mask("POST shop-production-alerting-0 /hooks/Zq81LmXw93Kd failed"),
+        "POST shop-production-alerting-0 /hooks/(secret) failed"
+    );
 }

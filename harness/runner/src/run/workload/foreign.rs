@@ -77,7 +77,7 @@ impl Footprint<'_> {
             let follows_owner = owners.any(|it| uids.contains(&it.uid));
             if !follows_owner
                 && !self.includes(&object, &metadata)
-                && !is_automatic(client, &object, &metadata).await?
+                && !(holder.kind == "Namespace" && is_automatic(client, &object, &metadata).await?)
             {
                 return Ok(Some(object));
             }
@@ -194,7 +194,7 @@ async fn contents(
     Ok(contents)
 }
 
-/// Whether the cluster creates an object by itself, so that it is nobody's work.
+/// Whether the cluster puts an object into a namespace by itself, so that it is nobody's work.
 async fn is_automatic(
     client: &Client,
     object: &Object,

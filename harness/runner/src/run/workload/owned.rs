@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::{FutureExt, StreamExt, stream};
 use jiff::Timestamp;
-use kube::api::{DeleteParams, Preconditions};
-use kube::{Client, ResourceExt};
+use kube::api::{DeleteParams, DynamicObject, ListParams, Preconditions};
+use kube::{Api, Client, ResourceExt};
 use quorate_cluster::topology::manifest;
 use quorate_engine::failure::{Result, broken};
 use quorate_model::problem::Problem;
@@ -27,6 +27,11 @@ const IN_FLIGHT: Duration = Duration::from_secs(30);
 
 /// How many objects are read at a time.
 const AT_ONCE: usize = 16;
+
+/// Helm keeps each revision of a release in a Secret. The name of the first has these two parts
+/// around the name of the release.
+const RELEASE_PREFIX: &str = "sh.helm.release.v1.";
+const FIRST_REVISION: &str = ".v1";
 
 /// What a part creates, in words.
 pub(in crate::run) fn describe(rendered: &Rendered) -> Vec<String> {
@@ -177,7 +182,7 @@ fn release_secret(part: &WorkloadPart) -> Option<Object> {
     let WorkloadSource::Chart(chart) = &part.source else {
         return None;
     };
-    let name = format!("sh.helm.release.v1.{}.v1", chart.release);
+    let name = format!("{RELEASE_PREFIX}{}{FIRST_REVISION}", chart.release);
     Some(Object::core("Secret", part.namespace(), &name))
 }
 
@@ -199,8 +204,10 @@ fn record(testbed: &Testbed, mut objects: Vec<Object>) -> Result<()> {
 fn rank(object: &Object) -> u8 {
     match object.kind.as_str() {
         "Namespace" => 0,
-        _ if object.is_custom() => 4,
-        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" | "APIService" => 3,
+        _ if object.is_custom() => 5,
+        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" | "APIService" => 4,
+        "CustomResourceDefinition" => 3,
+        "CronJob" => 2,
         _ if object.has_pods() => 2,
         _ => 1,
     }
@@ -260,11 +267,7 @@ async fn delete(
     if found.metadata.deletion_timestamp.is_some() {
         return Ok(Deletion::Begun);
     }
-    let latest = footprint
-        .ended
-        .checked_add(IN_FLIGHT)
-        .unwrap_or(Timestamp::MAX);
-    if found.creation_timestamp().is_some_and(|it| it.0 > latest) {
+    if is_newer_than_run(&found, footprint) {
         return Ok(Deletion::Refused("it was created after the run".to_owned()));
     }
     if !footprint.has_created(object, &found.metadata) {
@@ -275,18 +278,70 @@ async fn delete(
     if let Some(reason) = footprint.objection(client, object).await {
         return Ok(Deletion::Refused(reason));
     }
+    delete_later_revisions(&api, &found, footprint).await?;
     // In the foreground, an object stays until its pods have ended.
     let parameters = if object.has_pods() || object.is_custom() {
         DeleteParams::foreground()
     } else {
         DeleteParams::background()
     };
-    let only_this = Preconditions {
-        uid: found.uid(),
-        resource_version: None,
-    };
-    api.delete(&object.name, &parameters.preconditions(only_this))
-        .await?;
+    api.delete(&object.name, &only(&found, parameters)).await?;
     let left = api.get_opt(&object.name).await?;
     Ok(left.map_or(Deletion::Done, |_| Deletion::Begun))
+}
+
+/// If `first` is the first revision of a Helm release, deletes the others from the time of the run. Otherwise,
+/// Helm would refuse to install the release again.
+async fn delete_later_revisions(
+    api: &Api<DynamicObject>,
+    first: &DynamicObject,
+    footprint: &Footprint<'_>,
+) -> kube::Result<()> {
+    let name = first.name_any();
+    let rest = name.strip_prefix(RELEASE_PREFIX);
+    let Some(release) = rest.and_then(|it| it.strip_suffix(FIRST_REVISION)) else {
+        return Ok(());
+    };
+    let later = ListParams::default().labels(&format!("owner=helm,name={release},version!=1"));
+    for revision in api.list_metadata(&later).await? {
+        if revision.creation_timestamp() >= first.creation_timestamp()
+            && !is_newer_than_run(&revision, footprint)
+        {
+            let parameters = only(&revision, DeleteParams::background());
+            api.delete(&revision.name_any(), &parameters).await?;
+        }
+    }
+    Ok(())
+}
+
+fn is_newer_than_run(object: &impl ResourceExt, footprint: &Footprint<'_>) -> bool {
+    let latest = footprint.ended.checked_add(IN_FLIGHT);
+    let latest = latest.unwrap_or(Timestamp::MAX);
+    object.creation_timestamp().is_some_and(|it| it.0 > latest)
+}
+
+/// Spares any other object that has got the same name.
+fn only(object: &impl ResourceExt, parameters: DeleteParams) -> DeleteParams {
+    parameters.preconditions(Preconditions {
+        uid: object.uid(),
+        resource_version: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_object_is_removed_before_what_it_needs() {
+        for (first, later) in [
+            ("CronJob", "PersistentVolumeClaim"),
+            ("StatefulSet", "PersistentVolumeClaim"),
+            ("CustomResourceDefinition", "Deployment"),
+            ("ValidatingWebhookConfiguration", "Deployment"),
+        ] {
+            let rank = |kind| rank(&Object::core(kind, "shop", "a"));
+            assert!(rank(first) > rank(later), "{first}, {later}");
+        }
+    }
 }
