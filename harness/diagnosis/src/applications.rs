@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_model::Moment;
+use quorate_model::history::{History, Refusal};
 use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot};
 
 use crate::case::{Case, is_dns};
@@ -10,6 +12,14 @@ use crate::{Finding, Stop};
 
 /// The default of `unhealthy-zone-threshold`, in percent.
 const NO_EVICTIONS: usize = 55;
+/// A failure with one of these phrases is about the pods of an application, not about its requests.
+const ABOUT_PODS: [&str; 5] = [
+    "pods of",
+    "pod of",
+    "not been replaced",
+    "Deployment",
+    "StatefulSet",
+];
 const SPREAD: &str =
     "run two or more pods, and keep them on different machines with `topologySpreadConstraints`";
 
@@ -20,14 +30,18 @@ pub(crate) fn without_pods(case: &Case<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// A finding for each of these applications, which have stopped with a lost machine.
-pub(crate) fn stranded(case: &Case<'_>, stops: &[&Stop]) -> Vec<Finding> {
+/// A finding for each of these applications, which have stopped with a lost machine. `whole` is the
+/// history up to the end of the run.
+pub(crate) fn stranded(case: &Case<'_>, stops: &[&Stop], whole: &History) -> Vec<Finding> {
     let by_owner = pods_by_owner(case);
     let each = stops.iter().map(|stop| {
         let pods = by_owner.get(stop.name.as_str()).into_iter().flatten();
         let (stranded, others): (Vec<&PodSnapshot>, Vec<_>) =
             pods.partition(|it| case.is_lost(&it.node));
-        let obstacle = obstacle(case, &stop.name, &stranded, &others);
+        let refusal = whole.refusal(&stop.name, &(stop.start..stop.start + stop.seconds));
+        let obstacle = refusal
+            .map(refused)
+            .or_else(|| obstacle(case, &stop.name, &stranded, &others));
         on_one_machine(&stop.name, &stop.machine, "", obstacle)
             .seen([format!("it had no ready pod for {:.0} s", stop.seconds)])
     });
@@ -59,6 +73,9 @@ fn pods_by_owner<'a>(case: &Case<'a>) -> BTreeMap<&'a str, Vec<&'a PodSnapshot>>
     for pod in case.snapshot.pods.iter().filter(|it| !it.owner.is_empty()) {
         by_owner.entry(&pod.owner).or_default().push(pod);
     }
+    for (_, pod) in case.history.deleted_pods() {
+        by_owner.entry(&pod.owner).or_default();
+    }
     by_owner
 }
 
@@ -69,7 +86,10 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
     let (stranded, others): (Vec<&PodSnapshot>, Vec<_>) =
         pods.iter().partition(|it| is_stranded(it));
     let name = application(owner);
-    let obstacle = obstacle(case, owner, &stranded, &others);
+    let refusal = lasting_refusal(case.history, owner, &others);
+    let obstacle = refusal
+        .map(refused)
+        .or_else(|| obstacle(case, owner, &stranded, &others));
     if others.iter().any(|it| {
         it.ready
             && case
@@ -79,9 +99,7 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
                 .is_some_and(|then| then.ready)
     }) {
         // It still serves, so only a check of its pods can have failed.
-        let (seen, change) = obstacle.filter(|_| {
-            case.names(owner) && case.says(&["pods of", "pod of", "Deployment", "StatefulSet"])
-        })?;
+        let (seen, change) = obstacle.filter(|_| case.names(owner) && case.says(&ABOUT_PODS))?;
         return Some(
             Finding::new(format!("{name} does not get all its pods back"))
                 .seen([seen])
@@ -93,7 +111,7 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
         .snapshot
         .services
         .iter()
-        .filter(|it| pods[0].services.contains(&it.name));
+        .filter(|it| pods.iter().any(|pod| pod.services.contains(&it.name)));
     let need = services
         .find_map(|it| need_for(case, it))
         .or_else(|| case.names(owner).then(String::new))?;
@@ -103,8 +121,8 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
     // Pods elsewhere that merely are not ready have another problem.
     let has_moved =
         !stranded.is_empty() && (others.is_empty() || stranded.iter().all(|it| it.terminating));
-    let (seen, change) =
-        obstacle.filter(|_| has_moved || others.iter().any(|it| it.trouble.is_some()))?;
+    let cannot_start = refusal.is_some() || others.iter().any(|it| it.trouble.is_some());
+    let (seen, change) = obstacle.filter(|_| has_moved || cannot_start)?;
     Some(if has_moved {
         on_one_machine(owner, machines, &need, Some((seen, change)))
     } else {
@@ -148,6 +166,29 @@ fn need_for(case: &Case<'_>, service: &ServiceSnapshot) -> Option<String> {
     ))
 }
 
+/// A refusal since the last fault, unless one of these `pods` of the application has come after it.
+fn lasting_refusal<'a>(
+    history: &'a History,
+    owner: &str,
+    pods: &[&PodSnapshot],
+) -> Option<&'a Refusal> {
+    let refusal = history.refusal(owner, &(history.last_change()..Moment::NEVER))?;
+    let ready_then = Vec::from_iter(history.ready_pods_at(refusal.at).map(|it| &it.pod));
+    let is_older = |pod: &&PodSnapshot| pod.terminating || ready_then.contains(&&pod.name);
+    pods.iter().all(is_older).then_some(refusal)
+}
+
+/// A refusal as an [`obstacle`].
+fn refused(refusal: &Refusal) -> (String, &'static str) {
+    (
+        format!(
+            "Kubernetes could not create a new pod: `{}`",
+            refusal.message
+        ),
+        "remove the cause that this message names",
+    )
+}
+
 /// Why the missing pods are not replaced, and what to change.
 fn obstacle(
     case: &Case<'_>,
@@ -185,10 +226,6 @@ fn obstacle(
             "is not replaced until somebody acts, because a StatefulSet must never run a pod twice"
                 .to_owned(),
             "give a dead node the taint `node.kubernetes.io/out-of-service`",
-        ),
-        ("deployment", _) if pod.terminating && others.is_empty() => (
-            "was evicted, but no new pod was created".to_owned(),
-            "remove what refuses new pods, such as a quota",
         ),
         ("deployment", None) => (
             "tolerates an unreachable node forever, so it is never replaced".to_owned(),

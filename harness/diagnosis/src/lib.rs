@@ -36,12 +36,13 @@ pub use self::weaknesses::weaknesses;
 pub const MOST_FINDINGS: usize = 3;
 
 /// The links of the platform, the lowest first. One that is broken breaks those above it.
-const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 6] = [
+const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 7] = [
     machines::not_restored,
     control_plane::etcd,
     callers::of_the_platform,
     balancer::in_the_way,
     control_plane::controllers,
+    machines::without_routes,
     services::leading_to_lost_machines,
 ];
 

@@ -39,7 +39,9 @@ pub fn weaknesses(
         let stranded = replay.ask(time.start, |case| stranded_by(fault, stops, case.history));
         let last = |stop: &Stop| time.end.min(stop.start + stop.seconds).just_before();
         for stops in stranded.chunk_by(|one, other| last(one) == last(other)) {
-            findings.extend(replay.ask(last(stops[0]), |case| applications::stranded(case, stops)));
+            findings.extend(replay.ask(last(stops[0]), |case| {
+                applications::stranded(case, stops, history)
+            }));
         }
         if time.end - time.start >= TO_AVOID && loses_requests(&fault.machine, history, time.end) {
             findings.extend(replay.ask(time.end.just_before(), balancer::in_the_way));

@@ -32,6 +32,10 @@ pub struct MachineSnapshot {
     pub files: BTreeMap<String, Vec<String>>,
     /// Its systemd units, by name.
     pub units: BTreeMap<String, UnitSnapshot>,
+    /// Its routes as `ip route` prints them, except the default route.
+    pub routes: Vec<String>,
+    /// The folder of etcd's log, if that is kept only in memory.
+    pub etcd_in_memory: Option<String>,
     /// The connections that got no answer.
     pub calls: Vec<Call>,
     /// Where it sends the traffic of Services: each address with its `NAMESPACE/NAME`.

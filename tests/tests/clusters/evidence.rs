@@ -11,6 +11,7 @@ crate::case::cases! {
     Quick, OneMaster: quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof;
     Verdicts, ThreeMasters: an_error_of_quorates_script_is_no_proof;
     Verdicts, OneMaster: nodes_are_not_known_to_be_ready_without_masters;
+    Verdicts, OneMaster: a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named;
     Verdicts, OneMaster: a_short_freeze_is_an_outage;
     Verdicts, OneMaster: the_first_line_of_a_command_counts;
     Verdicts, OneMaster: a_workload_that_never_starts_breaks_the_run;
@@ -48,6 +49,13 @@ fn quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof(bench: B
         Broken,
         &["step 8", "nobody could tell", "nsenter"],
     );
+}
+
+fn a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named(bench: Bench) {
+    let run = bench.run(&fixture("evidence/pod-not-replaced.yaml"), &[]);
+    run.assert(Failed)
+        .assert_reason(&["step 4", "shop/web has lost a pod"]);
+    run.assert_cause("exceeded quota: pods");
 }
 
 fn members_that_are_seen_to_be_stopped_have_no_leader(bench: Bench) {

@@ -21,7 +21,7 @@ use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
 pub use objects::{ObjectReading, ObjectReadings};
 pub use periods::Periods;
-pub use pods::Liveness;
+pub use pods::{Liveness, Refusal};
 pub use primaries::SplitBrain;
 use serde::Deserialize;
 pub use step_clock::StepClock;
@@ -61,6 +61,8 @@ pub struct History {
     pub snapshot: Arc<Snapshot>,
     /// The containers that have ended.
     pub exits: Vec<ContainerExit>,
+    /// The pods that controllers could not create. Quorate learns of them only after the steps.
+    pub refusals: Vec<Refusal>,
     /// The names of all DaemonSets.
     pub daemon_sets: BTreeSet<String>,
     /// Etcd members by the machine they are on.
@@ -501,6 +503,16 @@ impl History {
                 });
             }
             EventKind::InjectionEnded => self.injection = None,
+            EventKind::Warning {
+                object,
+                reason,
+                message,
+                ..
+            } if reason == "FailedCreate" => self.refusals.push(Refusal {
+                at: event.began(),
+                controller: object.rsplit(' ').next().unwrap_or(object).to_owned(),
+                message: message.clone(),
+            }),
             EventKind::PodsHit { machine, pods } => {
                 if let Some(fault) = self.faults.iter_mut().rfind(|it| it.machine == *machine) {
                     fault.pods.clone_from(pods);

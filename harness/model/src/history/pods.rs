@@ -1,7 +1,8 @@
 //! Whether a pod really runs. The API goes on reporting the last status of a pod whose machine is
 //! off, paused or cut off.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use jiff::Timestamp;
 
@@ -23,7 +24,33 @@ pub enum Liveness {
     Unconfirmed,
 }
 
+/// The API has refused a controller a new pod, for example because of a quota or a webhook.
+#[derive(Debug, Clone)]
+pub struct Refusal {
+    /// When that was last reported.
+    pub at: Moment,
+    /// The name of the ReplicaSet, StatefulSet or DaemonSet, without its namespace.
+    pub controller: String,
+    /// Why, in the words of Kubernetes.
+    pub message: String,
+}
+
 impl History {
+    /// The latest refusal that an application got within this time.
+    pub fn refusal(&self, owner: &str, time: &Range<Moment>) -> Option<&Refusal> {
+        let deleted = self.deleted_pods().map(|(_, pod)| pod);
+        let pods = self.pods.values().chain(deleted);
+        // A pod has the name of its controller, a hyphen and a suffix.
+        let controllers: BTreeSet<&str> = pods
+            .filter(|it| it.owner == owner)
+            .filter_map(|it| Some(it.pod.rsplit('/').next()?.rsplit_once('-')?.0))
+            .collect();
+        self.refusals
+            .iter()
+            .filter(|it| time.contains(&it.at) && controllers.contains(it.controller.as_str()))
+            .max_by(|one, other| one.at.total_cmp(&other.at))
+    }
+
     /// The liveness of a pod on this machine. `started` is when its newest container started, if
     /// that is known.
     pub fn liveness(&self, machine: &str, started: Option<Timestamp>) -> Liveness {

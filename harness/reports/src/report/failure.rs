@@ -122,17 +122,16 @@ impl Failure {
     }
 }
 
-/// The history up to a failure, with the state that was read after it.
+/// The history up to a failure, with the state and the warnings that were read after it.
 fn history_before_revert(events: &[Event], failed: Moment) -> History {
     let snapshot = events
         .iter()
         .find(|it| it.at > failed && matches!(it.what, EventKind::Snapshot(_)));
-    History::of(
-        events
-            .iter()
-            .take_while(|it| it.at <= failed)
-            .chain(snapshot),
-    )
+    let warnings = events
+        .iter()
+        .filter(|it| it.at > failed && matches!(it.what, EventKind::Warning { .. }));
+    let before = events.iter().take_while(|it| it.at <= failed);
+    History::of(before.chain(warnings).chain(snapshot))
 }
 
 /// The invariant that has failed the run, if one has. The cluster may only have hidden its evidence.

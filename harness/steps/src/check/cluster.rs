@@ -107,7 +107,13 @@ impl Definition for ClusterWorking {
             return (nodes, json!({}));
         }
         let lost = topology.nodes().filter(|it| is_lost(it, topology, history));
-        Trial::new(context, survivors, lost.collect()).run().await
+        let in_doubt = applications(topology, history)
+            .into_iter()
+            .filter(|(_, it)| it.may_lack_a_pod())
+            .map(|(owner, it)| (owner, it.pods.len() + it.excused));
+        Trial::new(context, survivors, lost.collect(), in_doubt.collect())
+            .run()
+            .await
     }
 }
 
@@ -188,13 +194,36 @@ fn nodes_work(topology: &Topology, history: &History) -> Judgement {
 
 /// The applications on the survivors have kept their ready pods.
 fn pods_stay_ready(topology: &Topology, history: &History) -> Judgement {
-    let active = history.injected().filter(|it| it.over.is_none());
+    let applications = applications(topology, history);
+    let each = applications
+        .iter()
+        .map(|(owner, it)| it.judge(owner, faulty_since(history).is_some()));
+    Judgement::all(
+        each.filter(|it| *it != Judgement::True)
+            .take(MOST_APPLICATIONS),
+    )
+}
+
+/// When the oldest fault began that is still active.
+fn faulty_since(history: &History) -> Option<Moment> {
+    let active = history.injected().find(|it| it.over.is_none());
     let new = history.new_fault().map(|it| it.begun);
-    let faulty_since = active.clone().map(|it| it.begun).next().or(new);
+    active.map(|it| it.begun).or(new)
+}
+
+/// All applications, by their owners. There are none before the first step.
+fn applications<'a>(
+    topology: &Topology,
+    history: &'a History,
+) -> BTreeMap<&'a str, Application<'a>> {
     let first_fault = history.injected().map(|it| it.begun).next();
-    let Some(before) = faulty_since.or(first_fault).or(history.clock.first_step()) else {
-        return Judgement::True;
+    let Some(before) = faulty_since(history)
+        .or(first_fault)
+        .or(history.clock.first_step())
+    else {
+        return BTreeMap::new();
     };
+    let active = history.injected().filter(|it| it.over.is_none());
     let survivors = survivors(topology, history);
     let counts = |pod: &Pod| {
         let is_hit = active.clone().any(|it| it.pods.contains(&pod.pod));
@@ -207,6 +236,9 @@ fn pods_stay_ready(topology: &Topology, history: &History) -> Judgement {
         application.has_ready_pod |= pod.ready;
         application.pods.extend(counts(pod).then_some(pod));
     }
+    for pod in history.pods.values().filter(|it| !counts(it)) {
+        applications.entry(&pod.owner).or_default().excused += 1;
+    }
     for pod in history.ready_pods_at(before).filter(|it| counts(it)) {
         applications.entry(&pod.owner).or_default().ready_before += 1;
     }
@@ -216,13 +248,7 @@ fn pods_stay_ready(topology: &Topology, history: &History) -> Judgement {
             .or_default()
             .has_lost_last_pod = counts(pod);
     }
-    let each = applications
-        .iter()
-        .map(|(owner, it)| it.judge(owner, faulty_since.is_some()));
-    Judgement::all(
-        each.filter(|it| *it != Judgement::True)
-            .take(MOST_APPLICATIONS),
-    )
+    applications
 }
 
 /// The pods of one owner. Those that have a fault, or whose machine has one, do not count.
@@ -230,6 +256,8 @@ fn pods_stay_ready(topology: &Topology, history: &History) -> Judgement {
 struct Application<'a> {
     /// The pods that count.
     pods: Vec<&'a Pod>,
+    /// How many pods do not count.
+    excused: usize,
     /// How many were ready before the faults, or else before the steps.
     ready_before: usize,
     /// Whether any pod is ready, even one that does not count.
@@ -239,12 +267,22 @@ struct Application<'a> {
 }
 
 impl Application<'_> {
-    /// The ready pods need not be the same as before: in some applications, only the leader is ready.
+    /// Whether it has fewer ready pods than before. They need not be the same ones: in some
+    /// applications, only the leader is ready.
+    fn has_shrunk(&self) -> bool {
+        self.pods.iter().filter(|it| it.ready).count() < self.ready_before
+    }
+
+    /// Whether it has lost a pod, and none is starting. Only a [`Trial`] can tell whether it still
+    /// wants that pod.
+    fn may_lack_a_pod(&self) -> bool {
+        (self.has_shrunk() || self.has_lost_last_pod) && self.pods.iter().all(|it| it.ready)
+    }
+
     fn judge(&self, owner: &str, during_fault: bool) -> Judgement {
-        let (ready, unready): (Vec<&Pod>, Vec<_>) = self.pods.iter().partition(|it| it.ready);
         let is_down = !self.has_ready_pod && self.has_lost_last_pod;
-        if let Some(Pod { pod, node, .. }) = unready.first()
-            && (is_down || ready.len() < self.ready_before)
+        if let Some(Pod { pod, node, .. }) = self.pods.iter().find(|it| !it.ready)
+            && (is_down || self.has_shrunk())
         {
             let node = node.as_deref().unwrap_or("no node");
             return Judgement::False(format!(

@@ -20,7 +20,7 @@ const BEFORE_FAULT: f64 = 20.0;
 /// How often to look for connections to a machine that does not answer, twice a second.
 const SAMPLES: &str = "10";
 
-/// Its settings and units.
+/// Its settings, units and routes.
 pub(super) async fn settings(testbed: &Testbed, name: &MachineName) -> Option<MachineSnapshot> {
     let manifests = testbed.scenario.topology.layout.manifests;
     let printed = run(testbed, name, include_str!("settings.sh"), &[manifests]).await?;
@@ -32,6 +32,8 @@ pub(super) async fn settings(testbed: &Testbed, name: &MachineName) -> Option<Ma
                 .entry(path.to_owned())
                 .or_default()
                 .push(line.to_owned()),
+            ["route", route] => machine.routes.push(route.to_owned()),
+            ["etcd-in-memory", folder] => machine.etcd_in_memory = Some(folder.to_owned()),
             ["unit", name, state, at_boot] => {
                 machine.units.insert(
                     name.to_owned(),

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the state of this machine's units, and the settings that matter for failover: settings.sh MANIFESTS
+# Prints the state of this machine's units, its routes, and the settings that matter for failover: settings.sh MANIFESTS
 # Fields are separated by tabs. Other lines of these files may have secrets. This changes nothing.
 shopt -s nullglob
 
@@ -14,6 +14,14 @@ show '^[[:space:]]*((default-)?server [^{]|option (httpchk|tcp-check)|http-check
   /etc/haproxy/haproxy.cfg /etc/nginx/nginx.conf
 show '^[[:space:]]*(priority|weight|nopreempt|advert_int|interval|fall|track_)' /etc/keepalived/keepalived.conf
 show '^[0-9]' /etc/hosts /proc/sys/net/ipv4/ip_forward
+
+ip -4 -oneline route show | sed -nE 's/ +$//; s/^[0-9]/route\t&/p'
+
+for pid in $(static_pod_pid etcd) $(systemctl show --value --property MainPID etcd); do
+  find "/proc/$pid/fd" -lname '*.wal' -printf '%p %l\n' 2> /dev/null
+done | while read -r open path; do
+  [[ $(stat --file-system --format %T "$open") == @(tmpfs|ramfs) ]] && printf 'etcd-in-memory\t%s\n' "${path%/*}"
+done
 
 systemctl show --property Id,ActiveState,UnitFileState {containerd,crio,etcd,haproxy,keepalived,kubelet,nginx}.service |
   awk -F = -v OFS='\t' '{ unit[$1] = $2 } $1 == "UnitFileState" && $2 { sub(/.service$/, "", unit["Id"]); print "unit", unit["Id"], unit["ActiveState"], $2 }'

@@ -2,17 +2,20 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::time::Duration;
 
 use futures::future::join_all;
-use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::Service;
-use kube::api::{Api, ListParams};
+use kube::api::{Api, ListParams, Resource};
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
-use quorate_model::{Destination, Doubt, Judgement, Machine, MachineName, Obstacle};
+use quorate_model::{Destination, Doubt, Judgement, Machine, MachineName, Obstacle, Replicated};
 use quorate_observe::Relay;
-use quorate_observe::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
+use quorate_observe::probe::{ANSWER_TIMEOUT, NAMESPACE, failures, watch};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
@@ -36,6 +39,8 @@ pub(super) struct Trial<'a> {
     context: &'a TestContext<'a>,
     survivors: Vec<&'a Machine>,
     lost: Vec<&'a Machine>,
+    /// The applications that may lack a pod, each with the number of pods that it has.
+    in_doubt: BTreeMap<&'a str, usize>,
     /// Quorate's own pod on each survivor.
     pods: BTreeMap<&'a MachineName, Relay>,
     /// The judgement if the time is up now.
@@ -49,6 +54,7 @@ impl<'a> Trial<'a> {
         context: &'a TestContext<'a>,
         survivors: Vec<&'a Machine>,
         lost: Vec<&'a Machine>,
+        in_doubt: BTreeMap<&'a str, usize>,
     ) -> Self {
         Self {
             pods: survivors
@@ -58,6 +64,7 @@ impl<'a> Trial<'a> {
             context,
             survivors,
             lost,
+            in_doubt,
             pending: RefCell::new(Judgement::unknown(
                 Obstacle::Quorate,
                 "a machine did not answer in time",
@@ -75,9 +82,17 @@ impl<'a> Trial<'a> {
     }
 
     async fn all_parts(&self) -> PartResult {
+        // This must be as old as the history. It is reported last, because it needs all other parts.
+        let has_all_pods = self.has_all_pods().await;
         self.ask_api_from_outside().await?;
         self.on_each_node(async |node| self.avoids_lost_machines(node).await)
             .await?;
+        self.try_pods().await?;
+        has_all_pods
+    }
+
+    /// Sends requests from pods, and starts a new one.
+    async fn try_pods(&self) -> PartResult {
         let Some(observers) = self.observers().await? else {
             self.untried.borrow_mut().insert(
                 "new pods and requests from pods, because Quorate cannot use pods of its own",
@@ -106,6 +121,45 @@ impl<'a> Trial<'a> {
         .await;
         canary.delete().await;
         Ok(())
+    }
+
+    /// Fails if an application has lost a pod without being scaled down.
+    async fn has_all_pods(&self) -> PartResult {
+        if self.in_doubt.is_empty() {
+            return Ok(());
+        }
+        let (deployments, stateful_sets, daemon_sets) = tokio::try_join!(
+            self.wanted_pods::<Deployment>(Some(Replicated::Deployment)),
+            self.wanted_pods::<StatefulSet>(Some(Replicated::StatefulSet)),
+            self.wanted_pods::<DaemonSet>(None),
+        )?;
+        for (owner, wanted) in [deployments, stateful_sets, daemon_sets].concat() {
+            if self.in_doubt.get(&*owner).is_some_and(|has| *has < wanted) {
+                return Err(Judgement::False(format!(
+                    "{owner} has lost a pod that has not been replaced"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// How many pods each application of a kind wants. `None` stands for DaemonSets.
+    async fn wanted_pods<K>(&self, kind: Option<Replicated>) -> PartResult<Vec<(String, usize)>>
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
+    {
+        let api = Api::<K>::all(self.context.observers.balancer().clone());
+        let all = ListParams::default();
+        let all = ask("a request to the API failed", api.list(&all)).await?;
+        let each = all.iter().filter_map(|it| {
+            let (name, it) = (watch::key(it), json!(it));
+            let (owner, wanted) = match kind {
+                Some(kind) => (kind.owner(&name), &it["spec"]["replicas"]),
+                None => (name, &it["status"]["desiredNumberScheduled"]),
+            };
+            Some((owner, wanted.as_u64()?.try_into().ok()?))
+        });
+        Ok(each.collect())
     }
 
     /// Repeats a part until it works. Only the time limit of the trial ends this otherwise.
