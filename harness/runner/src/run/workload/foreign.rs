@@ -75,10 +75,10 @@ impl Footprint<'_> {
         for (object, metadata) in held {
             let mut owners = metadata.owner_references.iter().flatten();
             let follows_owner = owners.any(|it| uids.contains(&it.uid));
-            if !follows_owner
-                && !self.includes(&object, &metadata)
-                && !(holder.kind == "Namespace" && is_automatic(client, &object, &metadata).await?)
-            {
+            let may_go = follows_owner
+                || self.includes(&object, &metadata)
+                || holder.kind == "Namespace" && is_automatic(client, &object, &metadata).await?;
+            if !may_go {
                 return Ok(Some(object));
             }
         }
