@@ -157,7 +157,7 @@ impl Provider for Docker {
         };
         let key = site.private_key();
         let key = key.display();
-        // The default key exchange costs ten times as much, and this connection never leaves the host.
+        // The default key exchange takes more CPU time, and this connection never leaves the host.
         Ok(format!(
             "Host {name}\n  HostName {address}\n  User vagrant\n  IdentityFile \"{key}\"\n  IdentitiesOnly yes\n  KexAlgorithms curve25519-sha256\n"
         ))
