@@ -150,12 +150,13 @@ impl<'a> Trial<'a> {
     {
         let api = Api::<K>::all(self.context.observers.balancer().clone());
         let all = ListParams::default();
-        let all = ask("a request to the API failed", api.list(&all)).await?;
-        let each = all.iter().filter_map(|it| {
-            let (name, it) = (watch::key(it), json!(it));
+        let found = ask("a request to the API failed", api.list(&all)).await?;
+        let each = found.iter().filter_map(|it| {
+            let name = watch::key(it);
+            let object = json!(it);
             let (owner, wanted) = match kind {
-                Some(kind) => (kind.owner(&name), &it["spec"]["replicas"]),
-                None => (name, &it["status"]["desiredNumberScheduled"]),
+                Some(kind) => (kind.owner(&name), &object["spec"]["replicas"]),
+                None => (name, &object["status"]["desiredNumberScheduled"]),
             };
             Some((owner, wanted.as_u64()?.try_into().ok()?))
         });
