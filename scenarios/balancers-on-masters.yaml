@@ -14,6 +14,7 @@ steps:
   - expect: { nodes: ready, within: 5m }
   - stop-service: { service: kube-apiserver, on: vip-holder }
   - hold: 30s
+  - expect: { cluster: working, within: 2m }
   - restore: chosen
   - expect: { api: { is: reachable, on: masters }, within: 2m }
   - kill: vip-holder

@@ -27,6 +27,7 @@ steps:
   - partition: { on: minority, from: other-masters }
   - expect: { not: { etcd: healthy }, within: 30s }
   - hold: 30s
+  # The cluster does not work now: the balancer only checks the port, so a third of all requests fail.
   - restore: chosen
   - expect: { nodes: ready, within: 2m }
   - expect: { etcd: healthy, within: 1m }

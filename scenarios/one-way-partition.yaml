@@ -27,6 +27,7 @@ steps:
   # This member can still open connections to the others, so it may stay healthy.
   - block: { on: not-etcd-leader, ports: [2379, 2380], direction: in }
   - hold: 15s
+  - expect: { cluster: working, within: 2m }
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }
   - expect: { nodes: ready, within: 2m }

@@ -18,4 +18,5 @@ steps:
   - stop-service: { service: haproxy, on: vip-holder }
   - expect: { api: reachable, within: 10s }
   - hold: { api: reachable, for: 10s }
+  - expect: { cluster: working, within: 90s }
   - restore: chosen

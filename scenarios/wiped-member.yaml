@@ -23,6 +23,7 @@ steps:
   - expect: { etcd: healthy, within: 1m }
   - wipe: etcd-leader
   - expect: { api: reachable, within: 30s }
+  - expect: { cluster: working, within: 2m }
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }
   - expect: { nodes: ready, within: 2m }

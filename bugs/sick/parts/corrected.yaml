@@ -1,9 +1,9 @@
-# portal, shop, billing and catalog without their mistakes.
+# portal, shop, billing and catalog without their mistakes. Each has two pods on different machines, as the diagnosis suggests.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: portal, namespace: default }
 spec:
-  replicas: 1
+  replicas: 2
   selector: { matchLabels: { app: portal } }
   template:
     metadata: { labels: { app: portal } }
@@ -17,6 +17,9 @@ spec:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               preference: { matchExpressions: [{ key: kubernetes.io/hostname, operator: In, values: [master1] }] }
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { app: portal } } }
       containers:
         - name: portal
           image: hectorvido/sh-cgi
@@ -74,7 +77,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: { name: billing, namespace: billing }
 spec:
-  replicas: 1
+  replicas: 2
   selector: { matchLabels: { app: billing } }
   template:
     metadata: { labels: { app: billing } }
@@ -88,6 +91,9 @@ spec:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               preference: { matchExpressions: [{ key: kubernetes.io/hostname, operator: In, values: [master1] }] }
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { app: billing } } }
       containers:
         - name: billing
           image: hectorvido/sh-cgi

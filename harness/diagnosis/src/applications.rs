@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use quorate_model::Moment;
 use quorate_model::history::{History, Refusal};
-use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot};
+use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot, Tie};
 
 use crate::case::{Case, is_dns};
-use crate::finding::{application, list};
+use crate::finding::{REMOVE_CAUSE, application, list};
 use crate::{Finding, Stop};
 
 /// The default of `unhealthy-zone-threshold`, in percent.
@@ -99,7 +99,8 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
                 .is_some_and(|then| then.ready)
     }) {
         // It still serves, so only a check of its pods can have failed.
-        let (seen, change) = obstacle.filter(|_| case.names(owner) && case.says(&ABOUT_PODS))?;
+        let is_meant = case.has_symptom() && case.names(owner) && case.says(&ABOUT_PODS);
+        let (seen, change) = obstacle.filter(|_| is_meant)?;
         return Some(
             Finding::new(format!("{name} does not get all its pods back"))
                 .seen([seen])
@@ -185,7 +186,7 @@ fn refused(refusal: &Refusal) -> (String, &'static str) {
             "Kubernetes could not create a new pod: `{}`",
             refusal.message
         ),
-        "remove the cause that this message names",
+        REMOVE_CAUSE,
     )
 }
 
@@ -217,6 +218,25 @@ fn obstacle(
         ));
     }
     let pod = stranded.first()?;
+    let delay = not_replaced(case, owner, pod);
+    let (why, change) = match &pod.tie {
+        None => return delay,
+        Some(Tie::Claim(claim)) => (
+            format!("the volume of its claim {claim} exists only there"),
+            "give it a volume that other nodes can mount",
+        ),
+        Some(Tie::Field(field)) => (
+            format!("its `{field}` names that node"),
+            "let it run on other nodes",
+        ),
+    };
+    let mut seen = format!("{} cannot leave {}, because {why}", pod.name, pod.node);
+    seen.extend(delay.map(|(also, _)| format!("; also, {also}")));
+    Some((seen, change))
+}
+
+/// Why Kubernetes has not created a successor for a pod on a lost node, and what to change.
+fn not_replaced(case: &Case<'_>, owner: &str, pod: &PodSnapshot) -> Option<(String, &'static str)> {
     let (why, change) = match (owner.split('/').next()?, pod.toleration_seconds) {
         ("pod", _) => (
             "has no controller, so nobody replaces it".to_owned(),

@@ -5,6 +5,7 @@ use quorate_model::snapshot::MachineSnapshot;
 use crate::Finding;
 use crate::case::{Case, endpoints, settings};
 use crate::finding::list;
+use crate::requests::loses_requests;
 
 /// Requests that ended up to this many seconds before the failure count.
 const RECENT: f64 = 10.0;
@@ -34,6 +35,7 @@ pub(crate) fn in_the_way(case: &Case<'_>) -> Vec<Finding> {
         .or_else(|| virtual_address(case))
         .or_else(|| {
             case.survivors()
+                .filter(|(name, _)| is_on_the_way(case, name))
                 .find_map(|(name, machine)| proxy(case, name, machine, &ready))
         });
     let seen = format!(
@@ -45,9 +47,16 @@ pub(crate) fn in_the_way(case: &Case<'_>) -> Vec<Finding> {
     Vec::from_iter(finding.map(|it| it.seen([seen])))
 }
 
+/// Whether the requests of this host pass through a machine. A node may run a balancer only for itself.
+fn is_on_the_way(case: &Case<'_>, name: &str) -> bool {
+    match case.history.addressed.get(name) {
+        Some(is_holder) => **is_holder,
+        None => !case.history.nodes.contains_key(name) || case.api_machine() == Some(name),
+    }
+}
+
 fn only_address(case: &Case<'_>) -> Option<Finding> {
-    let (host, _) = endpoints(&case.snapshot.api).next()?;
-    let machine = case.machine_at(host).filter(|it| case.has_fault(it))?;
+    let machine = case.api_machine().filter(|it| case.has_fault(it))?;
     Some(
         Finding::new(format!("all clients reach the API through {machine}"))
             .seen([format!("its address is {}", case.snapshot.api)])
@@ -81,10 +90,8 @@ fn virtual_address(case: &Case<'_>) -> Option<Finding> {
         });
     }
     if let Some(holder) = holders.first() {
-        let units = &case.snapshot.machines.get(*holder)?.units;
-        let has_proxy = ["haproxy", "nginx"]
-            .iter()
-            .any(|it| units.get(*it).is_some_and(|it| it.state == "active"));
+        let machine = case.snapshot.machines.get(*holder)?;
+        let has_proxy = machine.runs("haproxy") || machine.runs("nginx");
         return (!has_proxy && !case.history.nodes.contains_key(*holder)).then(|| {
             Finding::new(format!(
                 "{holder} has taken the virtual address, but runs no balancer"
@@ -112,15 +119,9 @@ fn proxy(
     machine: &MachineSnapshot,
     ready: &[&str],
 ) -> Option<Finding> {
-    let is_active = |unit: &str| {
-        machine
-            .units
-            .get(unit)
-            .is_some_and(|it| it.state == "active")
-    };
     let file = [("haproxy", "haproxy.cfg"), ("nginx", "nginx.conf")]
         .into_iter()
-        .find(|(unit, _)| is_active(unit))?
+        .find(|(unit, _)| machine.runs(unit))?
         .1;
     let servers = settings(machine, file, &["server "])?;
     let listed = Vec::from_iter(endpoints(&servers).filter_map(|(host, _)| case.machine_at(host)));
@@ -163,9 +164,14 @@ fn proxy(
             .change("correct their `server` lines or the health check"),
         );
     }
+    // Without its status, only the requests can show that it still uses a server.
+    let gets_requests = |master: &str| match status(master) {
+        Some(status) => is_used(status),
+        None => loses_requests(master, case.history, case.at),
+    };
     let broken = listed
         .iter()
-        .find(|it| case.has_fault(it) && !ready.contains(it) && status(it).is_none_or(is_used))?;
+        .find(|it| case.has_fault(it) && !ready.contains(it) && gets_requests(it))?;
     let address = format!("{}:", case.snapshot.addresses[*broken]);
     let change = match (
         settings(machine, file, &["check"]),

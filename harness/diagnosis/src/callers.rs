@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::snapshot::MachineSnapshot;
 
-use crate::Finding;
 use crate::case::{Case, endpoints};
 use crate::finding::{application, list};
+use crate::{Finding, MOST_FINDINGS};
 
 /// A program of the platform that has a server.
 struct Client {
@@ -45,6 +45,13 @@ const CLIENTS: [Client; 5] = [
         change: "point it at the balancer, and restart the pods of kube-proxy",
     },
 ];
+
+/// The calls to a lost machine that a healthy cluster makes too: the program, and the port.
+const ROUTINE_CALLS: [(&str, &str); 2] = [("etcd", "2380"), ("kube-apiserver", "2379")];
+/// Linux gives clients their ports from here on. Such a peer was the caller.
+const FIRST_CLIENT_PORT: u16 = 32768;
+/// These keep checking all their servers.
+const BALANCERS: [&str; 3] = ["haproxy", "keepalived", "nginx"];
 
 /// Linux cuts the names of processes after this many bytes.
 const LONGEST_NAME: usize = 15;
@@ -191,4 +198,37 @@ pub(crate) fn of_applications(case: &Case<'_>) -> Vec<Finding> {
         .change("give it the address of a Service or of the balancer instead")
     });
     each.collect()
+}
+
+/// All other programs that keep calling a lost machine or one of its pods. That may be harmless.
+pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
+    let is_own = |uid: &str| {
+        let mut pods = case.snapshot.pods.iter();
+        pods.any(|it| it.uid == uid && it.owner.contains("/quorate-"))
+    };
+    let mut callers: BTreeMap<_, BTreeSet<&String>> = BTreeMap::new();
+    for (name, machine) in case.survivors() {
+        for call in &machine.calls {
+            if let Some((address, port)) = call.to.split_once(':')
+                && port.parse().is_ok_and(|it: u16| it < FIRST_CLIENT_PORT)
+                && !ROUTINE_CALLS.contains(&(&call.program, port))
+                && !BALANCERS.contains(&call.program.as_str())
+                && !is_own(&call.pod)
+                && let Some(lost) = case.machine_behind(address).filter(|it| case.is_lost(it))
+            {
+                let server = match case.machine_at(address) {
+                    Some(_) => format!("{lost}:{port}"),
+                    None => format!("{}, which was on {lost}", call.to),
+                };
+                callers
+                    .entry((&call.program, server))
+                    .or_default()
+                    .insert(name);
+            }
+        }
+    }
+    let each = callers.into_iter().map(|((program, server), machines)| {
+        format!("{program} on {} keeps calling {server}", list(machines))
+    });
+    each.take(MOST_FINDINGS).collect()
 }

@@ -5,19 +5,22 @@ use quorate_model::history::History;
 use quorate_model::snapshot::{MachineSnapshot, ServiceSnapshot, Snapshot};
 use quorate_model::{FaultAction, Moment};
 
-/// Failures with these words are about data or about a command. That a part of the cluster is down
-/// does not explain them.
-const OTHER_SYMPTOMS: [&str; 9] = [
+/// Failures with these words are about data.
+const ABOUT_DATA: [&str; 6] = [
     " lost",
     "primary at a time",
     "stale",
     "more than once",
     "refused write",
-    "run `",
-    "at most ",
     " missed",
-    "crash",
 ];
+/// That a part of the cluster is down does not explain failures with these words either.
+const OTHER_SYMPTOMS: [&str; 3] = ["run `", "at most ", "crash"];
+
+/// Whether what was `expected` is that data stays correct. A slow or missing machine is no excuse then.
+pub fn is_about_data(expected: &str) -> bool {
+    ABOUT_DATA.iter().any(|it| expected.contains(it))
+}
 
 pub(crate) struct Case<'a> {
     pub(crate) history: &'a History,
@@ -52,7 +55,14 @@ impl<'a> Case<'a> {
             || ["unreachable", " stopped"]
                 .iter()
                 .any(|it| expected.contains(it));
-        !expects_trouble && !OTHER_SYMPTOMS.iter().any(|it| expected.contains(it))
+        !expects_trouble
+            && !is_about_data(expected)
+            && !OTHER_SYMPTOMS.iter().any(|it| expected.contains(it))
+    }
+
+    /// Whether something has failed. Otherwise, somebody only wants to know what is broken.
+    pub(crate) fn has_symptom(&self) -> bool {
+        self.symptom.is_some()
     }
 
     /// Whether the symptom has one of these phrases.
@@ -127,6 +137,12 @@ impl<'a> Case<'a> {
             .machines
             .iter()
             .filter(|(name, _)| !self.has_fault(name))
+    }
+
+    /// The machine that the address of the API belongs to, unless that is a virtual address.
+    pub(crate) fn api_machine(&self) -> Option<&'a str> {
+        let (host, _) = endpoints(&self.snapshot.api).next()?;
+        self.machine_at(host)
     }
 
     /// The machine with this address or host name.

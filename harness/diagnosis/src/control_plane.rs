@@ -1,15 +1,41 @@
 //! etcd's quorum, and the leaders that must react to a lost machine.
 
-use quorate_model::event::Silence;
+use quorate_model::event::{Etcd, Silence};
 use quorate_model::text::time;
 
-use crate::Finding;
 use crate::case::Case;
 use crate::finding::list;
+use crate::{Finding, machines};
 
 const CONTROLLER_MANAGER: &str = "kube-controller-manager";
+/// By default, Kubernetes notices a lost node within this many seconds, even if it led the controller manager.
+const USUALLY_NOTICED: f64 = 80.0;
+/// By default, another master takes over a lease within this many seconds.
+const USUALLY_REPLACED: f64 = 30.0;
 pub(crate) const NOTICE_SOONER: &str =
     "lower `node-monitor-grace-period` of the controller manager. Its default is 40s or 50s";
+
+/// A member that has left the others, and serves alone.
+pub(crate) fn etcd_on_its_own(case: &Case<'_>) -> Vec<Finding> {
+    let members = &case.history.etcd;
+    // A procedure may shrink etcd on purpose.
+    let has_only_booted = |name: &str| {
+        let booted = case.history.disturbed.get(name).and_then(|it| it.booted);
+        booted > case.history.last_procedure
+    };
+    let alone = members.iter().filter(|(name, it)| {
+        members.len() > 1 && it.healthy && it.members == Some(1) && has_only_booted(name)
+    });
+    let differences = case.history.first_snapshot.differences.iter();
+    let differences = differences.filter(|it| it.program == "etcd");
+    let each = alone.map(|(name, _)| {
+        Finding::new(format!("etcd on {name} has formed a cluster of its own"))
+            .seen([format!("since {name} has booted, it lists 1 member instead of {}", members.len())])
+            .seen(differences.clone().map(machines::describe))
+            .change("make it return as a member: it must keep its data, and must not have `--force-new-cluster`")
+    });
+    each.collect()
+}
 
 pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
     let members = &case.history.etcd;
@@ -22,7 +48,19 @@ pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
                 .change("remove its cause, and run `etcdctl alarm disarm`"),
         ];
     }
-    if members.is_empty() || members.values().any(|it| it.healthy) {
+    // A member names its leader until the election timeout, even if that is gone.
+    let has_lost_leader = |member: &Etcd| {
+        let leader = member
+            .leader
+            .as_ref()
+            .and_then(|id| case.history.members.get(id));
+        leader.is_some_and(|it| case.is_lost(it) && !members[it].healthy)
+    };
+    if members.is_empty()
+        || members
+            .values()
+            .any(|it| it.healthy && !has_lost_leader(it))
+    {
         return Vec::new();
     }
     let machines = members.len();
@@ -99,7 +137,10 @@ fn no_leader(case: &Case<'_>, program: &str) -> Option<Finding> {
         .history
         .leaders
         .get(program)
-        .filter(|it| case.has_fault(it))?;
+        .filter(|it| case.has_fault(it))
+        .filter(|_| {
+            case.has_symptom() || case.at - case.history.last_change() > USUALLY_REPLACED
+        })?;
     let finding = Finding::new(format!("no other {program} has taken over from {holder}"))
         .seen([format!("its Lease still names {holder}")]);
     let manifest = format!("/{program}.yaml");
@@ -144,7 +185,8 @@ pub(crate) fn not_noticed(case: &Case<'_>, node: &str) -> Option<Finding> {
         .lost(node)
         .iter()
         .find(|it| it.contains(&case.at))
-        .filter(|_| case.is_ready(node))?;
+        .filter(|_| case.is_ready(node))
+        .filter(|it| case.has_symptom() || case.at - it.start > USUALLY_NOTICED)?;
     let finding = Finding::new(format!(
         "Kubernetes has not noticed yet that {node} is gone"
     ))
@@ -164,9 +206,11 @@ pub(crate) fn not_noticed(case: &Case<'_>, node: &str) -> Option<Finding> {
     }
     let flags = ["node-monitor-grace-period", "node-monitor-period"]
         .map(|it| case.flag(CONTROLLER_MANAGER, it));
-    Some(
-        finding
-            .seen(flags.into_iter().flatten())
-            .change(NOTICE_SOONER),
-    )
+    let flags = Vec::from_iter(flags.into_iter().flatten());
+    if flags.is_empty() && case.at - lost.start > USUALLY_NOTICED {
+        return Some(finding.seen([
+            "a working controller manager needs about a minute for that, and no flag asks for more",
+        ]));
+    }
+    Some(finding.seen(flags).change(NOTICE_SOONER))
 }

@@ -3,6 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The remedy if a program itself says what is wrong.
+pub(crate) const REMOVE_CAUSE: &str = "remove the cause that this message names";
+
 /// A cause of a failure.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

@@ -15,8 +15,11 @@ mod control_plane;
 mod finding;
 pub mod logs;
 mod machines;
+mod requests;
 mod services;
 mod stops;
+#[cfg(test)]
+mod tests;
 mod waits;
 mod weaknesses;
 
@@ -27,7 +30,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::case::Case;
+pub use self::case::is_about_data;
 pub use self::finding::Finding;
+use self::finding::list;
 pub use self::stops::{Recovery, Stop, stops};
 pub use self::waits::{ApiOutage, Wait, api_outages};
 pub use self::weaknesses::weaknesses;
@@ -52,25 +57,39 @@ const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 7] = [
 pub struct Diagnosis {
     /// The causes that the evidence shows. There may be none.
     pub findings: Vec<Finding>,
-    /// Without a finding: errors that began after the fault, and that a healthy failover does not log.
-    pub new_errors: Vec<String>,
-    /// The running machines whose state could not be read.
+    /// Without a remedy: programs that keep calling a lost machine, and do not in a healthy failover.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub unread: Vec<String>,
+    pub calls: Vec<String>,
+    /// Without a remedy: the flags that were not the same on all machines of one role.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
+    /// Without a remedy: errors that began after the fault, and that a healthy failover does not log.
+    pub new_errors: Vec<String>,
+    /// The evidence that could not be read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_seen: Vec<String>,
 }
 
 impl Diagnosis {
+    /// Whether a finding says what to change.
+    pub fn has_remedy(&self) -> bool {
+        self.findings.iter().any(|it| it.change.is_some())
+    }
+
     /// Its lines, each with a label.
     pub fn lines(&self) -> Vec<(&'static str, String)> {
         let mut lines = Vec::from_iter(self.findings.iter().flat_map(|it| it.lines("because")));
         if lines.is_empty() {
             lines.push(("because", "no cause found".to_owned()));
         }
-        if !self.unread.is_empty() {
-            let machines = finding::list(&self.unread);
-            lines.push(("not seen", format!("{machines} did not answer in time, so only the settings from before the first fault are known")));
+        for (label, texts) in [
+            ("not seen", &self.not_seen),
+            ("differs", &self.differences),
+            ("calls", &self.calls),
+            ("new in logs", &self.new_errors),
+        ] {
+            lines.extend(texts.iter().map(|it| (label, it.clone())));
         }
-        lines.extend(self.new_errors.iter().map(|it| ("new in logs", it.clone())));
         lines
     }
 }
@@ -80,7 +99,7 @@ impl Diagnosis {
 pub fn diagnose(history: &History, symptom: Option<&str>, at: Moment) -> Diagnosis {
     // A machine that has not answered in time probably has the files that it had before the first fault.
     let mut snapshot = Snapshot::clone(&history.snapshot);
-    let mut unread = Vec::new();
+    let mut silent = Vec::new();
     for (name, before) in &history.first_snapshot.machines {
         if !snapshot.machines.contains_key(name) && history.halted(name).is_none() {
             let machine = MachineSnapshot {
@@ -88,12 +107,13 @@ pub fn diagnose(history: &History, symptom: Option<&str>, at: Moment) -> Diagnos
                 ..MachineSnapshot::default()
             };
             snapshot.machines.insert(name.clone(), machine);
-            unread.push(name.clone());
+            silent.push(name);
         }
     }
     let case = Case::new(history, &snapshot, symptom, at);
-    let mut findings = Vec::new();
-    if case.is_about_availability() {
+    // Nothing else matters then, and this also explains lost data.
+    let mut findings = control_plane::etcd_on_its_own(&case);
+    if findings.is_empty() && case.is_about_availability() {
         let mut links = PLATFORM.iter().map(|link| link(&case));
         findings = links.find(|it| !it.is_empty()).unwrap_or_default();
         if findings.is_empty() {
@@ -105,14 +125,38 @@ pub fn diagnose(history: &History, symptom: Option<&str>, at: Moment) -> Diagnos
         }
     }
     findings.truncate(MOST_FINDINGS);
-    let new_errors = if findings.is_empty() {
-        logs::unusual(&case)
-    } else {
-        Vec::new()
-    };
-    Diagnosis {
+    let mut diagnosis = Diagnosis {
         findings,
-        new_errors,
-        unread,
+        ..Diagnosis::default()
+    };
+    if !silent.is_empty() {
+        diagnosis.not_seen.push(format!(
+            "{} did not answer in time, so only the settings from before the first fault are known",
+            list(silent)
+        ));
     }
+    if !diagnosis.has_remedy() {
+        diagnosis.not_seen.extend(gaps(&history.snapshot));
+        diagnosis.differences = machines::differences(&case);
+        diagnosis.calls = callers::unusual(&case);
+        diagnosis.new_errors = logs::unusual(&case);
+    }
+    diagnosis
+}
+
+/// What a snapshot lacks, apart from whole machines.
+fn gaps(snapshot: &Snapshot) -> Vec<String> {
+    let mut gaps = Vec::new();
+    let slow = snapshot.machines.iter().filter(|(_, it)| it.is_incomplete);
+    let slow = list(slow.map(|(name, _)| name));
+    if !slow.is_empty() {
+        gaps.push(format!(
+            "some logs and connections of {slow}, because the time was up"
+        ));
+    }
+    // Every cluster has the Service `kubernetes`.
+    if !snapshot.machines.is_empty() && snapshot.services.is_empty() {
+        gaps.push("pods and Services, because no API server answered".to_owned());
+    }
+    gaps
 }

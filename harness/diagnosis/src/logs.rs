@@ -1,7 +1,7 @@
 //! What is new in the logs.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use quorate_model::snapshot::LoggedError;
@@ -120,26 +120,41 @@ fn pattern(line: &str) -> Vec<&str> {
         .collect()
 }
 
-/// A line without its time and its place in the code. Of a long one, this keeps the beginning and the end.
+/// The message of a line, without its time and its place in the code.
 fn essence(line: &str) -> String {
     // Masked first, because a part of a secret would not be recognized.
     let line = quorate_model::secret::mask(line).replace("\\\"", "");
-    let after_place = line
-        .split_once("] ")
-        .filter(|(head, _)| head.contains(".go:"));
-    let message = after_place
-        .or(line.split_once("\"msg\":"))
-        .or(line.split_once(" msg="))
-        .map_or(&*line, |(_, rest)| rest);
-    let letters = Vec::from_iter(message.split(" logger=").next().unwrap_or(message).chars());
+    let message = after_header(&line)
+        .or(line.split_once("\"msg\":").map(|(_, rest)| rest))
+        .or(line.split_once(" msg=").map(|(_, rest)| rest))
+        .unwrap_or(&line);
+    shortened(message.split(" logger=").next().unwrap_or(message))
+}
+
+/// The rest of a line that begins like those of Kubernetes.
+fn after_header(line: &str) -> Option<&str> {
+    let (header, rest) = line.split_once("] ")?;
+    header.contains(".go:").then_some(rest)
+}
+
+/// Keeps the beginning and the end of a long message.
+fn shortened(message: &str) -> String {
+    let letters = Vec::from_iter(message.chars());
     if letters.len() <= 2 * KEPT {
-        return String::from_iter(letters);
+        return message.to_owned();
     }
     letters[..KEPT]
         .iter()
         .chain(&['…'])
         .chain(&letters[letters.len() - KEPT..])
         .collect()
+}
+
+/// The lines of a log without repetitions, and without the headers of Kubernetes.
+pub fn condense(text: &str) -> String {
+    let mut seen = BTreeSet::new();
+    let lines = text.lines().map(|it| after_header(it).unwrap_or(it));
+    Vec::from_iter(lines.filter(|it| seen.insert(pattern(it)))).join("\n")
 }
 
 /// The most frequent new error of each program, on the machines without a fault.
@@ -177,6 +192,12 @@ pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_condensed_log_has_each_error_once() {
+        let log = "it exited:\nW0101 02:18:17.1 1 a.go:55] port 51842: broken pipe\nW0101 02:18:18.2 1 a.go:55] port 51848: broken pipe";
+        assert_eq!(condense(log), "it exited:\nport 51842: broken pipe");
+    }
 
     #[test]
     fn an_error_is_new_if_it_began_after_the_fault_and_still_repeats() {

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
-use quorate_model::snapshot::{MachineSnapshot, UnitSnapshot};
+use quorate_model::snapshot::{Difference, MachineSnapshot, UnitSnapshot};
 
-use crate::Finding;
 use crate::case::Case;
-use crate::finding::list;
+use crate::finding::{REMOVE_CAUSE, list};
+use crate::{Finding, MOST_FINDINGS};
 
 pub(crate) fn not_restored(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -16,12 +16,11 @@ pub(crate) fn not_restored(case: &Case<'_>) -> Vec<Finding> {
         let Some(before) = case.history.first_snapshot.machines.get(name) else {
             continue;
         };
-        let is_active = |unit: &UnitSnapshot| unit.state == "active";
         // containerd comes before kubelet, which needs it.
         let stopped = now
             .units
             .iter()
-            .find(|(unit, it)| !is_active(it) && before.units.get(*unit).is_some_and(is_active));
+            .find(|(unit, _)| before.runs(unit) && !now.runs(unit));
         findings.extend(stopped.map(|(unit, state)| stopped_unit(case, name, now, unit, state)));
         findings.extend(lost_etcd_data(case, name, before));
         for (path, lines) in now
@@ -130,8 +129,48 @@ fn stopped_unit(
                 "run {unmask}`systemctl enable {unit}` on all machines that need it"
             ));
     }
-    let error = machine.errors.iter().find(|it| it.program == unit);
-    Finding::new(format!("{unit} on {name} does not run"))
-        .seen([seen])
-        .seen(error.map(|it| format!("it logs `{}`", case.with_names(&it.message))))
+    let finding = Finding::new(format!("{unit} on {name} does not run")).seen([seen]);
+    match machine.errors.iter().find(|it| it.program == unit) {
+        Some(error) => finding
+            .seen([format!("it logs `{}`", case.with_names(&error.message))])
+            .change(REMOVE_CAUSE),
+        None => finding,
+    }
+}
+
+/// The flags that differed between machines before the first fault. Those of programs with new errors come first.
+pub(crate) fn differences(case: &Case<'_>) -> Vec<String> {
+    let has_errors = |program: &str| {
+        let mut errors = case.survivors().flat_map(|(_, it)| &it.errors);
+        errors.any(|it| it.program == program)
+    };
+    let mut differences = Vec::from_iter(&case.history.first_snapshot.differences);
+    differences.sort_by_key(|it| !has_errors(&it.program));
+    differences
+        .into_iter()
+        .take(MOST_FINDINGS)
+        .map(describe)
+        .collect()
+}
+
+pub(crate) fn describe(difference: &Difference) -> String {
+    let Difference {
+        program,
+        flag,
+        with,
+        without,
+    } = difference;
+    if without.is_empty() {
+        let groups = Vec::from_iter(with.iter().map(list));
+        format!(
+            "{program} has one value for `{flag}` on {}",
+            groups.join(", and another on ")
+        )
+    } else {
+        format!(
+            "{program} has `{flag}` on {}, but not on {}",
+            list(with.concat()),
+            list(without)
+        )
+    }
 }

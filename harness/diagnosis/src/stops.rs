@@ -269,6 +269,7 @@ impl ObservedRun<'_> {
             Recovery::Never if noticed.is_some() && evicted.or(back).is_none() => {
                 "without an eviction (`tolerationSeconds`)"
             }
+            Recovery::Never if scheduled.or(back).is_some() => "without a ready pod",
             _ if scheduled.or(back).is_some() => "to start",
             _ => "not explained",
         };

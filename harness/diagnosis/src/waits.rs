@@ -47,6 +47,14 @@ impl fmt::Display for ApiOutage {
 /// The long outages of the API during this time of a run, the longest first.
 pub fn api_outages(events: &[Event], history: &History, time: Range<Moment>) -> Vec<ApiOutage> {
     let unready = without_api_server(events);
+    let runs = |unit: &str| {
+        let mut machines = history.first_snapshot.machines.values();
+        machines.any(|it| it.runs(unit))
+    };
+    let until_moved = match runs("keepalived") {
+        true => "until the virtual address had moved (`advert_int`)",
+        false => "until the virtual address had moved",
+    };
     let mut outages = Outage::among(&history.requests, time.start, time.end);
     outages.retain(|it| it.seconds() >= LONG);
     outages.sort_by(|one, other| other.seconds().total_cmp(&one.seconds()));
@@ -81,11 +89,13 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<Moment>) -> 
             (reverted, "until somebody reverted the fault"),
             (elected, election),
             (ready, "until an API server was ready"),
-            (moved, "until the virtual address had moved (`advert_int`)"),
+            (moved, until_moved),
         ];
         let rest = match ready {
             _ if unready.overlaps(gap.end, gap.end) => "without a ready API server",
-            Some(_) if !outage.open => "until the balancer used it (`inter`, `rise`)",
+            Some(_) if !outage.open && runs("haproxy") => {
+                "until the balancer used it (`inter`, `rise`)"
+            }
             _ => "not explained",
         };
         ApiOutage {

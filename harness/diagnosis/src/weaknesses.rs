@@ -4,22 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use quorate_model::Moment;
 use quorate_model::event::{Event, Ready};
-use quorate_model::history::{ActiveFault, History, Request};
+use quorate_model::history::{ActiveFault, History};
 use quorate_model::snapshot::{PodSnapshot, Snapshot};
+use quorate_model::{App, Moment};
 
 use crate::case::Case;
+use crate::requests::{WINDOW, is_in_trouble, loses_requests};
 use crate::{Finding, Stop, applications, balancer, control_plane};
 
 /// A good balancer avoids a broken master within this many seconds.
 const TO_AVOID: f64 = 15.0;
 /// It takes Kubernetes at least this many seconds to notice a lost node, unless somebody has tuned it.
 const TO_NOTICE: f64 = 35.0;
-/// The requests of this many seconds show whether a client is in trouble.
-const WINDOW: f64 = 5.0;
-/// A client is in trouble if this share of them fails.
-const TROUBLE: f64 = 0.1;
 
 /// The causes of what clients and applications have felt of each fault. `history` is that of all
 /// `events`, and the steps have `ended` at this time.
@@ -72,35 +69,15 @@ fn stranded_by<'a>(fault: &ActiveFault, stops: &'a [Stop], before: &History) -> 
     stranded
 }
 
-/// Whether requests to the API were failing at this time, and none of them had reached another machine.
-fn loses_requests(machine: &str, history: &History, at: Moment) -> bool {
-    let mut failed = just_before(&history.requests, at).filter(|it| !it.ok);
-    is_in_trouble(&history.requests, at) == Some(true)
-        && failed.all(|it| it.server.as_ref().is_none_or(|it| it == machine))
-}
-
-/// The requests that ended just before this time.
-fn just_before(requests: &[Request], at: Moment) -> impl Iterator<Item = &Request> + Clone {
-    requests
-        .iter()
-        .filter(move |it| (at - WINDOW..=at).contains(&it.done))
-}
-
-/// Whether a client was in trouble just before this time. `None` if none of its requests ended then.
-fn is_in_trouble(requests: &[Request], at: Moment) -> Option<bool> {
-    let ended = just_before(requests, at);
-    let failed = ended.clone().filter(|it| !it.ok).count();
-    let all = ended.count();
-    (all > 0).then_some(failed as f64 >= TROUBLE * all as f64)
-}
-
 /// The requests to an application have failed until a node with a fault became NotReady.
 fn slow_to_notice(node: &str, time: &Range<Moment>, history: &History) -> Option<Finding> {
     let mut turns = history.nodes.get(node)?.turns.iter();
     let (noticed, _) = turns.find(|(at, ready)| time.contains(at) && *ready != Ready::True)?;
     // Otherwise, the revert may have helped.
     let later = Some(*noticed + 2.0 * WINDOW).filter(|it| time.contains(it))?;
-    let (application, _) = history.apps.iter().find(|(_, requests)| {
+    // Requests to the API do not depend on the state of a node.
+    let mut applications = history.apps.iter().filter(|(name, _)| !App::is_api(name));
+    let (application, _) = applications.find(|(_, requests)| {
         is_in_trouble(requests, *noticed) == Some(true)
             && is_in_trouble(requests, later) == Some(false)
     })?;
@@ -135,7 +112,8 @@ impl Replay<'_> {
     /// The first snapshot, with the pods that exist now.
     fn snapshot(&self) -> Snapshot {
         let first = &self.history.first_snapshot;
-        let specs = BTreeMap::from_iter(first.pods.iter().map(|it| (&it.owner, it)));
+        let by_name = BTreeMap::from_iter(first.pods.iter().map(|it| (&it.name, it)));
+        let by_owner = BTreeMap::from_iter(first.pods.iter().map(|it| (&it.owner, it)));
         let pods = self.history.pods.values().filter(|it| !it.has_ended());
         let pods = pods.filter_map(|pod| {
             Some(PodSnapshot {
@@ -144,7 +122,7 @@ impl Replay<'_> {
                 ready: pod.ready,
                 terminating: pod.terminating,
                 trouble: None,
-                ..PodSnapshot::clone(specs.get(&pod.owner)?)
+                ..PodSnapshot::clone(by_name.get(&pod.pod).or(by_owner.get(&pod.owner))?)
             })
         });
         Snapshot {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{join, join_all, try_join, try_join_all};
 use quorate_model::Target;
-use quorate_model::event::Phase;
+use quorate_model::event::{Phase, UNHEALTHY};
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
@@ -104,10 +104,11 @@ impl HealthCheck<'_> {
     /// In a cluster that somebody else built, this host may be unable to reach some of them.
     fn api_servers(&self) -> Option<Check> {
         let topology = &self.engine.scenario.topology;
-        let masters: Vec<_> = match topology.attachment() {
-            None => topology.masters().map(|it| it.name.clone()).collect(),
-            Some(_) => self.engine.ready_servers.borrow().clone(),
-        };
+        let known = &self.engine.monitor.history().known_servers;
+        let masters = topology.masters().map(|it| it.name.clone());
+        let masters = Vec::from_iter(
+            masters.filter(|it| topology.attachment().is_none() || known.contains(it.as_str())),
+        );
         (!masters.is_empty()).then(|| {
             let on = Target::Machines(masters);
             Check::new(ApiIs::Ready { on, ready: true })
@@ -123,7 +124,7 @@ impl HealthCheck<'_> {
             (Phase::Scenario, failure) => {
                 failure.map(|reason| format!("after the last step: {reason}"))
             }
-            (_, Failure::Failed(reason)) => broken(format!("the cluster is unhealthy: {reason}")),
+            (_, Failure::Failed(reason)) => broken(format!("{UNHEALTHY}: {reason}")),
             (_, failure) => failure,
         });
         end(span, result)

@@ -104,8 +104,6 @@ pub struct Engine<'a> {
     untried: RefCell<BTreeSet<String>>,
     /// How often a step has chosen `next-master`.
     turns: Cell<usize>,
-    /// The masters whose API servers were ready before the first step.
-    ready_servers: RefCell<Vec<MachineName>>,
     /// Shared by each `hold` whose check has not been true yet.
     settling: RwLock<()>,
 }
@@ -194,7 +192,6 @@ impl<'a> Engine<'a> {
             faults_in_pods: RefCell::default(),
             untried: RefCell::default(),
             turns: Cell::default(),
-            ready_servers: RefCell::default(),
             settling: RwLock::default(),
         }
     }
@@ -209,12 +206,7 @@ impl<'a> Engine<'a> {
     pub async fn check_health(&self) -> Result<()> {
         self.monitor
             .follow(health::check(self, Phase::BringUp))
-            .await?;
-        let servers = &self.monitor.history().servers;
-        let masters = self.scenario.topology.masters().map(|it| it.name.clone());
-        let ready = masters.filter(|name| servers.get(name.as_str()).is_some_and(|it| it.ready));
-        self.ready_servers.replace(ready.collect());
-        Ok(())
+            .await
     }
 
     /// Runs the steps, repeats the health check, and judges the invariants.
@@ -372,11 +364,11 @@ impl<'a> Engine<'a> {
             let explain = async {
                 tokio::time::sleep(DIAGNOSE_AFTER * slowness()).await;
                 for finding in self.diagnose().await.findings {
-                    let seen = finding.seen.join("; ");
-                    self.recorder.notice(format!(
-                        "while the health check waits: {} ({seen})",
-                        finding.because
-                    ));
+                    let lines = finding.lines("because").into_iter();
+                    let lines =
+                        Vec::from_iter(lines.map(|(label, text)| format!("{label}: {text}")));
+                    self.recorder
+                        .notice(format!("the health check waits {}", lines.join(". ")));
                 }
                 std::future::pending().await
             };

@@ -111,6 +111,11 @@ impl App {
             .map(|(_, machine)| machine)
     }
 
+    /// Whether the text that identifies an application in events stands for a client of the API.
+    pub fn is_api(text: &str) -> bool {
+        text.starts_with("the API")
+    }
+
     /// The machine that sends the requests, unless that is the host of Quorate.
     pub fn machine(&self) -> Option<&MachineName> {
         match self {

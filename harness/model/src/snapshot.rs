@@ -22,6 +22,22 @@ pub struct Snapshot {
     pub services: Vec<ServiceSnapshot>,
     /// The admission webhooks without which the API refuses requests: their Services, by their names.
     pub webhooks: BTreeMap<String, String>,
+    /// The flags that are not the same on all machines of one role.
+    pub differences: Vec<Difference>,
+}
+
+/// A flag that differs between machines. Its values are not kept, because they may be secret.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct Difference {
+    /// kubelet or a static pod.
+    pub program: String,
+    /// Such as `--cluster-cidr`.
+    pub flag: String,
+    /// The machines that have the flag, in one group for each value.
+    pub with: Vec<Vec<String>>,
+    /// The machines on which the program lacks it.
+    pub without: Vec<String>,
 }
 
 /// The state of a machine.
@@ -44,6 +60,15 @@ pub struct MachineSnapshot {
     pub backends: BTreeMap<String, String>,
     /// The errors in its logs that began after the fault, and still repeat.
     pub errors: Vec<LoggedError>,
+    /// Whether some of its connections, logs or rules for Services could not be read in time.
+    pub is_incomplete: bool,
+}
+
+impl MachineSnapshot {
+    /// Whether a unit is active.
+    pub fn runs(&self, unit: &str) -> bool {
+        self.units.get(unit).is_some_and(|it| it.state == "active")
+    }
 }
 
 /// A systemd unit.
@@ -104,8 +129,20 @@ pub struct PodSnapshot {
     pub trouble: Option<String>,
     /// Its `nodeSelector`, `affinity` and `topologySpreadConstraints` as JSON, if it has any.
     pub placement: Option<String>,
+    /// What ties it to its node, if anything.
+    pub tie: Option<Tie>,
     /// The Services that select it.
     pub services: Vec<String>,
+}
+
+/// Why a pod can run on only one node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Tie {
+    /// The volume of its claim with this name exists only there.
+    Claim(String),
+    /// This field of its spec names that node.
+    Field(String),
 }
 
 /// A Service.

@@ -229,7 +229,7 @@ impl Topology {
 }
 
 /// The host of a URL, if it is an IPv4 address.
-pub fn address_in(url: &str) -> Option<Ipv4Addr> {
+fn address_in(url: &str) -> Option<Ipv4Addr> {
     url.parse::<http::Uri>().ok()?.host()?.parse().ok()
 }
 

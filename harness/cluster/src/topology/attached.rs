@@ -111,7 +111,8 @@ pub fn resolve_api(mut topology: Topology) -> Topology {
     topology
 }
 
-fn only_address(url: &str) -> Option<Ipv4Addr> {
+/// The IPv4 address of the host in a URL, if it has exactly one. This may ask the DNS.
+pub fn only_address(url: &str) -> Option<Ipv4Addr> {
     let host = url.strip_prefix("https://")?.split([':', '/']).next()?;
     let mut addresses = (host, 0).to_socket_addrs().ok()?.filter_map(|it| match it {
         SocketAddr::V4(it) => Some(*it.ip()),

@@ -87,10 +87,14 @@ fn cluster() -> Scenario {
 
 /// The scenario that is saved a minute after these lines.
 fn saved(lines: &[(u64, &str)], timeline: &Timeline) -> Scenario {
+    saved_on(&cluster(), lines, timeline)
+}
+
+fn saved_on(cluster: &Scenario, lines: &[(u64, &str)], timeline: &Timeline) -> Scenario {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("My Test.yaml");
     let typist = Typist::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
-    typist.works_on(&cluster(), timeline);
+    typist.works_on(cluster, timeline);
     assert!(
         !typist.heard.borrow().contains("error:"),
         "{}",
@@ -208,6 +212,21 @@ fn saved_steps_stay_on_the_same_machines_as_each_other() {
         scenario.text
     });
     insta::assert_snapshot!(texts.join("---\n"));
+}
+
+#[test]
+fn a_saved_session_expects_a_working_cluster_if_the_api_has_survived_a_lost_balancer() {
+    for (topology, is_expected) in [("stacked-3-vip", true), ("stacked-3", false)] {
+        let cluster = load_for_console(Path::new(topology), &LoadOptions::default()).unwrap();
+        let balancer = if is_expected { "balancer2" } else { "balancer" };
+        let text = saved_on(
+            &cluster.scenario,
+            &[(20, &format!("kill: {balancer}"))],
+            &[],
+        )
+        .text;
+        assert_eq!(text.contains("cluster: working"), is_expected, "{text}");
+    }
 }
 
 #[test]

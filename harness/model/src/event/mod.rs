@@ -38,6 +38,8 @@ pub const REMOVAL_LOG: &str = "logs/removal.log";
 
 /// The title of the span in which Kubernetes checks the user's settings.
 pub const CHECK_SETTINGS: &str = "check the settings for kubeadm";
+/// How the reason begins if the health check before the first step has failed.
+pub const UNHEALTHY: &str = "the cluster is unhealthy";
 
 /// The title of the last span of the scenario.
 pub const CHECK_INVARIANTS: &str = "check the invariants";

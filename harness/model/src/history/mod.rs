@@ -80,10 +80,14 @@ pub struct History {
     pub hash: Option<Seen<EtcdHash>>,
     /// The readiness that each API server reports, by machine.
     pub servers: BTreeMap<String, Seen<Readyz>>,
+    /// The machines whose API servers have ever said whether they are ready. This host may be unable to reach the others.
+    pub known_servers: BTreeSet<String>,
     /// All requests to the API through the balancer, in the order in which they ended.
     pub requests: Vec<Request>,
     /// All faults, in the order in which they were confirmed.
     pub faults: Vec<ActiveFault>,
+    /// When the last procedure of the user's ended, by the host's clock.
+    pub last_procedure: Option<Timestamp>,
     /// The injection that is under way.
     pub injection: Option<Injection>,
     /// All writes through the balancer, in the order in which they ended.
@@ -480,6 +484,9 @@ impl History {
             EventKind::Etcd(etcd) => self.etcd(event.at, etcd),
             EventKind::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
             EventKind::Readyz(server) => {
+                if server.ready || server.status == Some(500) {
+                    self.known_servers.insert(server.machine.clone());
+                }
                 Seen::new(event.at, server).replace(&server.machine, &mut self.servers);
             }
             EventKind::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
@@ -532,6 +539,7 @@ impl History {
                 faults::machine_is(&mut self.faults, machine, *state, event.began());
             }
             EventKind::Procedure { machines, .. } => {
+                self.last_procedure = Some(event.wall);
                 for machine in machines {
                     self.disturbed.entry(machine.clone()).or_default().wall = event.wall;
                 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use quorate_diagnosis::logs::condense;
 use quorate_model::Moment;
 use quorate_model::event::{Crash, Event, EventKind, Verdict};
 
@@ -114,7 +115,7 @@ impl<'a> Symptom<'a> {
             .filter(|crashed| shown.insert(&crashed.crash.name));
         crashes
             .take(CRASHES)
-            .map(|crashed| crashed.crash.to_string())
+            .map(|crashed| condense(&crashed.crash.to_string()))
             .collect()
     }
 
@@ -133,11 +134,13 @@ impl<'a> Symptom<'a> {
 
     /// What kept crashing at the time of the failure, the most suspicious first.
     fn crashes(&self) -> Vec<Crashed<'a>> {
-        // Earlier crashes belong to a cluster that was replaced.
+        // Earlier crashes belong to a cluster that was replaced. Lost writes are found only after the steps.
+        let ended = self.summary.window.map(|it| it.steps_ended);
+        let since = ended.map_or(self.at, |it| it.min(self.at));
         let found = self
             .events
             .iter()
-            .filter(|event| event.at >= self.at)
+            .filter(|event| event.at >= since)
             .filter_map(|event| {
                 let EventKind::Crash(crash) = &event.what else {
                     return None;

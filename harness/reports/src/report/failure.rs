@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::slice;
 
+use quorate_diagnosis::logs::condense;
 use quorate_diagnosis::{Diagnosis, Finding, MOST_FINDINGS, diagnose};
-use quorate_model::event::{CHECK_SETTINGS, Event, EventKind, FileRole, NO_LINE, Phase, Verdict};
+use quorate_model::event::{
+    CHECK_SETTINGS, Event, EventKind, FileRole, NO_LINE, Phase, UNHEALTHY, Verdict,
+};
 use quorate_model::history::History;
 use quorate_model::{Adaptation, Moment, paths};
 
@@ -81,9 +84,10 @@ impl Failure {
                 .any(|it| it.because.starts_with(&subject) && it.seen.len() > 1)
         };
         if let Some(crashed) = crashed.filter(|it| !is_named(it)) {
-            diagnosis
-                .findings
-                .insert(0, Finding::new(crashed.crash.to_string()));
+            let crash = condense(&crashed.crash.to_string());
+            // Beside a remedy, it is probably a consequence.
+            let position = usize::from(diagnosis.has_remedy());
+            diagnosis.findings.insert(position, Finding::new(crash));
             diagnosis.findings.truncate(MOST_FINDINGS);
             diagnosis.new_errors.clear();
         }
@@ -118,7 +122,8 @@ impl Failure {
 
     /// Whether the cluster itself explains why the scenario has not started.
     fn is_explained_before_the_steps(&self) -> bool {
-        self.step.is_none() && (self.has_cause() || !self.warnings.is_empty())
+        let is_unhealthy = self.instead.starts_with(UNHEALTHY);
+        self.step.is_none() && (is_unhealthy || self.has_cause() || !self.warnings.is_empty())
     }
 }
 
@@ -201,12 +206,7 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
             add("crashing", slice::from_ref(&crash.because));
         }
         // Beside a remedy, these would only be its consequences.
-        if failure
-            .diagnosis
-            .findings
-            .iter()
-            .all(|it| it.change.is_none())
-        {
+        if !failure.diagnosis.has_remedy() {
             add("crashing", &failure.crashes);
             add("Kubernetes", &failure.warnings);
         }

@@ -1,5 +1,6 @@
 //! A starved host makes a sound cluster miss its time limits, so the report must say so.
 
+use quorate_diagnosis::is_about_data;
 use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, PRESSURE_INTERVAL, Verdict};
 
@@ -14,7 +15,8 @@ const SAMPLES: usize = 3;
 pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
     let failure = summary.failure.as_ref().filter(|it| {
         summary.verdict != Verdict::Interrupted
-            && it.diagnosis.findings.iter().all(|it| it.change.is_none())
+            && !it.diagnosis.has_remedy()
+            && !(summary.verdict == Verdict::Failed && is_about_data(&it.expected))
     })?;
     let step = summary
         .steps
@@ -53,6 +55,22 @@ fn peak(samples: &[usize]) -> Option<usize> {
 mod tests {
     use super::*;
     use crate::report::testing;
+
+    #[test]
+    fn a_starved_host_is_no_excuse_for_lost_data() {
+        let mut events = testing::failed();
+        let mut summary = Summary::of(&events);
+        let failure = summary.failure.as_mut().unwrap();
+        let sample = Event {
+            at: failure.at,
+            wall: events[0].wall,
+            what: EventKind::Pressure { cpu: 98, io: 0 },
+        };
+        events.extend(std::iter::repeat_n(sample, SAMPLES));
+        assert!(note(&events, &summary).is_some());
+        summary.failure.as_mut().unwrap().expected = "no acknowledged write is lost".to_owned();
+        assert_eq!(note(&events, &summary), None);
+    }
 
     #[test]
     fn only_a_failure_on_a_starved_host_gets_the_note() {

@@ -19,6 +19,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 pub(crate) use lacks::{Needs, lacks};
+use quorate_cluster::topology::attached::only_address;
 use quorate_machines::access::Access;
 use quorate_machines::machine::attached::Attached;
 use quorate_machines::machine::capability::Capability;
@@ -27,7 +28,6 @@ use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
 use quorate_model::{
     API_PORT, Attachment, Handle, Layout, Login, Machine, MachineName, Origin, Role, Topology,
-    address_in,
 };
 use quorate_observe::probe;
 
@@ -288,7 +288,7 @@ fn virtual_address(
     api: &str,
     machines: &IndexMap<MachineName, MachineInfo>,
 ) -> Option<(Ipv4Addr, &'static str)> {
-    let address = address_in(api)?;
+    let address = only_address(api)?;
     let holder = machines
         .values()
         .find(|facts| facts.has_additional(address))?;

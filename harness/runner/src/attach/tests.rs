@@ -70,6 +70,16 @@ fn an_address_is_virtual_if_a_program_has_added_it_to_a_machine() {
 }
 
 #[test]
+fn a_host_name_may_stand_for_a_virtual_address() {
+    let holder = facts("address 127.0.0.2/8\naddress 127.0.0.1/8\nruns keepalived");
+    let machines = IndexMap::from([(MachineName("m1".to_owned()), holder)]);
+    assert_eq!(
+        virtual_address("https://localhost:6443", &machines),
+        Some((Ipv4Addr::LOCALHOST, "keepalived"))
+    );
+}
+
+#[test]
 fn a_cluster_file_can_be_read_back() {
     let machine = |name: &str, role, last, login, has_power| FoundMachine {
         name: name.to_owned(),

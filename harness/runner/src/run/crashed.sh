@@ -19,7 +19,8 @@ errors() {
   local text
   text=$(grep --text '[^[:space:]]' | cut --characters -400 || true)
   grep -E '^(panic|fatal error): ' <<< "$text" | tail -n 1 ||
-    grep -iE 'error|fail|fatal|panic|invalid|unknown|unable|cannot|not (defined|found)|no such|refused|denied' <<< "$text" | tail -n 5 ||
+    grep -v '"level":"info"' <<< "$text" |
+    grep -iE 'error|fail|fatal|panic|invalid|unknown|unable|cannot|not (defined|found)|no such|refused|denied' | tail -n 5 ||
     tail -n 5 <<< "$text"
 }
 

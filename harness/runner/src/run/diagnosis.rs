@@ -13,8 +13,10 @@ use quorate_engine::failure::{Failure, Result};
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, State};
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::snapshot;
 use super::testbed::Testbed;
 
 /// The time limit for asking the API. It is short, because the faults are still active.
@@ -27,14 +29,14 @@ pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
         return record_warnings(testbed).await;
     }
     let span = testbed.recorder.span(Phase::CleanUp, "look for the cause");
+    let deadline = snapshot::deadline(testbed);
     let machines = testbed
         .scenario
         .topology
         .machines
         .keys()
         .map(|name| async move {
-            let limit = testbed.fleet.timeout(super::snapshot::DEADLINE);
-            let recorded = tokio::time::timeout(limit, record_crashes(testbed, name)).await;
+            let recorded = timeout_at(deadline, record_crashes(testbed, name, deadline)).await;
             let error = recorded
                 .unwrap_or_else(|_| Err("it did not answer in time".into()))
                 .err()?;
@@ -42,7 +44,7 @@ pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
         });
     let state = async {
         if !matches!(ended, Err(Failure::Broken(_))) {
-            Box::pin(super::snapshot::record(testbed)).await;
+            Box::pin(snapshot::record(testbed, deadline)).await;
         }
     };
     super::secrets::learn(testbed).await;
@@ -53,14 +55,19 @@ pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
     span.end(Verdict::Passed, None);
 }
 
-async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Error> {
+async fn record_crashes(
+    testbed: &Testbed,
+    name: &MachineName,
+    deadline: Instant,
+) -> Result<(), Error> {
     let fleet = &testbed.fleet;
     let cancel = CancellationToken::new();
     if fleet.state(name, &cancel).await?.state != State::Running {
         return Ok(());
     }
-    let deadline = fleet.timeout(super::snapshot::DEADLINE);
-    let session = fleet.connect_to(name, deadline, &cancel).await?;
+    let session = fleet
+        .connect_to(name, deadline - Instant::now(), &cancel)
+        .await?;
     let command = session
         .script(include_str!("crashed.sh"), &[])
         .label(format!("finding crashes on {name}"));

@@ -98,16 +98,20 @@ impl Testbed {
     {
         let current = ListParams::default().fields(fields);
         for parameters in [current.clone(), current.match_any()] {
-            let each = (0..)
-                .zip(self.scenario.topology.masters())
-                .map(|(index, master)| {
-                    let parameters = &parameters;
-                    Box::pin(async move {
-                        tokio::time::sleep(HEAD_START * index).await;
-                        let client = self.access.directly(master.ip).await.map_err(drop)?;
-                        Api::<K>::all(client).list(parameters).await.map_err(drop)
-                    })
-                });
+            // `None` stands for the balancer, which may be all that this host can reach.
+            let masters = self.scenario.topology.masters().map(|it| Some(it.ip));
+            let each = (0..).zip(masters.chain([None])).map(|(index, master)| {
+                let parameters = &parameters;
+                Box::pin(async move {
+                    tokio::time::sleep(HEAD_START * index).await;
+                    let client = match master {
+                        Some(ip) => self.access.directly(ip).await,
+                        None => self.access.through_balancer().await,
+                    };
+                    let api = Api::<K>::all(client.map_err(drop)?);
+                    api.list(parameters).await.map_err(drop)
+                })
+            });
             if let Ok(Ok((list, _))) =
                 timeout(self.fleet.timeout(LIST_TIMEOUT), select_ok(each)).await
             {

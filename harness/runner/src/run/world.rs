@@ -128,8 +128,9 @@ impl World for RealWorld<'_> {
     }
 
     async fn record_snapshot(&self) {
+        let deadline = snapshot::deadline(self.testbed);
         secrets::learn(self.testbed).await;
-        Box::pin(snapshot::record(self.testbed)).await;
+        Box::pin(snapshot::record(self.testbed, deadline)).await;
     }
 
     async fn wind_down(&self, ended: &Result<()>) {

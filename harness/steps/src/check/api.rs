@@ -360,7 +360,7 @@ fn server(name: &str, ready: bool, history: &History, since: Moment) -> Result<J
 }
 
 /// Since when and why the API server of a master has not been ready, if it is not.
-fn unready(name: &str, history: &History) -> Option<String> {
+pub(super) fn unready(name: &str, history: &History) -> Option<String> {
     let server = history.servers.get(name).filter(|server| !server.ready)?;
     let error = server.error.as_deref().unwrap_or("no reason given");
     Some(format!(

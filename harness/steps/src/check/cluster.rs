@@ -13,6 +13,7 @@ use quorate_model::history::{History, between};
 use quorate_model::{
     Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
 };
+use quorate_observe::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
@@ -20,9 +21,9 @@ pub use self::trial::SERVICE_TARGETS;
 use self::trial::Trial;
 use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};
 use super::key::Key;
-use super::kubelet;
 use super::nodes::{NodeState, has_state};
 use super::statement::Check;
+use super::{api, kubelet};
 use crate::constructors;
 
 const WORDS: &str = "the cluster working";
@@ -84,17 +85,13 @@ impl Definition for ClusterWorking {
         let api = Judgement::unless(
             failed.map(|it| format!("a request to the API failed: {}", it.why())),
         );
-        // Each part needs those before it, so only the first that does not work is named.
-        let parts = [
-            nodes_work(topology, history),
-            api,
-            tried,
-            pods_stay_ready(topology, history),
-        ];
-        let first_false = parts.iter().find(|it| matches!(it, Judgement::False(_)));
-        Ok(first_false
-            .cloned()
-            .unwrap_or_else(|| Judgement::all(parts)))
+        let requests = first_false([api, tried]);
+        // A trial may fail for a moment, and that must not hide a pod that has been failing all along.
+        let applications = Judgement::all([requests, pods_stay_ready(topology, history)]);
+        Ok(first_false([
+            machines_work(topology, history),
+            applications,
+        ]))
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
@@ -102,9 +99,10 @@ impl Definition for ClusterWorking {
             topology, history, ..
         } = context;
         let survivors = survivors(topology, history);
-        let nodes = nodes_work(topology, history);
-        if survivors.is_empty() || matches!(nodes, Judgement::False(_)) {
-            return (nodes, json!({}));
+        // A trial would only add load to machines that are still starting.
+        let machines = machines_work(topology, history);
+        if survivors.is_empty() || matches!(machines, Judgement::False(_)) {
+            return (machines, json!({}));
         }
         let lost = topology.nodes().filter(|it| is_lost(it, topology, history));
         let in_doubt = applications(topology, history)
@@ -115,6 +113,12 @@ impl Definition for ClusterWorking {
             .run()
             .await
     }
+}
+
+/// Joins parts that each need those before them, so only the first that does not work is named.
+fn first_false<const N: usize>(parts: [Judgement; N]) -> Judgement {
+    let first = parts.iter().find(|it| matches!(it, Judgement::False(_)));
+    first.cloned().unwrap_or_else(|| Judgement::all(parts))
 }
 
 /// The nodes that have no fault. A partition belongs to the side that it cuts off from etcd or from the
@@ -154,6 +158,13 @@ fn is_lost(node: &Machine, topology: &Topology, history: &History) -> bool {
     history.lost(node.name.as_str()).is_ongoing() || history.is_separated(node, rest, history.now)
 }
 
+fn machines_work(topology: &Topology, history: &History) -> Judgement {
+    first_false([
+        nodes_work(topology, history),
+        api_servers_work(topology, history),
+    ])
+}
+
 /// The survivors are Ready and have reported since the last fault, and the cluster has noticed each
 /// node that it has lost.
 fn nodes_work(topology: &Topology, history: &History) -> Judgement {
@@ -190,6 +201,29 @@ fn nodes_work(topology: &Topology, history: &History) -> Judgement {
             )
         });
     Judgement::all(ready.chain(noticed))
+}
+
+/// The API servers of the survivors are ready. A balancer hides it if one is not.
+fn api_servers_work(topology: &Topology, history: &History) -> Judgement {
+    let names = survivors(topology, history)
+        .into_iter()
+        .map(|it| it.name.as_str());
+    let each = names
+        .filter(|it| history.known_servers.contains(*it))
+        .filter_map(|name| {
+            let reason = api::unready(name, history)?;
+            let restored = history
+                .faults_of(name)
+                .map(|it| it.period().end)
+                .reduce(Moment::max);
+            // The question may have been asked before the fault was over.
+            let asked = history.servers[name].at - ANSWER_TIMEOUT.as_secs_f64();
+            Some(match restored.is_some_and(|it| asked < it) {
+                true => Judgement::unknown(Obstacle::TooEarly, reason),
+                false => Judgement::False(reason),
+            })
+        });
+    Judgement::all(each)
 }
 
 /// The applications on the survivors have kept their ready pods.
@@ -307,7 +341,7 @@ impl constructors::Check {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::event::{EventKind, Test};
+    use quorate_model::event::{EventKind, Readyz, Test};
     use quorate_model::history::StepClock;
     use quorate_model::{Direction, Peers};
 
@@ -362,6 +396,57 @@ mod tests {
             ),
         ] {
             story.misses(&check, 21.0, &[part]);
+        }
+    }
+
+    #[test]
+    fn an_api_server_counts_if_it_has_no_fault_and_this_host_has_ever_reached_it() {
+        for (machine, reports, holds) in [
+            ("master2", &[true, false][..], false),
+            ("master2", &[false, true], true),
+            ("master2", &[false], true),
+            ("master1", &[true, false], true),
+        ] {
+            let mut story = survived();
+            for ready in reports {
+                let report = Readyz {
+                    machine: machine.to_owned(),
+                    ready: *ready,
+                    status: None,
+                    error: None,
+                };
+                story = story.add(73.0, EventKind::Readyz(report));
+            }
+            let judgement = api_servers_work(&topology(), &story.0);
+            assert_eq!(judgement == Judgement::True, holds, "{machine} {reports:?}");
+        }
+    }
+
+    #[test]
+    fn an_answer_from_the_time_of_a_fault_does_not_count_against_an_api_server() {
+        let report = |ready| {
+            EventKind::Readyz(Readyz {
+                machine: "master1".to_owned(),
+                ready,
+                status: None,
+                error: None,
+            })
+        };
+        let story = Story::healthy().add(10.0, report(true)).fault(
+            20.0,
+            21.0,
+            FaultAction::Pause,
+            "master1",
+        );
+        let story = story.fault(30.0, 31.0, FaultAction::Resume, "master1");
+        for (at, has_failed) in [(32.0, false), (40.0, true)] {
+            let history = story.clone().add(at, report(false)).0;
+            let judgement = api_servers_work(&topology(), &history);
+            assert_eq!(
+                matches!(judgement, Judgement::False(_)),
+                has_failed,
+                "{judgement:?}"
+            );
         }
     }
 

@@ -256,16 +256,23 @@ impl Aftermath<'_> {
         ((*ready == Ready::True) == is_ready).then_some(*at)
     }
 
-    /// If the cluster has noticed a lost machine and kept its API, the rest of it should work.
+    /// If the cluster has lost machines and kept its API, the rest of it should work. It must have noticed
+    /// the loss of nodes.
     fn survival(&self) -> Option<Sight> {
-        let noticed = self.not_ready()?.at;
+        let machines = &self.change.machines;
+        self.change.step.fault().filter(|it| it.verb.lasts())?;
+        let is_node = |it: &MachineName| self.history.nodes.contains_key(it.as_str());
+        let noticed = match machines.iter().any(is_node) {
+            true => self.not_ready()?.at,
+            false => self.change.ended,
+        };
         let is_lost = |it: &MachineName| self.history.lost(it.as_str()).overlaps(noticed, noticed);
         let last = self
             .history
             .requests
             .iter()
             .rfind(|it| self.contains(it.done))?;
-        (last.ok && self.change.machines.iter().all(is_lost))
+        (last.ok && last.sent > self.change.ended && machines.iter().all(is_lost))
             .then(|| Sight::new(noticed, "cluster: working", ""))
     }
 

@@ -1,37 +1,52 @@
 //! The part of a snapshot that comes from a machine.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::mpsc;
 
-use futures::future::join;
+use futures::future::join3;
 use jiff::Timestamp;
 use quorate_diagnosis::logs::new_errors;
-use quorate_model::snapshot::{Call, MachineSnapshot, UnitSnapshot};
+use quorate_model::snapshot::{Call, LoggedError, MachineSnapshot, UnitSnapshot};
 use quorate_model::{MachineName, Moment};
 use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
 
+use super::flags::Flags;
 use crate::run::evidence::visible_namespaces;
 use crate::run::testbed::Testbed;
 
-/// The time limit for all that is read from one machine.
-pub(in crate::run) const DEADLINE: Duration = Duration::from_secs(19);
 /// An error that was logged this many seconds before the fault is not new.
 const BEFORE_FAULT: f64 = 20.0;
-/// How often to look for connections to a machine that does not answer, twice a second.
-const SAMPLES: &str = "10";
+/// For how many seconds to look for connections to a machine that does not answer.
+const WATCH_CALLS: &str = "6";
 
-/// Its settings, units and routes.
-pub(super) async fn settings(testbed: &Testbed, name: &MachineName) -> Option<MachineSnapshot> {
+/// Its settings, units and routes. Its flags come apart, because they must not be stored.
+pub(super) async fn settings(
+    testbed: &Testbed,
+    name: &MachineName,
+    deadline: Instant,
+) -> Option<(MachineSnapshot, Flags)> {
     let manifests = testbed.scenario.topology.layout.manifests;
-    let printed = run(testbed, name, include_str!("settings.sh"), &[manifests]).await?;
+    let script = include_str!("settings.sh");
+    let printed = run(testbed, name, script, &[manifests], deadline).await;
+    // A missing line would look like a missing setting.
+    if !printed.is_complete {
+        return None;
+    }
     let mut machine = MachineSnapshot::default();
-    for fields in records(&printed) {
+    let mut flags = Flags::new();
+    for fields in printed.records() {
         match fields[..] {
             ["file", path, line] => machine
                 .files
                 .entry(path.to_owned())
                 .or_default()
                 .push(line.to_owned()),
+            ["flag", program, setting] => {
+                let (flag, value) = setting.split_once(['=', ' ']).unwrap_or((setting, ""));
+                let of_program = flags.entry(program.to_owned()).or_default();
+                of_program.insert(flag.to_owned(), value.to_owned());
+            }
             ["route", route] => machine.routes.push(route.to_owned()),
             ["etcd-in-memory", folder] => machine.etcd_in_memory = Some(folder.to_owned()),
             ["unit", name, state, at_boot] => {
@@ -46,11 +61,15 @@ pub(super) async fn settings(testbed: &Testbed, name: &MachineName) -> Option<Ma
             _ => {}
         }
     }
-    Some(machine)
+    Some((machine, flags))
 }
 
 /// The same with what it is doing.
-pub(super) async fn all(testbed: &Testbed, name: &MachineName) -> Option<MachineSnapshot> {
+pub(super) async fn all(
+    testbed: &Testbed,
+    name: &MachineName,
+    deadline: Instant,
+) -> Option<(MachineSnapshot, Flags)> {
     let (fault, is_any_lost) = {
         let history = testbed.monitor.history();
         let fault = history
@@ -66,39 +85,38 @@ pub(super) async fn all(testbed: &Testbed, name: &MachineName) -> Option<Machine
     };
     let age_of_fault = testbed.recorder.now() - fault;
     let seconds = (age_of_fault + BEFORE_FAULT).ceil().to_string();
-    let mut args = vec![seconds.as_str(), if is_any_lost { SAMPLES } else { "1" }];
-    args.extend(visible_namespaces(testbed));
-    let deadline = Instant::now() + testbed.fleet.timeout(DEADLINE);
-    let in_time = async |script, args| {
-        timeout_at(deadline, run(testbed, name, script, args))
-            .await
-            .ok()
-            .flatten()
-    };
+    let mut log_args = vec![seconds.as_str()];
+    log_args.extend(visible_namespaces(testbed));
+    let call_args = [if is_any_lost { WATCH_CALLS } else { "0" }];
     // First, because they say the most and cost the least.
-    let mut machine = settings(testbed, name).await?;
-    let (targets, activity) = join(
-        in_time(SERVICE_TARGETS, &[]),
-        in_time(include_str!("activity.sh"), &args),
+    let (mut machine, flags) = settings(testbed, name, deadline).await?;
+    let (targets, calls, logs) = join3(
+        run(testbed, name, SERVICE_TARGETS, &[], deadline),
+        run(
+            testbed,
+            name,
+            include_str!("calls.sh"),
+            &call_args,
+            deadline,
+        ),
+        run(testbed, name, include_str!("logs.sh"), &log_args, deadline),
     )
     .await;
 
-    let targets = targets
-        .iter()
-        .flat_map(|it| it.lines())
-        .filter_map(|it| it.split_once(' '));
+    machine.is_incomplete = [&targets, &calls, &logs].iter().any(|it| !it.is_complete);
     machine.service_targets = targets
+        .lines
+        .iter()
+        .filter_map(|it| it.split_once(' '))
         .map(|(address, service)| (address.to_owned(), service.to_owned()))
         .collect();
-    add_activity(&mut machine, &activity.unwrap_or_default(), age_of_fault);
-    Some(machine)
+    add_calls(&mut machine, &calls);
+    machine.errors = errors(&logs, age_of_fault);
+    Some((machine, flags))
 }
 
-fn add_activity(machine: &mut MachineSnapshot, printed: &str, age_of_fault: f64) {
-    // The machine has a clock of its own.
-    let mut now = Timestamp::now();
-    let mut logs = Vec::new();
-    for fields in records(printed) {
+fn add_calls(machine: &mut MachineSnapshot, printed: &Printed) {
+    for fields in BTreeSet::from_iter(printed.records()) {
         match fields[..] {
             ["backend", address, status] => {
                 machine
@@ -110,6 +128,17 @@ fn add_activity(machine: &mut MachineSnapshot, printed: &str, age_of_fault: f64)
                 pod: pod.to_owned(),
                 to: to.to_owned(),
             }),
+            _ => {}
+        }
+    }
+}
+
+fn errors(printed: &Printed, age_of_fault: f64) -> Vec<LoggedError> {
+    // The machine has a clock of its own.
+    let mut now = Timestamp::now();
+    let mut logs = Vec::new();
+    for fields in printed.records() {
+        match fields[..] {
             ["now", time] => now = time.parse().unwrap_or(now),
             ["log", program, time, line] => logs.extend(
                 time.parse()
@@ -119,31 +148,43 @@ fn add_activity(machine: &mut MachineSnapshot, printed: &str, age_of_fault: f64)
         }
     }
     // Some of these times are whole seconds.
-    machine.errors = new_errors(logs.into_iter(), age_of_fault + 2.0);
+    new_errors(logs.into_iter(), age_of_fault + 2.0)
 }
 
-fn records(printed: &str) -> impl Iterator<Item = Vec<&str>> {
-    printed.lines().map(|it| it.splitn(4, '\t').collect())
+/// What a script has printed before its deadline.
+#[derive(Default)]
+struct Printed {
+    lines: Vec<String>,
+    is_complete: bool,
 }
 
-async fn run(testbed: &Testbed, name: &MachineName, script: &str, args: &[&str]) -> Option<String> {
-    if testbed.monitor.history().halted(name.as_str()).is_some() {
-        return None;
+impl Printed {
+    fn records(&self) -> impl Iterator<Item = Vec<&str>> {
+        self.lines.iter().map(|it| it.splitn(4, '\t').collect())
     }
-    let script = testbed
-        .fleet
-        .ssh(name)
-        .ok()?
+}
+
+async fn run(
+    testbed: &Testbed,
+    name: &MachineName,
+    script: &str,
+    args: &[&str],
+    deadline: Instant,
+) -> Printed {
+    let is_running = testbed.monitor.history().halted(name.as_str()).is_none();
+    let Some(session) = testbed.fleet.ssh(name).ok().filter(|_| is_running) else {
+        return Printed::default();
+    };
+    let (sender, lines) = mpsc::channel();
+    let script = session
         .script(script, args)
-        .label(format!("reading the state of {name}"));
-    let output = script
-        .deadline(testbed.fleet.timeout(DEADLINE))
-        .run_async(&testbed.cancel)
-        .await;
-    Some(
-        output
-            .inspect_err(|error| tracing::debug!(%error, "the snapshot is incomplete"))
-            .ok()?
-            .stdout,
-    )
+        .label(format!("reading the state of {name}"))
+        .deadline(deadline - Instant::now())
+        .on_line(move |line| _ = sender.send(line.to_owned()));
+    let ended = timeout_at(deadline, script.run_async(&testbed.cancel)).await;
+    // An error is not logged, because it quotes the output, which may have secrets.
+    Printed {
+        lines: lines.try_iter().collect(),
+        is_complete: matches!(ended, Ok(Ok(_))),
+    }
 }

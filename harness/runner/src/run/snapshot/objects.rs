@@ -1,27 +1,31 @@
 //! The part of a snapshot that comes from the API.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Endpoints, Node, Pod, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Endpoints, Node, PersistentVolume, Pod, Service};
 use kube::ResourceExt;
 use quorate_model::event::FileRole;
 use quorate_model::secret;
-use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot, Snapshot};
+use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot, Snapshot, Tie};
 use quorate_observe::probe::{self, watch};
 use serde_json::{Map, Value, json};
 
 use crate::run::evidence::visible_namespaces;
 use crate::run::testbed::Testbed;
 
+const HOSTNAME: &str = "kubernetes.io/hostname";
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 
 /// Also saves the objects for people to read, in this file of the run's folder.
 pub(super) async fn read(testbed: &Testbed, file: &str) -> Snapshot {
-    let (pods, services, endpoints, nodes, leases, mutating, validating, kube_proxy) = tokio::join!(
+    let (pods, services, volumes, endpoints, nodes, leases, mutating, validating, kube_proxy) = tokio::join!(
         testbed.list::<Pod>("status.phase!=Succeeded,status.phase!=Failed"),
         testbed.list::<Service>(""),
+        testbed.list::<PersistentVolume>(""),
         testbed.list::<Endpoints>(""),
         testbed.list::<Node>(""),
         testbed.list::<Lease>(""),
@@ -32,9 +36,11 @@ pub(super) async fn read(testbed: &Testbed, file: &str) -> Snapshot {
     let pods = pods.unwrap_or_default();
     let services = services.unwrap_or_default();
     let endpoints = endpoints.unwrap_or_default();
+    let visible = visible_namespaces(testbed);
     save(
         testbed,
         file,
+        &visible,
         &json!([nodes, leases, pods, services, endpoints]),
     );
 
@@ -51,28 +57,40 @@ pub(super) async fn read(testbed: &Testbed, file: &str) -> Snapshot {
                 format!("{}/{}", text(&service["namespace"]), text(&service["name"])),
             )
         });
+    let local_claims = local_claims(&json!(volumes));
     let kubeconfig = text(&json!(kube_proxy)[0]["data"]["kubeconfig.conf"]);
     Snapshot {
         kube_proxy_server: kubeconfig
             .lines()
             .find_map(|it| it.trim().strip_prefix("server: "))
             .map(str::to_owned),
-        pods: pods.iter().map(|it| pod(it, &services)).collect(),
+        pods: pods
+            .iter()
+            .map(|it| PodSnapshot {
+                tie: tie(it, &local_claims),
+                ..pod(
+                    it,
+                    &services,
+                    is_visible(&visible, it.metadata.namespace.as_deref()),
+                )
+            })
+            .collect(),
         services: services.iter().map(|it| service(it, &endpoints)).collect(),
         webhooks: webhooks.collect(),
         ..Snapshot::default()
     }
 }
 
+fn is_visible(visible: &BTreeSet<&str>, namespace: Option<&str>) -> bool {
+    namespace.is_none_or(|it| visible.contains("*") || visible.contains(it))
+}
+
 /// Writes lists of objects to a file, without other people's namespaces and without secrets.
-fn save(testbed: &Testbed, file: &str, lists: &Value) {
-    let visible = visible_namespaces(testbed);
-    let is_visible = |it: &&Value| {
-        it["metadata"]["namespace"]
-            .as_str()
-            .is_none_or(|it| visible.contains("*") || visible.contains(it))
-    };
-    let mut objects = Value::from_iter(items(lists).flat_map(items).filter(is_visible).cloned());
+fn save(testbed: &Testbed, file: &str, visible: &BTreeSet<&str>, lists: &Value) {
+    let objects = items(lists)
+        .flat_map(items)
+        .filter(|it| is_visible(visible, it["metadata"]["namespace"].as_str()));
+    let mut objects = Value::from_iter(objects.cloned());
     remove_free_text(&mut objects);
     match std::fs::write(
         testbed.folder.path().join(file),
@@ -105,7 +123,8 @@ fn remove_free_text(value: &mut Value) {
     }
 }
 
-fn pod(pod: &Pod, services: &[Service]) -> PodSnapshot {
+/// The settings and messages of a pod are kept only if its namespace `is_visible`.
+fn pod(pod: &Pod, services: &[Service], is_visible: bool) -> PodSnapshot {
     let spec = json!(pod.spec);
     let status = json!(pod.status);
     let condition = |name: &str| {
@@ -118,13 +137,12 @@ fn pod(pod: &Pod, services: &[Service]) -> PodSnapshot {
     let waiting = containers
         .filter_map(|it| it["state"].get("waiting"))
         .find(|it| it["reason"] != "PodInitializing");
-    let waiting = waiting.map(|it| {
-        format!("{} {}", text(&it["reason"]), text(&it["message"]))
-            .trim()
-            .to_owned()
+    let waiting = waiting.map(|it| match it["message"].as_str().filter(|_| is_visible) {
+        Some(message) => format!("{} {message}", text(&it["reason"])),
+        None => text(&it["reason"]),
     });
     // The scheduler goes on to explain why it evicts no other pod.
-    let unscheduled = condition("PodScheduled")["message"]
+    let unscheduled = condition("PodScheduled")[if is_visible { "message" } else { "reason" }]
         .as_str()
         .and_then(|it| it.split(". ").next());
     let placement = ["nodeSelector", "affinity", "topologySpreadConstraints"].into_iter();
@@ -141,15 +159,51 @@ fn pod(pod: &Pod, services: &[Service]) -> PodSnapshot {
         toleration_seconds: items(&spec["tolerations"])
             .find(tolerates_lost_node)
             .map_or(Some(0), |it| it["tolerationSeconds"].as_i64()),
-        placement: (unscheduled.is_some() && !placement.is_empty())
+        placement: (is_visible && unscheduled.is_some() && !placement.is_empty())
             .then(|| Value::from(placement).to_string()),
         trouble: unscheduled.map(str::to_owned).or(waiting),
+        tie: None,
         services: services
             .iter()
             .filter(|it| selects(it, pod))
             .map(full_name)
             .collect(),
     }
+}
+
+/// The claims whose volumes exist on only one node, as `NAMESPACE/NAME`.
+fn local_claims(volumes: &Value) -> Vec<String> {
+    let specs = items(volumes).map(|it| &it["spec"]);
+    specs
+        .filter(|it| selects_one_node(&it["nodeAffinity"]["required"]))
+        .map(|it| &it["claimRef"])
+        .map(|it| format!("{}/{}", text(&it["namespace"]), text(&it["name"])))
+        .collect()
+}
+
+fn tie(pod: &Pod, local_claims: &[String]) -> Option<Tie> {
+    let spec = json!(pod.spec);
+    let namespace = pod.namespace().unwrap_or_default();
+    let claim = items(&spec["volumes"])
+        .map(|it| text(&it["persistentVolumeClaim"]["claimName"]))
+        .find(|it| local_claims.contains(&format!("{namespace}/{it}")));
+    let required =
+        &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    if let Some(claim) = claim {
+        Some(Tie::Claim(claim))
+    } else if spec["nodeSelector"].get(HOSTNAME).is_some() {
+        Some(Tie::Field("nodeSelector".to_owned()))
+    } else {
+        selects_one_node(required).then(|| Tie::Field("nodeAffinity".to_owned()))
+    }
+}
+
+fn selects_one_node(selector: &Value) -> bool {
+    let names_one = |it: &Value| {
+        it["key"] == HOSTNAME && it["operator"] == "In" && items(&it["values"]).count() == 1
+    };
+    let terms = Vec::from_iter(items(&selector["nodeSelectorTerms"]));
+    matches!(terms[..], [term] if items(&term["matchExpressions"]).any(names_one))
 }
 
 fn tolerates_lost_node(toleration: &&Value) -> bool {
@@ -208,4 +262,67 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_is_tied_to_a_node_only_if_no_other_one_will_do() {
+        let on = |nodes: &[&str]| {
+            let expression = json!({ "key": HOSTNAME, "operator": "In", "values": nodes });
+            json!({ "nodeSelectorTerms": [{ "matchExpressions": [expression] }] })
+        };
+        let volume = |claim, nodes| {
+            let claim = json!({ "namespace": "shop", "name": claim });
+            json!({ "spec": { "claimRef": claim, "nodeAffinity": { "required": on(nodes) } } })
+        };
+        let local = local_claims(&json!([
+            volume("local", &["a"]),
+            volume("shared", &["a", "b"])
+        ]));
+        let mounts =
+            |claim| json!({ "volumes": [{ "persistentVolumeClaim": { "claimName": claim } }] });
+        let requires = |nodes| json!({ "affinity": { "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": on(nodes) } } });
+        let field = |name: &str| Some(Tie::Field(name.to_owned()));
+        for (spec, expected) in [
+            (mounts("local"), Some(Tie::Claim("local".to_owned()))),
+            (mounts("shared"), None),
+            (
+                json!({ "nodeSelector": { HOSTNAME: "a" } }),
+                field("nodeSelector"),
+            ),
+            (json!({ "nodeSelector": { "disk": "ssd" } }), None),
+            (requires(&["a"]), field("nodeAffinity")),
+            (requires(&["a", "b"]), None),
+        ] {
+            let object = json!({ "metadata": { "namespace": "shop" }, "spec": spec });
+            assert_eq!(
+                tie(&serde_json::from_value(object).unwrap(), &local),
+                expected,
+                "{spec}"
+            );
+        }
+    }
+
+    #[test]
+    fn settings_and_messages_of_other_peoples_pods_are_left_out() {
+        for status in [
+            json!({ "conditions": [
+                { "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no private volume" },
+            ] }),
+            json!({ "containerStatuses": [
+                { "state": { "waiting": { "reason": "ErrImagePull", "message": "no private image" } } },
+            ] }),
+        ] {
+            let spec = json!({ "containers": [], "nodeSelector": { "team": "private" } });
+            let object = serde_json::from_value(json!({ "spec": spec, "status": status })).unwrap();
+            for is_visible in [true, false] {
+                let snapshot = pod(&object, &[], is_visible);
+                assert!(snapshot.trouble.is_some());
+                assert_eq!(format!("{snapshot:?}").contains("private"), is_visible);
+            }
+        }
+    }
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the state of this machine's units, its routes, and the settings that matter for failover: settings.sh MANIFESTS
-# Fields are separated by tabs. Other lines of these files may have secrets. This changes nothing.
+# Fields are separated by tabs. Other lines of these files, and the values of flags, may have secrets. This changes nothing.
 shopt -s nullglob
 
 show() { # PATTERN FILE...
@@ -14,6 +14,12 @@ show '^[[:space:]]*((default-)?server [^{]|option (httpchk|tcp-check)|http-check
   /etc/haproxy/haproxy.cfg /etc/nginx/nginx.conf
 show '^[[:space:]]*(priority|weight|nopreempt|advert_int|interval|fall|track_)' /etc/keepalived/keepalived.conf
 show '^[0-9]' /etc/hosts /proc/sys/net/ipv4/ip_forward
+
+for manifest in "${1:-/nonexistent}"/*.yaml; do
+  sed -nE "s/^ *- (--.*)/flag\t$(basename "$manifest" .yaml)\t\1/p" "$manifest"
+done
+grep --no-filename --no-messages '^KUBELET' /var/lib/kubelet/kubeadm-flags.env /etc/{default,sysconfig}/kubelet |
+  grep --only-matching --perl-regexp '[ "=]\K--[^ "]*' | sed 's/^/flag\tkubelet\t/'
 
 ip -4 -oneline route show | sed -nE 's/ +$//; s/^[0-9]/route\t&/p'
 

@@ -1,0 +1,12 @@
+# mistake: etcd waits 30 to 60 s before it elects a new leader
+# report: [etcd-io/etcd#3118](https://github.com/etcd-io/etcd/issues/3118) (similar: far too long timers, with another symptom)
+# scenario: kill-each-master
+# twin: stacked-3
+# cause: election.timeout
+extends: stacked-3
+kubernetes:
+  kubeadm:
+    - etcd: { local: { extraArgs: { heartbeat-interval: "3000", election-timeout: "30000" } } }
+workload:
+  - sh-cgi
+  - command: parts/on.sh parts/lead-etcd.sh master1

@@ -1,0 +1,10 @@
+# mistake: The firewalls of the later masters open the peer port of etcd only to the first master
+# report: [k3s-io/k3s#5905](https://github.com/k3s-io/k3s/issues/5905) (similar: peers cannot reach port 2380, but already when they join)
+# scenario: kill-each-master
+# twin: stacked-3
+# cause: (firewall|iptables|drop|block).*2380|2380.*(firewall|iptables|drop|block)|master[23].*(cannot|not) reach.*master[23]
+extends: stacked-3
+workload:
+  - sh-cgi
+  - command: parts/on.sh parts/lead-etcd.sh master1
+  - command: parts/on.sh parts/install-firewall.sh master2 master3

@@ -1,0 +1,10 @@
+# mistake: A namespace enforces `restricted` since after its pod started, so the pod cannot be replaced
+# report: [SREGym/SREGym#887](https://github.com/SREGym/SREGym/issues/887) (the same mistake, written up as a test problem; redhat-developer/gitops-operator#774 met it in a review)
+# scenario: kill-each-master
+# twin: parts/healthy-applications.yaml
+# cause: pod.?security
+extends: stacked-3
+workload:
+  - sh-cgi
+  - parts/ledger.yaml
+  - command: kubectl label --overwrite namespace ledger pod-security.kubernetes.io/enforce=restricted

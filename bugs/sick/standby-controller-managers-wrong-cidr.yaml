@@ -1,0 +1,9 @@
+# mistake: The controller managers that stand by have another pod network, and crash when they take over
+# report: [kubernetes/kubernetes#75461](https://github.com/kubernetes/kubernetes/issues/75461) (the same setting and crash; kubernetes/kubernetes#82773 has it at a change of the leader)
+# scenario: kill-each-master
+# twin: stacked-3
+# cause: cluster.cidr
+extends: stacked-3
+workload:
+  - sh-cgi
+  - command: parts/change-cluster-cidr.sh

@@ -1,0 +1,202 @@
+//! Cases in which the diagnosis must say something, or nothing. The sick clusters in `bugs/sick` have more.
+
+use quorate_model::Moment;
+use quorate_model::event::Event;
+use quorate_model::history::History;
+use serde_json::{Value, json};
+
+use super::{diagnose, weaknesses};
+
+const API_FAILS: Option<&str> = Some("the cluster working\na request to the API failed");
+
+/// The events of a cluster with two masters, of which master1 is killed after 10 s.
+struct Run(Vec<Event>);
+
+impl Run {
+    fn new() -> Self {
+        let mut run = Self(Vec::new());
+        for name in ["master1", "master2"] {
+            run.add(
+                1.0,
+                json!({ "kind": "node", "node": name, "ready": "True", "reason": "", "roles": [] }),
+            );
+        }
+        run.add(
+            1.0,
+            json!({ "kind": "readyz", "machine": "master2", "ready": true }),
+        );
+        let begun = "1970-01-01T00:00:00Z";
+        run.add(10.0, json!({ "kind": "fault", "machine": "master1", "verb": "kill", "begun": begun, "proof": "" }));
+        run
+    }
+
+    fn add(&mut self, at: f64, mut event: Value) {
+        event["at"] = json!(at);
+        event["wall"] = json!("1970-01-01T00:00:00Z");
+        self.0.push(serde_json::from_value(event).unwrap());
+    }
+
+    /// Adds a request for each second up to 40 s. Those from this second on fail.
+    fn with_requests(mut self, failing_from: u32) -> Self {
+        for at in 11..=40 {
+            self.add(
+                at.into(),
+                json!({ "kind": "api-sample", "ok": at < failing_from, "latency-ms": 1.0 }),
+            );
+        }
+        self
+    }
+
+    /// The lines of the diagnosis, if these are the machines of the snapshot.
+    fn lines(mut self, at: f64, symptom: Option<&str>, machines: &Value) -> String {
+        let addresses =
+            json!({ "master1": "192.0.2.1", "master2": "192.0.2.2", "balancer": "192.0.2.9" });
+        let services = json!([{ "name": "default/kubernetes" }]);
+        self.add(at, json!({ "kind": "snapshot", "addresses": addresses, "machines": machines, "services": services }));
+        let lines = diagnose(&History::of(&self.0), symptom, Moment::from_secs(at)).lines();
+        let lines = lines
+            .iter()
+            .map(|(label, text)| format!("{label}: {text}\n"));
+        lines.collect()
+    }
+}
+
+#[test]
+fn without_a_failure_a_normal_wait_is_no_finding() {
+    for (at, symptom, is_named) in [
+        (20.0, None, false),
+        (120.0, None, true),
+        (20.0, Some("master1 NotReady"), true),
+    ] {
+        let lines = Run::new().lines(at, symptom, &json!({}));
+        assert_eq!(
+            lines.contains("has not noticed yet"),
+            is_named,
+            "{at} {lines}"
+        );
+    }
+}
+
+#[test]
+fn a_balancer_is_blamed_only_if_requests_pass_through_it_and_keep_failing() {
+    let nginx = json!({
+        "units": { "nginx": { "state": "active" } },
+        "files": { "/etc/nginx/nginx.conf": ["server 192.0.2.1:6443;", "server 192.0.2.2:6443;"] },
+    });
+    for (machine, failing_from, is_blamed) in [
+        ("balancer", 20, true),
+        ("balancer", 39, false),
+        ("master2", 20, false),
+    ] {
+        let run = Run::new().with_requests(failing_from);
+        let lines = run.lines(40.0, API_FAILS, &json!({ machine: nginx }));
+        assert_eq!(
+            lines.contains("keeps sending requests to master1"),
+            is_blamed,
+            "{machine} {failing_from} {lines}"
+        );
+    }
+}
+
+#[test]
+fn without_a_remedy_the_unusual_calls_and_the_gaps_are_listed() {
+    let calls = json!([
+        { "program": "cilium-agent", "to": "192.0.2.1:6443" },
+        { "program": "etcd", "to": "192.0.2.1:2380" },
+        { "program": "kube-apiserver", "to": "192.0.2.1:39388" },
+        { "program": "backup", "to": "192.0.2.9:22" },
+    ]);
+    let machines = json!({ "master2": { "calls": calls, "is-incomplete": true } });
+    assert_eq!(
+        Run::new().lines(40.0, API_FAILS, &machines),
+        "because: no cause found
+not seen: some logs and connections of master2, because the time was up
+calls: cilium-agent on master2 keeps calling master1:6443
+"
+    );
+}
+
+#[test]
+fn a_member_that_still_follows_a_lost_leader_waits_for_the_election_timeout() {
+    let manifest = json!({ "/etc/kubernetes/manifests/etcd.yaml": ["--election-timeout=30000"] });
+    for (leader, is_named) in [("master1", true), ("master2", false)] {
+        let mut run = Run::new();
+        for name in ["master1", "master2", "master3"] {
+            run.add(11.0, json!({ "kind": "etcd", "machine": name, "healthy": name != "master1", "member": name, "leader": leader, "members": 3 }));
+        }
+        let lines = run.lines(
+            30.0,
+            API_FAILS,
+            &json!({ "master2": { "files": manifest } }),
+        );
+        assert_eq!(
+            lines.contains("--election-timeout=30000"),
+            is_named,
+            "{lines}"
+        );
+    }
+}
+
+#[test]
+fn only_an_application_can_be_said_to_wait_until_a_node_is_not_ready() {
+    for (client, findings) in [("http://shop", 1), ("the API over a reused connection", 0)] {
+        let mut run = Run::new();
+        for at in 11..80 {
+            run.add(
+                at.into(),
+                json!({ "kind": "app-sample", "app": client, "ok": at > 55, "latency-ms": 1.0 }),
+            );
+            if at == 55 {
+                run.add(55.0, json!({ "kind": "node", "node": "master1", "ready": "Unknown", "reason": "", "roles": [] }));
+            }
+        }
+        let history = History::of(&run.0);
+        assert_eq!(
+            weaknesses(&run.0, &history, &[], history.now).len(),
+            findings,
+            "{client}"
+        );
+    }
+}
+
+#[test]
+fn the_grace_period_is_blamed_only_for_a_wait_that_it_can_explain() {
+    for (at, flag, is_blamed) in [
+        (40.0, "--leader-elect=true", true),
+        (150.0, "--leader-elect=true", false),
+        (150.0, "--node-monitor-grace-period=5m", true),
+    ] {
+        let files = json!({ "/etc/kubernetes/manifests/kube-controller-manager.yaml": [flag] });
+        let lines = Run::new().lines(
+            at,
+            Some("master1 NotReady"),
+            &json!({ "master2": { "files": files } }),
+        );
+        assert_eq!(lines.contains("change: lower"), is_blamed, "{lines}");
+    }
+}
+
+#[test]
+fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() {
+    for has_procedure in [false, true] {
+        let mut run = Run::new();
+        run.add(20.0, json!({ "kind": "fault", "machine": "master1", "verb": "start", "reverted": [{ "verb": "kill" }], "begun": "1970-01-01T00:00:00Z", "proof": "" }));
+        if has_procedure {
+            run.add(21.0, json!({ "kind": "procedure", "machines": [] }));
+        }
+        run.add(
+            22.0,
+            json!({ "kind": "etcd", "machine": "master1", "healthy": true, "members": 1 }),
+        );
+        run.add(
+            22.0,
+            json!({ "kind": "etcd", "machine": "master2", "healthy": false }),
+        );
+        let lines = run.lines(30.0, Some("no acknowledged write is lost"), &json!({}));
+        assert_eq!(
+            lines.contains("a cluster of its own"),
+            !has_procedure,
+            "{lines}"
+        );
+    }
+}
