@@ -19,7 +19,8 @@ steps:
   - fill-disk: { on: not-etcd-leader }
   - expect: { not: { etcd: healthy }, within: 5m }
   - hold: 20s
-  - expect: { cluster: working, within: 2m }
+  # A pod of the DNS that watches this API server misses new Services for minutes: see finding 15.
+  - expect: { cluster: working, within: 4m }
   - restore: chosen
   - expect: { etcd: healthy, within: 2m }
   - fill-etcd: not-etcd-leader

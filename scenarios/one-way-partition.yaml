@@ -21,7 +21,8 @@ steps:
   - partition: { on: etcd-leader, from: other-masters, direction: out }
   - expect: { not: { etcd: healthy }, within: 30s }
   - hold: 20s
-  - expect: { cluster: working, within: 2m }
+  # A pod of the DNS that watches this API server misses new Services for minutes: see finding 15.
+  - expect: { cluster: working, within: 4m }
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }
   # This member can still open connections to the others, so it may stay healthy.

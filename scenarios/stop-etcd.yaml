@@ -20,7 +20,8 @@ steps:
   - expect: { etcd: healthy, within: 1m }
   - stop-service: { service: etcd, on: not-etcd-leader }
   - hold: 30s
-  - expect: { cluster: working, within: 1m }
+  # A pod of the DNS that watches this API server misses new Services for minutes: see finding 15.
+  - expect: { cluster: working, within: 4m }
   - restore: chosen
   - expect: { etcd: healthy, within: 2m }
   - expect: { nodes: ready, within: 2m }
