@@ -20,7 +20,7 @@ const BEFORE_FAULT: f64 = 20.0;
 /// For how many seconds to look for connections to a machine that does not answer.
 const WATCH_CALLS: &str = "6";
 
-/// Its settings, units and routes. Its flags come apart, because they must not be stored.
+/// Its settings, units and routes. The flags are separate, because their values must not be stored.
 pub(super) async fn settings(
     testbed: &Testbed,
     name: &MachineName,
