@@ -7,7 +7,7 @@ etcd() { on master1 "etcdctl --cacert $pki/ca.crt --cert $pki/server.crt --key $
 gone() { on "$1" "until running=\$(crictl ps --quiet --name '^$2\$') && [ -z \"\$running\" ]; do sleep 1; done"; }
 masters=(master1 master2 master3)
 live=/etc/kubernetes/manifests
-aside=/root/manifests
+aside=/etc/kubernetes/stopped
 
 # The API servers stop first, so that etcd has no write under way.
 for master in "${masters[@]}"; do on "$master" "mkdir -p $aside; mv $live/kube-{apiserver,controller-manager,scheduler}.yaml $aside/"; done

@@ -48,7 +48,7 @@ const CLIENTS: [Client; 5] = [
 
 /// The calls to a lost machine that a healthy cluster makes too: the program, and the port.
 const ROUTINE_CALLS: [(&str, &str); 2] = [("etcd", "2380"), ("kube-apiserver", "2379")];
-/// Linux gives clients their ports from here on. Such a peer was the caller.
+/// The first ephemeral port of Linux. A connection to such a port was opened by the other side.
 const FIRST_CLIENT_PORT: u16 = 32768;
 /// These keep checking all their servers.
 const BALANCERS: [&str; 3] = ["haproxy", "keepalived", "nginx"];

@@ -14,10 +14,10 @@ const ABOUT_DATA: [&str; 6] = [
     "refused write",
     " missed",
 ];
-/// That a part of the cluster is down does not explain failures with these words either.
+/// An outage does not explain failures with these words either.
 const OTHER_SYMPTOMS: [&str; 3] = ["run `", "at most ", "crash"];
 
-/// Whether what was `expected` is that data stays correct. A slow or missing machine is no excuse then.
+/// Whether an expectation is about the correctness of data. A slow or missing machine does not excuse such a failure.
 pub fn is_about_data(expected: &str) -> bool {
     ABOUT_DATA.iter().any(|it| expected.contains(it))
 }

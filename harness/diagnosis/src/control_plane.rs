@@ -48,13 +48,13 @@ pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
                 .change("remove its cause, and run `etcdctl alarm disarm`"),
         ];
     }
-    // A member names its leader until the election timeout, even if that is gone.
+    // A member names its leader until the election timeout, even if the leader is gone.
     let has_lost_leader = |member: &Etcd| {
         let leader = member
             .leader
             .as_ref()
             .and_then(|id| case.history.members.get(id));
-        leader.is_some_and(|it| case.is_lost(it) && !members[it].healthy)
+        leader.is_some_and(|it| case.is_lost(it) && !members.get(it).is_some_and(|it| it.healthy))
     };
     if members.is_empty()
         || members

@@ -111,7 +111,7 @@ pub fn diagnose(history: &History, symptom: Option<&str>, at: Moment) -> Diagnos
         }
     }
     let case = Case::new(history, &snapshot, symptom, at);
-    // Nothing else matters then, and this also explains lost data.
+    // A split etcd comes first, because it also explains lost data.
     let mut findings = control_plane::etcd_on_its_own(&case);
     if findings.is_empty() && case.is_about_availability() {
         let mut links = PLATFORM.iter().map(|link| link(&case));

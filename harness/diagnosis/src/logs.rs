@@ -131,7 +131,7 @@ fn essence(line: &str) -> String {
     shortened(message.split(" logger=").next().unwrap_or(message))
 }
 
-/// The rest of a line that begins like those of Kubernetes.
+/// What follows the klog header of a line, if it has one.
 fn after_header(line: &str) -> Option<&str> {
     let (header, rest) = line.split_once("] ")?;
     header.contains(".go:").then_some(rest)
@@ -150,7 +150,7 @@ fn shortened(message: &str) -> String {
         .collect()
 }
 
-/// The lines of a log without repetitions, and without the headers of Kubernetes.
+/// The lines of a log without repetitions and klog headers.
 pub fn condense(text: &str) -> String {
     let mut seen = BTreeSet::new();
     let lines = text.lines().map(|it| after_header(it).unwrap_or(it));

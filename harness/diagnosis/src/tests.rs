@@ -9,7 +9,7 @@ use super::{diagnose, weaknesses};
 
 const API_FAILS: Option<&str> = Some("the cluster working\na request to the API failed");
 
-/// The events of a cluster with two masters, of which master1 is killed after 10 s.
+/// The events of a run with two masters. master1 is killed after 10 s.
 struct Run(Vec<Event>);
 
 impl Run {

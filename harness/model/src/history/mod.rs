@@ -86,7 +86,7 @@ pub struct History {
     pub requests: Vec<Request>,
     /// All faults, in the order in which they were confirmed.
     pub faults: Vec<ActiveFault>,
-    /// When the last procedure of the user's ended, by the host's clock.
+    /// When the user's last procedure ended, by the host's clock.
     pub last_procedure: Option<Timestamp>,
     /// The injection that is under way.
     pub injection: Option<Injection>,
