@@ -18,6 +18,7 @@ steps:
   - restore: chosen
   - slow: { on: not-etcd-leader, rate: 1mbit }
   - hold: { api: reachable, for: 20s }
+  - expect: { cluster: working, within: 90s }
   - restore: chosen
   - expect: { etcd: healthy, within: 1m }
   - expect: { nodes: ready, within: 2m }

@@ -396,10 +396,12 @@ pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
         && Shipped::all()
             .any(|scenario| [scenario.path().as_path(), Path::new(scenario.name)].contains(&file))
     {
-        problems.option_error("this scenario does not fit your cluster").fix(format!(
-            "run `kill-one-master`, which fits every cluster, or all that fit: `quorate run --suite --cluster {}`",
-            cluster.display()
-        ));
+        problems
+            .option_error("this scenario does not fit your cluster")
+            .fix(format!(
+                "run those that fit: `quorate run --suite --cluster {}`",
+                cluster.display()
+            ));
     }
     print_problems(&problems);
     loaded
@@ -421,14 +423,14 @@ async fn fitting(
     let mut fitting = Vec::new();
     let mut skipped = Vec::new();
     if args.suite {
-        for file in &args.scenarios {
-            match obstacle(args, file, options).await? {
-                None => fitting.push(file.clone()),
-                Some(reason) => {
-                    let name = file.file_stem().unwrap_or_default().display();
-                    let _ = writeln!(output::stderr(), "skipped {name}: {reason}");
-                    skipped.push(format!("{name}: {reason}"));
-                }
+        for first in Shipped::all().filter(|it| it.in_suite) {
+            for scenario in [first].into_iter().chain(first.stand_in()) {
+                let Some(reason) = obstacle(args, &scenario.path(), options).await? else {
+                    fitting.push(scenario.path());
+                    break;
+                };
+                let _ = writeln!(output::stderr(), "skipped {}: {reason}", scenario.name);
+                skipped.push(format!("{}: {reason}", scenario.name));
             }
         }
     }

@@ -23,6 +23,31 @@ const ABOUT_PODS: [&str; 5] = [
 const SPREAD: &str =
     "run two or more pods, and keep them on different machines with `topologySpreadConstraints`";
 
+/// Why the missing pods of an application are not replaced.
+struct Obstacle {
+    seen: String,
+    /// What to change, if that is known.
+    change: Option<&'static str>,
+}
+
+impl Obstacle {
+    fn new(seen: String, change: &'static str) -> Self {
+        Self {
+            seen,
+            change: Some(change),
+        }
+    }
+
+    /// The finding that it is the reason for this.
+    fn explains(self, because: String) -> Finding {
+        Finding {
+            because,
+            seen: vec![self.seen],
+            change: self.change.map(str::to_owned),
+        }
+    }
+}
+
 pub(crate) fn without_pods(case: &Case<'_>) -> Vec<Finding> {
     pods_by_owner(case)
         .iter()
@@ -48,24 +73,23 @@ pub(crate) fn stranded(case: &Case<'_>, stops: &[&Stop], whole: &History) -> Vec
     each.collect()
 }
 
-/// `need` ends the sentence. `obstacle` says why the pods are not replaced, and what to change.
+/// `need` ends the sentence.
 fn on_one_machine(
     owner: &str,
     machines: impl IntoIterator<Item = impl AsRef<str>>,
     need: &str,
-    obstacle: Option<(String, &str)>,
+    obstacle: Option<Obstacle>,
 ) -> Finding {
     let finding = Finding::new(format!(
         "all pods of {} were on {}{need}",
         application(owner),
         list(machines)
     ));
-    match obstacle {
-        Some((seen, change)) => finding
-            .seen([seen])
-            .change(format!("{SPREAD}. Or {change}")),
-        None => finding.change(SPREAD),
-    }
+    let change = match obstacle.as_ref().and_then(|it| it.change) {
+        Some(other) => format!("{SPREAD}. Or {other}"),
+        None => SPREAD.to_owned(),
+    };
+    finding.seen(obstacle.map(|it| it.seen)).change(change)
 }
 
 fn pods_by_owner<'a>(case: &Case<'a>) -> BTreeMap<&'a str, Vec<&'a PodSnapshot>> {
@@ -90,6 +114,7 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
     let obstacle = refusal
         .map(refused)
         .or_else(|| obstacle(case, owner, &stranded, &others));
+    let cannot_start = refusal.is_some() || others.iter().any(|it| it.trouble.is_some());
     if others.iter().any(|it| {
         it.ready
             && case
@@ -99,13 +124,12 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
                 .is_some_and(|then| then.ready)
     }) {
         // It still serves, so only a check of its pods can have failed.
-        let is_meant = case.has_symptom() && case.names(owner) && case.says(&ABOUT_PODS);
-        let (seen, change) = obstacle.filter(|_| is_meant)?;
-        return Some(
-            Finding::new(format!("{name} does not get all its pods back"))
-                .seen([seen])
-                .change(change),
-        );
+        // `cluster: working` excuses the pods on lost machines, so only the others can explain its failure.
+        let is_meant = case.has_symptom()
+            && case.names(owner)
+            && (case.says(&ABOUT_PODS) || cannot_start && case.says(&["lost a ready pod"]));
+        let obstacle = obstacle.filter(|_| is_meant)?;
+        return Some(obstacle.explains(format!("{name} does not get all its pods back")));
     }
 
     let mut services = case
@@ -122,14 +146,11 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
     // Pods elsewhere that merely are not ready have another problem.
     let has_moved =
         !stranded.is_empty() && (others.is_empty() || stranded.iter().all(|it| it.terminating));
-    let cannot_start = refusal.is_some() || others.iter().any(|it| it.trouble.is_some());
-    let (seen, change) = obstacle.filter(|_| has_moved || cannot_start)?;
+    let obstacle = obstacle.filter(|_| has_moved || cannot_start)?;
     Some(if has_moved {
-        on_one_machine(owner, machines, &need, Some((seen, change)))
+        on_one_machine(owner, machines, &need, Some(obstacle))
     } else {
-        Finding::new(format!("{name} has no ready pod{need}"))
-            .seen([seen])
-            .change(change)
+        obstacle.explains(format!("{name} has no ready pod{need}"))
     })
 }
 
@@ -179,9 +200,8 @@ fn lasting_refusal<'a>(
     pods.iter().all(is_older).then_some(refusal)
 }
 
-/// A refusal as an [`obstacle`].
-fn refused(refusal: &Refusal) -> (String, &'static str) {
-    (
+fn refused(refusal: &Refusal) -> Obstacle {
+    Obstacle::new(
         format!(
             "Kubernetes could not create a new pod: `{}`",
             refusal.message
@@ -190,29 +210,29 @@ fn refused(refusal: &Refusal) -> (String, &'static str) {
     )
 }
 
-/// Why the missing pods are not replaced, and what to change.
 fn obstacle(
     case: &Case<'_>,
     owner: &str,
     stranded: &[&PodSnapshot],
     others: &[&PodSnapshot],
-) -> Option<(String, &'static str)> {
+) -> Option<Obstacle> {
     if let Some((pod, trouble)) = others
         .iter()
         .find_map(|it| Some((it, it.trouble.as_ref()?)))
     {
         if !pod.node.is_empty() {
-            return Some((
-                format!("{} on {} does not start: {trouble}", pod.name, pod.node),
-                "make sure that it can start on every node",
-            ));
+            // The reason is in its log, or in a warning of Kubernetes.
+            return Some(Obstacle {
+                seen: format!("{} on {} does not start: {trouble}", pod.name, pod.node),
+                change: None,
+            });
         }
         let placement = pod
             .placement
             .as_ref()
             .map(|it| format!("; it has {it}"))
             .unwrap_or_default();
-        return Some((
+        return Some(Obstacle::new(
             format!("{} is not scheduled: {trouble}{placement}", pod.name),
             "make sure that another node can take it",
         ));
@@ -231,12 +251,12 @@ fn obstacle(
         ),
     };
     let mut seen = format!("{} cannot leave {}, because {why}", pod.name, pod.node);
-    seen.extend(delay.map(|(also, _)| format!("; also, {also}")));
-    Some((seen, change))
+    seen.extend(delay.map(|it| format!("; also, {}", it.seen)));
+    Some(Obstacle::new(seen, change))
 }
 
-/// Why Kubernetes has not created a successor for a pod on a lost node, and what to change.
-fn not_replaced(case: &Case<'_>, owner: &str, pod: &PodSnapshot) -> Option<(String, &'static str)> {
+/// Why Kubernetes has not created a successor for a pod on a lost node.
+fn not_replaced(case: &Case<'_>, owner: &str, pod: &PodSnapshot) -> Option<Obstacle> {
     let (why, change) = match (owner.split('/').next()?, pod.toleration_seconds) {
         ("pod", _) => (
             "has no controller, so nobody replaces it".to_owned(),
@@ -265,7 +285,7 @@ fn not_replaced(case: &Case<'_>, owner: &str, pod: &PodSnapshot) -> Option<(Stri
         ),
         _ => return None,
     };
-    Some((format!("{} {why}", pod.name), change))
+    Some(Obstacle::new(format!("{} {why}", pod.name), change))
 }
 
 fn evictions_are_suspended(case: &Case<'_>) -> bool {

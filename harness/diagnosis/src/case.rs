@@ -1,9 +1,9 @@
 //! The evidence about one failure, and the questions that several links ask about it.
 
 use quorate_model::event::Ready;
-use quorate_model::history::History;
+use quorate_model::history::{History, Periods};
 use quorate_model::snapshot::{MachineSnapshot, ServiceSnapshot, Snapshot};
-use quorate_model::{FaultAction, Moment};
+use quorate_model::{Direction, FaultAction, Moment, Peers};
 
 /// Failures with these words are about data.
 const ABOUT_DATA: [&str; 6] = [
@@ -60,6 +60,14 @@ impl<'a> Case<'a> {
             && !OTHER_SYMPTOMS.iter().any(|it| expected.contains(it))
     }
 
+    /// The state before the first fault. If the run has not come that far, this is the only snapshot.
+    pub(crate) fn before(&self) -> &'a Snapshot {
+        match self.history.first_snapshot.machines.is_empty() {
+            true => self.snapshot,
+            false => &self.history.first_snapshot,
+        }
+    }
+
     /// Whether something has failed. Otherwise, somebody only wants to know what is broken.
     pub(crate) fn has_symptom(&self) -> bool {
         self.symptom.is_some()
@@ -100,7 +108,7 @@ impl<'a> Case<'a> {
                 ])
     }
 
-    /// Whether a machine is off or unplugged, or NotReady behind a partition.
+    /// Whether a machine is [`lost`], or NotReady behind any partition.
     pub(crate) fn is_lost(&self, machine: &str) -> bool {
         let mut partitions = self
             .history
@@ -110,7 +118,7 @@ impl<'a> Case<'a> {
             .any(|it| it.machine == machine && it.period().contains(&self.at))
             && self.history.nodes.contains_key(machine)
             && !self.is_ready(machine);
-        is_cut_off || self.history.lost(machine).overlaps(self.at, self.at)
+        is_cut_off || lost(self.history, machine).overlaps(self.at, self.at)
     }
 
     pub(crate) fn has_fault(&self, machine: &str) -> bool {
@@ -180,6 +188,18 @@ impl<'a> Case<'a> {
             )
         })
     }
+}
+
+/// When a machine was off, unplugged, or cut off from all others.
+pub(crate) fn lost(history: &History, machine: &str) -> Periods {
+    let others = history.first_snapshot.addresses.len().saturating_sub(1);
+    let partitions = history.faults_of(machine).filter(|it| {
+        matches!(&it.verb, FaultAction::Partition { from: Peers::Machines(peers), direction: Direction::Both } if peers.len() == others)
+    });
+    partitions
+        .map(|it| it.period())
+        .chain(history.lost(machine).iter())
+        .collect()
 }
 
 pub(crate) fn is_dns(service: &ServiceSnapshot) -> bool {

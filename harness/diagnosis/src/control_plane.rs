@@ -3,7 +3,7 @@
 use quorate_model::event::{Etcd, Silence};
 use quorate_model::text::time;
 
-use crate::case::Case;
+use crate::case::{Case, lost};
 use crate::finding::list;
 use crate::{Finding, machines};
 
@@ -99,6 +99,8 @@ pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
         finding
             .seen([format!("its member list has {listed} entries, but only {machines} machines run etcd")])
             .change("remove each member that no longer exists, with `etcdctl member list` and `etcdctl member remove`")
+    } else if !down.iter().all(|it| case.has_fault(it)) {
+        finding.seen([format!("etcd does not answer on {}", list(&down))])
     } else {
         finding
             .seen([format!("no member is healthy without {}", list(&down))])
@@ -180,9 +182,7 @@ fn no_leader(case: &Case<'_>, program: &str) -> Option<Finding> {
 
 /// The finding for a lost node that is still Ready.
 pub(crate) fn not_noticed(case: &Case<'_>, node: &str) -> Option<Finding> {
-    let lost = case
-        .history
-        .lost(node)
+    let lost = lost(case.history, node)
         .iter()
         .find(|it| it.contains(&case.at))
         .filter(|_| case.is_ready(node))

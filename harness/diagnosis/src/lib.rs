@@ -13,6 +13,7 @@ mod callers;
 mod case;
 mod control_plane;
 mod finding;
+mod firewall;
 pub mod logs;
 mod machines;
 mod requests;
@@ -34,15 +35,17 @@ pub use self::case::is_about_data;
 pub use self::finding::Finding;
 use self::finding::list;
 pub use self::stops::{Recovery, Stop, stops};
-pub use self::waits::{ApiOutage, Wait, api_outages};
+pub use self::waits::{LongOutage, Wait, long_outages};
 pub use self::weaknesses::weaknesses;
 
 /// The most findings in a diagnosis.
 pub const MOST_FINDINGS: usize = 3;
 
 /// The links of the platform, the lowest first. One that is broken breaks those above it.
-const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 7] = [
+const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 9] = [
     machines::not_restored,
+    machines::stopped_together,
+    firewall::in_the_way,
     control_plane::etcd,
     callers::of_the_platform,
     balancer::in_the_way,
@@ -60,9 +63,12 @@ pub struct Diagnosis {
     /// Without a remedy: programs that keep calling a lost machine, and do not in a healthy failover.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<String>,
-    /// Without a remedy: the flags that were not the same on all machines of one role.
+    /// Without a remedy: the settings that were not the same on all machines of one role.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
+    /// Without a remedy: edited files, expired certificates and dropped packets on the machines without a fault.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub also_seen: Vec<String>,
     /// Without a remedy: errors that began after the fault, and that a healthy failover does not log.
     pub new_errors: Vec<String>,
     /// The evidence that could not be read.
@@ -85,6 +91,7 @@ impl Diagnosis {
         for (label, texts) in [
             ("not seen", &self.not_seen),
             ("differs", &self.differences),
+            ("also seen", &self.also_seen),
             ("calls", &self.calls),
             ("new in logs", &self.new_errors),
         ] {
@@ -138,6 +145,7 @@ pub fn diagnose(history: &History, symptom: Option<&str>, at: Moment) -> Diagnos
     if !diagnosis.has_remedy() {
         diagnosis.not_seen.extend(gaps(&history.snapshot));
         diagnosis.differences = machines::differences(&case);
+        diagnosis.also_seen = machines::oddities(&case);
         diagnosis.calls = callers::unusual(&case);
         diagnosis.new_errors = logs::unusual(&case);
     }

@@ -4,16 +4,18 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
-use quorate_model::snapshot::{Difference, MachineSnapshot, UnitSnapshot};
+use quorate_model::event::Silence;
+use quorate_model::snapshot::{Difference, MachineSnapshot, ProgramFile, UnitSnapshot};
+use quorate_model::{FaultAction, Service};
 
-use crate::case::Case;
+use crate::case::{Case, settings};
 use crate::finding::{REMOVE_CAUSE, list};
 use crate::{Finding, MOST_FINDINGS};
 
 pub(crate) fn not_restored(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (name, now) in case.survivors() {
-        let Some(before) = case.history.first_snapshot.machines.get(name) else {
+        let Some(before) = case.before().machines.get(name) else {
             continue;
         };
         // containerd comes before kubelet, which needs it.
@@ -23,25 +25,168 @@ pub(crate) fn not_restored(case: &Case<'_>) -> Vec<Finding> {
             .find(|(unit, _)| before.runs(unit) && !now.runs(unit));
         findings.extend(stopped.map(|(unit, state)| stopped_unit(case, name, now, unit, state)));
         findings.extend(lost_etcd_data(case, name, before));
-        for (path, lines) in now
-            .files
-            .iter()
-            .filter(|(path, _)| path.starts_with("/proc/"))
-        {
-            if let Some(old) = before.files.get(path).filter(|it| *it != lines) {
-                findings.push(
-                    Finding::new(format!("{name} has lost a kernel setting"))
-                        .seen([format!(
-                            "{path} was {} before the first fault, and is {} now",
-                            old.concat(),
-                            lines.concat()
-                        )])
-                        .change("set it at each boot, for example in /etc/sysctl.d"),
-                );
-            }
-        }
+        findings.extend(lost_kernel_settings(case, name, before, now));
+        findings.extend(expired_certificates(case, name, before, now));
     }
     findings
+}
+
+/// The switches of the kernel that are no longer on, and a host name that keeps a node from returning.
+fn lost_kernel_settings(
+    case: &Case<'_>,
+    name: &str,
+    before: &MachineSnapshot,
+    now: &MachineSnapshot,
+) -> Vec<Finding> {
+    let is_node = case.history.nodes.contains_key(name);
+    let settings = before
+        .files
+        .iter()
+        .filter(|(path, _)| path.starts_with("/proc/"));
+    let changed = settings.filter(|(path, old)| is_node && now.files.get(*path) != Some(old));
+    let each = changed.filter_map(|(path, old)| {
+        let finding = match path.rsplit('/').next()? {
+            "hostname" if !case.is_ready(name) => Finding::new(format!(
+                "the host name of {name} has changed"
+            ))
+            .change(
+                "keep the name of the node at each boot: see /etc/hostname, cloud-init and DHCP",
+            ),
+            setting if *old == ["1"] => {
+                Finding::new(format!("{name} has lost the kernel setting `{setting}`"))
+                    .change("set it at each boot, for example in /etc/sysctl.d")
+            }
+            _ => return None,
+        };
+        let new = now
+            .files
+            .get(path)
+            .map_or("missing".to_owned(), |it| it.concat());
+        Some(finding.seen([format!(
+            "{path} was {} before the first fault, and is {new} now",
+            old.concat()
+        )]))
+    });
+    each.collect()
+}
+
+/// A program goes on with the connections that it already has. So a certificate counts only if
+/// its program does not work, or complains about one.
+fn expired_certificates(
+    case: &Case<'_>,
+    name: &str,
+    before: &MachineSnapshot,
+    now: &MachineSnapshot,
+) -> Vec<Finding> {
+    let each = before.expired.iter().filter_map(|file| {
+        let program = file.program.as_str();
+        let errors = now.errors.iter().filter(|it| it.program == program);
+        let complaint = errors
+            .map(|it| &it.message)
+            .find(|it| it.contains("certificate") || it.contains("Unauthorized"));
+        let is_down = match program {
+            "etcd" => case.history.etcd.get(name).is_some_and(|it| !it.healthy),
+            "kube-apiserver" => case.history.servers.get(name).is_some_and(|it| !it.ready),
+            _ => false,
+        };
+        let seen = match complaint {
+            Some(message) => format!("it logs `{}`", case.with_names(message)),
+            None if is_down => "it does not serve".to_owned(),
+            None => return None,
+        };
+        Some(
+            Finding::new(expired(name, file))
+                .seen([seen])
+                .change(format!("renew it, and restart {program}")),
+        )
+    });
+    each.collect()
+}
+
+fn expired(machine: &str, ProgramFile { program, path }: &ProgramFile) -> String {
+    format!("{program} on {machine} uses an expired certificate: {path}")
+}
+
+fn edited(machine: &str, ProgramFile { program, path }: &ProgramFile) -> String {
+    format!(
+        "{path} on {machine} was edited before this run, and {program} has read it at its restart"
+    )
+}
+
+/// The files that had changed since their program started, if a fault has made it start again.
+fn applied_edits<'a>(case: &Case<'a>, name: &str) -> impl Iterator<Item = &'a ProgramFile> {
+    let machine = case.before().machines.get(name);
+    let edited = machine.into_iter().flat_map(|it| &it.edited);
+    edited.filter(move |file| {
+        let mut services = case
+            .history
+            .faults_of(name)
+            .filter_map(|it| it.verb.service());
+        has_booted(case, name) || services.any(|it| it.as_str() == file.program)
+    })
+}
+
+/// A fault has stopped kubelet or containerd, and etcd has gone with it. Containers outlive both, unless a unit says otherwise.
+pub(crate) fn stopped_together(case: &Case<'_>) -> Vec<Finding> {
+    let active = case
+        .history
+        .injected()
+        .filter(|it| it.period().contains(&case.at));
+    let each = active.filter_map(|fault| {
+        let FaultAction::StopService {
+            service: unit @ (Service::Kubelet | Service::Containerd),
+        } = &fault.verb
+        else {
+            return None;
+        };
+        let name = &fault.machine;
+        let machine = case.snapshot.machines.get(name)?;
+        let files = machine
+            .files
+            .keys()
+            .filter(|it| it.starts_with("/etc/systemd/"));
+        let ties = Vec::from_iter(files.filter_map(|it| settings(machine, it, &["="])));
+        // Only as a static pod does etcd run in a container.
+        settings(machine, "/etcd.yaml", &["kind:"])?;
+        let is_down = case.history.etcd.get(name)?.silence == Some(Silence::Down);
+        (is_down && !ties.is_empty() && case.history.faults_of(name).count() == 1).then(|| {
+            Finding::new(format!(
+                "stopping {unit} on {name} has stopped the container of etcd too"
+            ))
+            .seen(ties)
+            .change(
+                "give the container runtime `KillMode=process`, and replace `BindsTo`, `PartOf` and `Requires` with `Wants`",
+            )
+        })
+    });
+    each.collect()
+}
+
+/// What is unusual on the machines without a fault, but may be harmless.
+pub(crate) fn oddities(case: &Case<'_>) -> Vec<String> {
+    let mut oddities = Vec::new();
+    for (name, now) in case.survivors() {
+        let before = case.before().machines.get(name).unwrap_or(now);
+        oddities.extend(applied_edits(case, name).take(2).map(|it| edited(name, it)));
+        for (path, lines) in &before.files {
+            let lost = lines
+                .iter()
+                .filter(|it| !now.files.get(path).is_some_and(|lines| lines.contains(it)));
+            oddities.extend(
+                lost.take(1)
+                    .map(|it| format!("{path} on {name} has lost `{it}`")),
+            );
+        }
+        oddities.extend(now.expired.iter().map(|it| expired(name, it)));
+        oddities.extend(now.drops.iter().map(|it| {
+            format!(
+                "the firewall of {name} keeps dropping packets: `{}`",
+                case.with_names(it)
+            )
+        }));
+    }
+    oddities.truncate(MOST_FINDINGS);
+    oddities
 }
 
 fn has_booted(case: &Case<'_>, name: &str) -> bool {
@@ -129,7 +274,12 @@ fn stopped_unit(
                 "run {unmask}`systemctl enable {unit}` on all machines that need it"
             ));
     }
-    let finding = Finding::new(format!("{unit} on {name} does not run")).seen([seen]);
+    let edits = applied_edits(case, name)
+        .filter(|it| it.program == unit)
+        .map(|it| edited(name, it));
+    let finding = Finding::new(format!("{unit} on {name} does not run"))
+        .seen([seen])
+        .seen(edits);
     match machine.errors.iter().find(|it| it.program == unit) {
         Some(error) => finding
             .seen([format!("it logs `{}`", case.with_names(&error.message))])
@@ -138,13 +288,13 @@ fn stopped_unit(
     }
 }
 
-/// The flags that differed between machines before the first fault. Those of programs with new errors come first.
+/// The settings that differed between machines before the first fault. Those of programs with new errors come first.
 pub(crate) fn differences(case: &Case<'_>) -> Vec<String> {
     let has_errors = |program: &str| {
         let mut errors = case.survivors().flat_map(|(_, it)| &it.errors);
         errors.any(|it| it.program == program)
     };
-    let mut differences = Vec::from_iter(&case.history.first_snapshot.differences);
+    let mut differences = Vec::from_iter(&case.before().differences);
     differences.sort_by_key(|it| !has_errors(&it.program));
     differences
         .into_iter()
@@ -167,8 +317,13 @@ pub(crate) fn describe(difference: &Difference) -> String {
             groups.join(", and another on ")
         )
     } else {
+        let kind = if flag.starts_with('/') {
+            "the file "
+        } else {
+            ""
+        };
         format!(
-            "{program} has `{flag}` on {}, but not on {}",
+            "{program} has {kind}`{flag}` on {}, but not on {}",
             list(with.concat()),
             list(without)
         )

@@ -10,8 +10,9 @@ use quorate_model::history::{History, Periods};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::case::lost;
 use crate::finding::application;
-use crate::waits::{self, Wait};
+use crate::waits::{self, NOT_EXPLAINED, UNTIL_BACK, UNTIL_NOTICED, UNTIL_REVERTED, Wait};
 
 /// A stop of fewer seconds is not reported. The API reports pods with about this delay.
 const SHORTEST: f64 = 2.0;
@@ -34,7 +35,7 @@ pub struct Stop {
     pub machine: Option<String>,
     /// How it ended.
     pub recovery: Recovery,
-    /// The parts of its time, if it began with a lost machine.
+    /// The parts of its time, as far as they were observed.
     pub waits: Vec<Wait>,
 }
 
@@ -173,11 +174,20 @@ impl ObservedRun<'_> {
             .gaps(&self.ready_times(node))
             .into_iter()
             .filter(|it| !explained.overlaps(it.start, it.start));
-        gaps.map(|gap| Stop {
-            is_node: true,
-            ..self.stop(node, &gap)
-        })
-        .collect()
+        let each = gaps.map(|gap| {
+            let stop = self.stop(node, &gap);
+            let reverted = [(waits::reverted(&gap, self.history), UNTIL_REVERTED)];
+            let waits = match stop.recovery {
+                Recovery::AfterRevert => waits::split(&gap, reverted, "until its kubelet reported"),
+                Recovery::ByItself | Recovery::Never => Vec::new(),
+            };
+            Stop {
+                is_node: true,
+                waits,
+                ..stop
+            }
+        });
+        each.collect()
     }
 
     fn of_application(&self, owner: &str, reports: &PodReports<'_>) -> Vec<Stop> {
@@ -185,10 +195,10 @@ impl ObservedRun<'_> {
         let gaps = self.gaps(&served.iter().map(|(_, time)| time.clone()).collect());
         let each = gaps.iter().map(|gap| {
             let mut stop = self.stop(owner, gap);
-            let lost = served.iter().find(|(node, time)| {
-                time.end == gap.start && self.history.lost(node).overlaps(gap.start, gap.start)
+            let last = served.iter().find(|(node, time)| {
+                time.end == gap.start && lost(self.history, node).overlaps(gap.start, gap.start)
             });
-            if let Some((machine, _)) = lost {
+            if let Some((machine, _)) = last {
                 stop.machine = Some((*machine).to_owned());
                 stop.waits = self.waits(&stop, machine, reports);
             }
@@ -223,7 +233,7 @@ impl ObservedRun<'_> {
             let end = cuts.map(|it| it.begun).fold(end, Moment::min);
             served.extend(
                 Periods::from(*at..end)
-                    .without(&self.history.lost(node))
+                    .without(&lost(self.history, node))
                     .iter()
                     .map(|it| (node, it)),
             );
@@ -241,9 +251,7 @@ impl ObservedRun<'_> {
                 .filter(|(at, pod)| gap.contains(at) && is_meant(pod));
             meant.map(|(at, _)| *at).reduce(Moment::min)
         };
-        let back = self
-            .history
-            .lost(machine)
+        let back = lost(self.history, machine)
             .iter()
             .map(|it| it.end)
             .find(|it| gap.contains(it));
@@ -257,10 +265,10 @@ impl ObservedRun<'_> {
             pod.node.as_deref().is_some_and(|it| it != machine) && pod.phase == "Pending"
         });
         let moments = [
-            (noticed, "until NotReady (`node-monitor-grace-period`)"),
+            (noticed, UNTIL_NOTICED),
             (evicted, "until the eviction (`tolerationSeconds`)"),
             (scheduled, "until a new pod was scheduled"),
-            (back, "until the machine was back"),
+            (back, UNTIL_BACK),
         ];
         let rest = match stop.recovery {
             Recovery::Never if evicted.is_some() && stop.name.starts_with("statefulset/") => {
@@ -271,7 +279,7 @@ impl ObservedRun<'_> {
             }
             Recovery::Never if scheduled.or(back).is_some() => "without a ready pod",
             _ if scheduled.or(back).is_some() => "to start",
-            _ => "not explained",
+            _ => NOT_EXPLAINED,
         };
         waits::split(&gap, moments, rest)
     }

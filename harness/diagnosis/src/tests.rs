@@ -5,7 +5,7 @@ use quorate_model::event::Event;
 use quorate_model::history::History;
 use serde_json::{Value, json};
 
-use super::{diagnose, weaknesses};
+use super::{diagnose, long_outages, stops, weaknesses};
 
 const API_FAILS: Option<&str> = Some("the cluster working\na request to the API failed");
 
@@ -44,6 +44,18 @@ impl Run {
                 json!({ "kind": "api-sample", "ok": at < failing_from, "latency-ms": 1.0 }),
             );
         }
+        self
+    }
+
+    /// Starts master1 again after 20 s.
+    fn with_start(mut self) -> Self {
+        self.add(20.0, json!({ "kind": "fault", "machine": "master1", "verb": "start", "reverted": [{ "verb": "kill" }], "begun": "1970-01-01T00:00:00Z", "proof": "" }));
+        self
+    }
+
+    /// Sets the state of the machines before the first fault.
+    fn with_first_snapshot(mut self, machines: &Value) -> Self {
+        self.add(20.0, json!({ "kind": "first-snapshot", "addresses": { "master1": "192.0.2.1" }, "machines": machines }));
         self
     }
 
@@ -179,8 +191,7 @@ fn the_grace_period_is_blamed_only_for_a_wait_that_it_can_explain() {
 #[test]
 fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() {
     for has_procedure in [false, true] {
-        let mut run = Run::new();
-        run.add(20.0, json!({ "kind": "fault", "machine": "master1", "verb": "start", "reverted": [{ "verb": "kill" }], "begun": "1970-01-01T00:00:00Z", "proof": "" }));
+        let mut run = Run::new().with_start();
         if has_procedure {
             run.add(21.0, json!({ "kind": "procedure", "machines": [] }));
         }
@@ -199,4 +210,141 @@ fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() 
             "{lines}"
         );
     }
+}
+
+#[test]
+fn an_old_edit_matters_only_on_a_machine_that_has_started_again() {
+    for (machine, is_named) in [("master1", true), ("master2", false)] {
+        let machines =
+            json!({ machine: { "edited": [{ "program": "kubelet", "path": "/etc/file" }] } });
+        let run = Run::new().with_start().with_first_snapshot(&machines);
+        let lines = run.lines(40.0, API_FAILS, &machines);
+        assert_eq!(
+            lines.contains("was edited before this run"),
+            is_named,
+            "{lines}"
+        );
+    }
+}
+
+#[test]
+fn an_expired_certificate_is_blamed_only_if_its_program_complains() {
+    for (message, label) in [
+        ("Unauthorized", "because"),
+        ("no route to host", "also seen"),
+    ] {
+        let machines = json!({ "master2": {
+            "expired": [{ "program": "kubelet", "path": "/etc/file" }],
+            "errors": [{ "program": "kubelet", "message": message }],
+        } });
+        let lines = Run::new()
+            .with_first_snapshot(&machines)
+            .lines(40.0, API_FAILS, &machines);
+        assert!(
+            lines.contains(&format!("{label}: kubelet on master2 uses an expired")),
+            "{lines}"
+        );
+    }
+}
+
+#[test]
+fn a_kernel_setting_is_lost_only_if_it_was_on() {
+    let with = |value: &str| json!({ "master1": { "files": { "/proc/sys/net/ipv4/ip_forward": [value] } } });
+    for (before, now, is_lost) in [
+        ("1", with("1"), false),
+        ("1", with("0"), true),
+        ("1", json!({ "master1": {} }), true),
+        ("0", with("1"), false),
+    ] {
+        let run = Run::new().with_start().with_first_snapshot(&with(before));
+        let lines = run.lines(40.0, API_FAILS, &now);
+        assert_eq!(
+            lines.contains("the kernel setting `ip_forward`"),
+            is_lost,
+            "{lines}"
+        );
+    }
+}
+
+#[test]
+fn a_firewall_is_blamed_only_if_it_can_explain_a_call_of_the_cluster_without_answer() {
+    for (rule, to, label) in [
+        ("-P INPUT DROP", "192.0.2.2:6443", "because"),
+        ("-P INPUT DROP", "192.0.2.1:6443", "also seen"),
+        ("-P INPUT DROP", "192.0.2.2:9100", "also seen"),
+        ("-A INPUT --dport 23 -j DROP", "192.0.2.2:6443", "also seen"),
+    ] {
+        let machines = json!({
+            "master2": { "drops": [rule] },
+            "balancer": { "calls": [{ "program": "haproxy", "to": to }] },
+        });
+        let lines = Run::new().lines(40.0, API_FAILS, &machines);
+        assert!(
+            lines.contains(&format!("{label}: the firewall of master2")),
+            "{lines}"
+        );
+    }
+}
+
+#[test]
+fn a_unit_is_blamed_if_stopping_it_has_stopped_etcd() {
+    let files = json!({ "/etc/systemd/system/containerd.service": ["KillMode=control-group"], "/manifests/etcd.yaml": ["kind: Pod"] });
+    for (silence, is_blamed) in [("down", true), ("unreached", false)] {
+        let mut run = Run::new().with_start();
+        run.add(21.0, json!({ "kind": "fault", "machine": "master2", "verb": "stop-service", "service": "containerd", "begun": "1970-01-01T00:00:00Z", "proof": "" }));
+        run.add(
+            22.0,
+            json!({ "kind": "etcd", "machine": "master2", "healthy": false, "silence": silence }),
+        );
+        let lines = run.lines(40.0, API_FAILS, &json!({ "master2": { "files": files } }));
+        assert_eq!(
+            lines.contains("KillMode=control-group"),
+            is_blamed,
+            "{lines}"
+        );
+    }
+}
+
+#[test]
+fn the_outage_of_an_application_is_put_down_only_to_what_came_just_before_its_end() {
+    for (back, expected) in [
+        (
+            58,
+            "44 s until NotReady (`node-monitor-grace-period`) + 3 s not explained",
+        ),
+        (90, "79 s not explained"),
+    ] {
+        let mut run = Run::new();
+        for at in 11..100 {
+            run.add(at.into(), json!({ "kind": "app-sample", "app": "http://shop", "ok": at >= back, "latency-ms": 1.0 }));
+            if at == 55 {
+                run.add(55.0, json!({ "kind": "node", "node": "master1", "ready": "Unknown", "reason": "", "roles": [] }));
+            }
+        }
+        let history = History::of(&run.0);
+        let outages = long_outages(&run.0, &history, &[], Moment::START..history.now);
+        assert!(
+            outages[0]
+                .to_string()
+                .ends_with(&format!("http://shop = {expected}")),
+            "{}",
+            outages[0]
+        );
+    }
+}
+
+#[test]
+fn a_node_that_came_back_after_the_revert_has_waited_for_it() {
+    let node = |ready| json!({ "kind": "node", "node": "master2", "ready": ready, "reason": "", "roles": [] });
+    let mut run = Run::new();
+    run.add(12.0, node("Unknown"));
+    let mut run = run.with_start();
+    run.add(25.0, node("True"));
+    let stops = stops(
+        &run.0,
+        &History::of(&run.0),
+        Moment::from_secs(5.0)..Moment::from_secs(40.0),
+    );
+    let expected = "8 s until somebody reverted the fault + 5 s until its kubelet reported";
+    assert!(stops[0].to_string().ends_with(expected), "{}", stops[0]);
 }

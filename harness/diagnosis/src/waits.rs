@@ -4,14 +4,24 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
-use quorate_model::Moment;
-use quorate_model::event::{Event, EventKind, rounded};
+use quorate_model::event::{Event, EventKind, Ready, rounded};
 use quorate_model::history::{History, Outage, Periods};
+use quorate_model::{App, FaultAction, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// An outage of the API of fewer seconds is not split. The observers ask about once a second.
+use crate::Stop;
+use crate::case::Case;
+
+/// An outage of fewer seconds is not split. The observers ask about once a second.
 const LONG: f64 = 5.0;
+/// A client feels a change in the cluster within this many seconds.
+const DELAY: f64 = 10.0;
+
+pub(crate) const NOT_EXPLAINED: &str = "not explained";
+pub(crate) const UNTIL_REVERTED: &str = "until somebody reverted the fault";
+pub(crate) const UNTIL_BACK: &str = "until the machine was back";
+pub(crate) const UNTIL_NOTICED: &str = "until NotReady (`node-monitor-grace-period`)";
 
 /// A part of an outage.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -22,9 +32,11 @@ pub struct Wait {
     pub reason: String,
 }
 
-/// A long outage of the API.
+/// A long outage of the API or of an application.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct ApiOutage {
+pub struct LongOutage {
+    /// `the API`, or the address of the application.
+    pub of: String,
     /// When it began, in seconds since the run started.
     pub start: Moment,
     /// Its length.
@@ -33,19 +45,115 @@ pub struct ApiOutage {
     pub waits: Vec<Wait>,
 }
 
-impl fmt::Display for ApiOutage {
+impl fmt::Display for LongOutage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{:.0} s for the API = {}",
+            "{:.0} s for {} = {}",
             self.seconds,
+            self.of,
             sum(&self.waits)
         )
     }
 }
 
-/// The long outages of the API during this time of a run, the longest first.
-pub fn api_outages(events: &[Event], history: &History, time: Range<Moment>) -> Vec<ApiOutage> {
+/// The long outages of all clients during this time of a run, the longest first.
+pub fn long_outages(
+    events: &[Event],
+    history: &History,
+    stops: &[Stop],
+    time: Range<Moment>,
+) -> Vec<LongOutage> {
+    let mut outages = of_the_api(events, history, &time);
+    for (name, requests) in history.apps.iter().filter(|(name, _)| !App::is_api(name)) {
+        // The time in which a client is off is no part of its outages, so it gets no wait.
+        let long = Outage::among(requests, time.start, time.end)
+            .into_iter()
+            .filter(|it| it.seconds() >= LONG);
+        outages.extend(long.map(|it| LongOutage {
+            of: name.clone(),
+            start: it.start,
+            seconds: it.seconds(),
+            waits: of_an_application(name, &it, history, stops),
+        }));
+    }
+    outages.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+    outages
+}
+
+/// If the application had no pods, its clients have waited for what those have. Otherwise, a change in
+/// the cluster explains an outage only if the outage ended just after it.
+fn of_an_application(
+    client: &str,
+    outage: &Outage,
+    history: &History,
+    stops: &[Stop],
+) -> Vec<Wait> {
+    let gap = &(outage.start..outage.end);
+    let is_close = |one: Moment, other: Moment| (one - other).abs() <= DELAY;
+    let before = &history.first_snapshot;
+    let case = Case::new(history, before, Some(client), gap.start + LONG);
+    let is_served_by = |owner: &str| {
+        let pods = before.pods.iter().filter(|it| it.owner == owner);
+        let mut services = before.services.iter().filter(|it| case.is_about(it));
+        services.any(|service| pods.clone().any(|it| it.services.contains(&service.name)))
+    };
+    let stop = stops.iter().find(|it| {
+        is_close(it.start, gap.start)
+            && is_close(it.start + it.seconds, gap.end)
+            && is_served_by(&it.name)
+    });
+    if let Some(stop) = stop.filter(|it| !it.waits.is_empty()) {
+        let ends = stop.waits.iter().scan(stop.start, |at, wait| {
+            *at = *at + wait.seconds;
+            Some((Some(at.max(gap.start).min(gap.end)), wait.reason.as_str()))
+        });
+        return split(gap, ends, NOT_EXPLAINED);
+    }
+    let faulty = history
+        .nodes
+        .iter()
+        .filter(|(name, _)| case.has_fault(name));
+    let noticed = faulty
+        .filter_map(|(_, it)| {
+            it.turns
+                .iter()
+                .find(|(at, ready)| gap.contains(at) && *ready != Ready::True)
+        })
+        .map(|(at, _)| *at)
+        .reduce(Moment::max);
+    let moments = [
+        (reverted(gap, history), UNTIL_REVERTED),
+        (noticed, UNTIL_NOTICED),
+    ];
+    let last = moments.map(|(at, reason)| {
+        (
+            at.filter(|it| !outage.open && is_close(*it, gap.end)),
+            reason,
+        )
+    });
+    split(gap, last, NOT_EXPLAINED)
+}
+
+/// When the last fault was reverted during this time.
+pub(crate) fn reverted(time: &Range<Moment>, history: &History) -> Option<Moment> {
+    last_end(time, history, FaultAction::lasts)
+}
+
+/// When the last fault of some kind has ended during this time.
+fn last_end(
+    time: &Range<Moment>,
+    history: &History,
+    is_meant: fn(&FaultAction) -> bool,
+) -> Option<Moment> {
+    let ends = history
+        .injected()
+        .filter(|it| is_meant(&it.verb))
+        .filter_map(|it| it.over);
+    ends.filter(|at| time.contains(at)).reduce(Moment::max)
+}
+
+fn of_the_api(events: &[Event], history: &History, time: &Range<Moment>) -> Vec<LongOutage> {
     let unready = without_api_server(events);
     let runs = |unit: &str| {
         let mut machines = history.first_snapshot.machines.values();
@@ -57,15 +165,9 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<Moment>) -> 
     };
     let mut outages = Outage::among(&history.requests, time.start, time.end);
     outages.retain(|it| it.seconds() >= LONG);
-    outages.sort_by(|one, other| other.seconds().total_cmp(&one.seconds()));
     let each = outages.iter().map(|outage| {
         let gap = outage.start..outage.end;
-        let reverted = history
-            .injected()
-            .filter(|it| it.verb.lasts())
-            .filter_map(|it| it.over)
-            .filter(|at| gap.contains(at))
-            .reduce(Moment::max);
+        let reverted = reverted(&gap, history);
         let elected = history
             .elections
             .iter()
@@ -81,12 +183,14 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<Moment>) -> 
             .iter()
             .map(|(at, _)| *at)
             .rfind(|at| gap.contains(at));
-        let election = match reverted {
+        let booted = last_end(&gap, history, |it| it.powers_off() && !it.lasts());
+        let election = match reverted.or(booted) {
             Some(_) => "until etcd had a leader",
             None => "until etcd had a new leader (`election-timeout`)",
         };
         let moments = [
-            (reverted, "until somebody reverted the fault"),
+            (reverted, UNTIL_REVERTED),
+            (booted, UNTIL_BACK),
             (elected, election),
             (ready, "until an API server was ready"),
             (moved, until_moved),
@@ -96,9 +200,10 @@ pub fn api_outages(events: &[Event], history: &History, time: Range<Moment>) -> 
             Some(_) if !outage.open && runs("haproxy") => {
                 "until the balancer used it (`inter`, `rise`)"
             }
-            _ => "not explained",
+            _ => NOT_EXPLAINED,
         };
-        ApiOutage {
+        LongOutage {
+            of: "the API".to_owned(),
             start: outage.start,
             seconds: outage.seconds(),
             waits: split(&gap, moments, rest),

@@ -26,11 +26,11 @@ pub struct Snapshot {
     pub differences: Vec<Difference>,
 }
 
-/// A flag that differs between machines. Its values are not kept, because they may be secret.
+/// A flag or a setting in a file that differs between machines. Its values are not kept, because they may be secret.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Difference {
-    /// kubelet or a static pod.
+    /// A unit or a static pod.
     pub program: String,
     /// Such as `--cluster-cidr`.
     pub flag: String,
@@ -52,6 +52,12 @@ pub struct MachineSnapshot {
     pub routes: Vec<String>,
     /// The folder of etcd's log, if that is kept only in memory.
     pub etcd_in_memory: Option<String>,
+    /// The files that have changed since their program started.
+    pub edited: Vec<ProgramFile>,
+    /// The files of running programs that hold an expired certificate.
+    pub expired: Vec<ProgramFile>,
+    /// The rules of its firewall that keep dropping packets, as `iptables-save` prints them.
+    pub drops: Vec<String>,
     /// The connections that got no answer.
     pub calls: Vec<Call>,
     /// Where it sends the traffic of Services: each address with its `NAMESPACE/NAME`.
@@ -69,6 +75,16 @@ impl MachineSnapshot {
     pub fn runs(&self, unit: &str) -> bool {
         self.units.get(unit).is_some_and(|it| it.state == "active")
     }
+}
+
+/// A file that a program uses.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct ProgramFile {
+    /// The unit or the static pod.
+    pub program: String,
+    /// The path on its machine.
+    pub path: String,
 }
 
 /// A systemd unit.

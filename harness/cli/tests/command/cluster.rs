@@ -6,6 +6,12 @@ use crate::common;
 /// Plans one step on a cluster of a distribution, whose machines are reached by ssh. Returns the
 /// exit code and the output.
 fn plan(distribution: &str, topology: &str, step: &str) -> (Option<i32>, String) {
+    let scenario = format!("name: planned\ntopology: {topology}\nsteps:\n  - {step}\n");
+    plan_with("planned.yaml", distribution, &scenario)
+}
+
+/// The same with this argument for `quorate plan`. `scenario` is the text of `planned.yaml`.
+fn plan_with(argument: &str, distribution: &str, scenario: &str) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
     let machines: String = [
         (1, "power: { off: 'true', on: 'true', state: echo on }, "),
@@ -20,10 +26,9 @@ fn plan(distribution: &str, topology: &str, step: &str) -> (Option<i32>, String)
         "name: theirs\nmay-be-broken: false\ndistribution: {distribution}\napi: https://198.51.100.9:6443\nnetwork: 198.51.100.0/24\n\
          machines:\n{machines}"
     );
-    let scenario = format!("name: planned\ntopology: {topology}\nsteps:\n  - {step}\n");
     std::fs::write(folder.path().join("cluster.yaml"), cluster).unwrap();
     std::fs::write(folder.path().join("planned.yaml"), scenario).unwrap();
-    let command = ["plan", "planned.yaml", "--cluster", "cluster.yaml"];
+    let command = ["plan", argument, "--cluster", "cluster.yaml"];
     // This is for clusters that Quorate builds, and many users have set it.
     let output = common::command(command)
         .env("QUORATE_PROVIDER", "docker")
@@ -58,6 +63,17 @@ fn a_supported_fault_is_planned_with_the_step_that_reverts_it() {
         let (code, printed) = plan(distribution, "stacked-3", step);
         assert!(code == Some(0) && printed.contains(expected), "{printed}");
     }
+}
+
+#[test]
+fn without_a_power_switch_the_suite_begins_by_cutting_off_each_master() {
+    let (code, printed) = plan_with("--suite", "kubeadm", "");
+    let position = |text| printed.find(text).unwrap_or_else(|| panic!("{printed}"));
+    assert!(position("cut-off-each-master") < position("crashed-master"));
+    assert!(
+        code == Some(0) && printed.contains("skipped kill-each-master"),
+        "{printed}"
+    );
 }
 
 #[test]

@@ -427,7 +427,7 @@ fn check_size(
                 "this scenario needs {wanted} {}, but the cluster has {found}",
                 role.plural()
             );
-            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-each-master`, which fits every cluster";
+            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-each-master`, which fits any number of masters";
             problems.error(place, problem).fix(fix);
             return None;
         }

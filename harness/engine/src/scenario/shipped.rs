@@ -19,6 +19,8 @@ pub struct Shipped {
     pub minutes: u32,
     /// Whether `quorate run --suite` runs it.
     pub in_suite: bool,
+    /// The scenario that the suite runs instead, if this one does not fit a cluster.
+    stand_in: Option<&'static str>,
     file: &'static str,
 }
 
@@ -30,12 +32,13 @@ macro_rules! scenario {
             question: $question,
             minutes: $minutes,
             in_suite: false,
+            stand_in: None,
             file: include_str!(concat!("../../scenarios/", $name, ".yaml")),
         }
     };
 }
 
-/// All scenarios, in groups with titles. The suite has one for each kind of failure.
+/// All scenarios, in groups with titles. Those of the suite each test something that no other one of them does.
 pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
     (
         "A machine dies",
@@ -45,7 +48,13 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 "kill-each-master",
                 "Does the cluster survive the loss of any one master?"
             )
-            .in_suite(),
+            .in_suite()
+            .or("cut-off-each-master"),
+            scenario!(
+                8,
+                "cut-off-each-master",
+                "The same for a cluster without a power switch"
+            ),
             scenario!(3, "kill-one-master", "The same for one random master"),
             scenario!(3, "kill-master2", "The same, but it is always master2"),
             scenario!(
@@ -123,8 +132,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 3,
                 "frozen-leader",
                 "Does the API survive when a master freezes and wakes up?"
-            )
-            .in_suite(),
+            ),
         ],
     ),
     (
@@ -134,8 +142,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
                 3,
                 "rolling-reboot",
                 "Can I reboot the masters one after the other?"
-            )
-            .in_suite(),
+            ),
             scenario!(
                 14,
                 "upgrade",
@@ -168,7 +175,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
         "A process dies",
         &[
             scenario!(
-                3,
+                4,
                 "control-plane-stopped",
                 "Does another master take over when a control plane component stops?"
             )
@@ -187,7 +194,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
             )
             .in_suite(),
             scenario!(
-                4,
+                5,
                 "pods-without-api",
                 "Do pods still reach each other while the API is down?"
             )
@@ -198,7 +205,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
         "The network breaks",
         &[
             scenario!(
-                3,
+                4,
                 "isolated-leader",
                 "Does the API survive when a master is unplugged?"
             )
@@ -224,13 +231,12 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
         "Disks fail",
         &[
             scenario!(
-                3,
+                6,
                 "full-disk",
                 "Does the cluster recover when a disk fills up?"
-            )
-            .in_suite(),
+            ),
             scenario!(
-                3,
+                9,
                 "wiped-member",
                 "Can I replace an etcd member that lost its data?"
             ),
@@ -249,6 +255,18 @@ impl Shipped {
             in_suite: true,
             ..self
         }
+    }
+
+    const fn or(self, stand_in: &'static str) -> Self {
+        Self {
+            stand_in: Some(stand_in),
+            ..self
+        }
+    }
+
+    /// The scenario that the suite runs instead, if this one does not fit a cluster.
+    pub fn stand_in(&self) -> Option<&'static Self> {
+        Self::all().find(|it| Some(it.name) == self.stand_in)
     }
 
     /// All scenarios.

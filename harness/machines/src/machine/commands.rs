@@ -94,7 +94,8 @@ fn no(action: &str, alternative: &str) -> Problem {
 }
 
 fn no_power() -> Problem {
-    let alternative = "add commands to these machines in the cluster file, such as `power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }`";
+    let alternative = "add commands to these machines in the cluster file, such as `power: { off: virsh destroy m1, on: virsh start m1, state: virsh domstate m1 }`. \
+        Or cut them off with `partition`, as the scenario `cut-off-each-master` does";
     Problem::new(
         "without `power`, Quorate cannot switch a machine off and on",
         alternative,

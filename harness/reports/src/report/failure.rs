@@ -68,14 +68,17 @@ impl Failure {
             Some(Cause::Steps(steps)) => (Some(steps), None),
             None => (None, None),
         };
-        let mut diagnosis = match summary.verdict {
-            Verdict::Failed => diagnose(
-                &history_before_revert(events, at),
-                Some(&format!("{expected}\n{instead}")),
-                at,
-            ),
-            _ => Diagnosis::default(),
+        let mut diagnosis = if summary.verdict == Verdict::Failed || instead.starts_with(UNHEALTHY)
+        {
+            let symptom = format!("{expected}\n{instead}");
+            diagnose(&history_before_revert(events, at), Some(&symptom), at)
+        } else {
+            Diagnosis::default()
         };
+        // In a new cluster, pods that are still starting look like findings. Those have no remedy.
+        if summary.verdict == Verdict::Broken {
+            diagnosis.findings.retain(|it| it.change.is_some());
+        }
         let is_named = |crashed: &Crashed<'_>| {
             let subject = format!("{} on {}", crashed.crash.name, crashed.crash.machine);
             diagnosis
@@ -198,12 +201,14 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
         add(expected, slice::from_ref(&failure.expected));
         add(instead, slice::from_ref(&failure.instead));
         add("after", failure.after.as_slice());
-        if summary.verdict == Verdict::Failed {
+        if summary.verdict == Verdict::Failed || failure.diagnosis.has_remedy() {
             for (label, text) in failure.diagnosis.lines() {
                 add(label, &[text]);
             }
-        } else if let Some(crash) = failure.diagnosis.findings.first() {
-            add("crashing", slice::from_ref(&crash.because));
+        } else {
+            let crash = failure.diagnosis.findings.first();
+            add("crashing", crash.map(|it| it.because.clone()).as_slice());
+            add("also seen", &failure.diagnosis.also_seen);
         }
         // Beside a remedy, these would only be its consequences.
         if !failure.diagnosis.has_remedy() {
@@ -241,13 +246,12 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
         Verdict::Passed | Verdict::Failed => add("clients", &clients::felt(summary)),
         _ => {}
     }
+    let mut clients = BTreeSet::new();
+    let outages = summary.long_outages.iter();
+    let longest = outages.filter(|it| clients.insert(&it.of));
     add(
         "waited",
-        summary
-            .api_outages
-            .first()
-            .map(ToString::to_string)
-            .as_slice(),
+        &Vec::from_iter(longest.take(MOST_FINDINGS).map(ToString::to_string)),
     );
     for comparison in &summary.comparisons {
         add("baseline", &regression::verdict(comparison));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use quorate_diagnosis::{ApiOutage, Diagnosis, Finding, Stop};
+use quorate_diagnosis::{Diagnosis, Finding, LongOutage, Stop};
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use quorate_model::history::StepClock;
@@ -41,9 +41,9 @@ pub struct Summary {
     /// The causes of what its faults have cost, whatever the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub weaknesses: Vec<Finding>,
-    /// Where the time of long outages of the API went.
+    /// Where the time of long outages went, the longest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub api_outages: Vec<ApiOutage>,
+    pub long_outages: Vec<LongOutage>,
     /// The provider of the machines.
     pub provider: Option<Provider>,
     /// The software that the cluster was made of.

@@ -164,7 +164,7 @@ fn long_outages_are_split_into_the_waits_that_were_observed() {
         let summary = Summary::of(&super::testing::recorded(name));
         text.extend(
             summary
-                .api_outages
+                .long_outages
                 .iter()
                 .map(|it| format!("{name}: {it}\n")),
         );

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result};
-use quorate_model::event::{Crash, EventKind, Phase, Verdict};
+use quorate_model::event::{Crash, EventKind, Phase, UNHEALTHY, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, State};
 use tokio::time::{Instant, timeout_at};
@@ -43,7 +43,7 @@ pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
             Some(format!("cannot look for crashes on {name}: {error}"))
         });
     let state = async {
-        if !matches!(ended, Err(Failure::Broken(_))) {
+        if !matches!(ended, Err(Failure::Broken(reason)) if !reason.contains(UNHEALTHY)) {
             Box::pin(snapshot::record(testbed, deadline)).await;
         }
     };

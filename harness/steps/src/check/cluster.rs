@@ -27,6 +27,8 @@ use super::{api, kubelet};
 use crate::constructors;
 
 const WORDS: &str = "the cluster working";
+/// A report of a kubelet that is dated this many seconds after a fault was certainly sent after it.
+const LATE_REPORT: f64 = 20.0;
 /// How many applications a message names.
 const MOST_APPLICATIONS: usize = 3;
 
@@ -150,12 +152,17 @@ fn survivors<'a>(topology: &'a Topology, history: &History) -> Vec<&'a Machine> 
     topology.nodes().filter(|it| !has_fault(it)).collect()
 }
 
-/// Whether a node is off, or cannot reach the rest of the cluster at all.
+/// Whether a node is off, or cannot reach the rest of the cluster at all. A partition does not cover a
+/// balancer outside the cluster, so a kubelet may go on reporting through that.
 fn is_lost(node: &Machine, topology: &Topology, history: &History) -> bool {
     let rest = survivors(topology, history)
         .into_iter()
         .chain(topology.of_role(Role::Balancer));
-    history.lost(node.name.as_str()).is_ongoing() || history.is_separated(node, rest, history.now)
+    let name = node.name.as_str();
+    let settled = history.last_change() + LATE_REPORT;
+    let still_reports = kubelet::has_reported_since(name, settled, topology, history).is_ok();
+    history.lost(name).is_ongoing()
+        || history.is_separated(node, rest, history.now) && !still_reports
 }
 
 fn machines_work(topology: &Topology, history: &History) -> Judgement {
@@ -554,6 +561,21 @@ mod tests {
                 is_lost(&topology.machines[&name("master1")], &topology, &history),
                 is_gone
             );
+        }
+    }
+
+    #[test]
+    fn a_node_that_reports_from_behind_a_partition_is_not_lost() {
+        let topology = topology();
+        for (reported, is_gone) in [(22.0, true), (60.0, false)] {
+            let partition = FaultAction::Partition {
+                from: Peers::Machines(["balancer", "master2", "master3"].map(name).into()),
+                direction: Direction::Both,
+            };
+            let story = Story::healthy().fault(20.0, 21.0, partition, "master1");
+            let history = story.lease(reported, "master1", reported).0;
+            let node = &topology.machines[&name("master1")];
+            assert_eq!(is_lost(node, &topology, &history), is_gone);
         }
     }
 

@@ -119,19 +119,19 @@ pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>
     rows
 }
 
-/// Rows that show what the API and the applications that stopped have waited for.
+/// Rows that show what clients, and the nodes and applications that stopped, have waited for.
 fn waits(summary: &Summary) -> Vec<Row> {
-    let api = summary
-        .api_outages
+    let clients = summary
+        .long_outages
         .iter()
-        .map(|it| ("the API", it.start, &it.waits));
+        .map(|it| (it.of.as_str(), it.start, &it.waits));
     let stops = summary
         .stops
         .iter()
         .take(MAX_STOPS)
         .map(|it| (it.name.as_str(), it.start, &it.waits));
     let mut bars: BTreeMap<&str, Vec<Bar>> = BTreeMap::new();
-    for (name, mut from, waits) in api.chain(stops) {
+    for (name, mut from, waits) in clients.chain(stops) {
         for Wait { seconds, reason } in waits {
             let title = format!("{name}: {} {reason}", time(*seconds));
             let to = from + *seconds;

@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use futures::future::join3;
 use jiff::Timestamp;
 use quorate_diagnosis::logs::new_errors;
-use quorate_model::snapshot::{Call, LoggedError, MachineSnapshot, UnitSnapshot};
+use quorate_model::snapshot::{Call, LoggedError, MachineSnapshot, ProgramFile, UnitSnapshot};
 use quorate_model::{MachineName, Moment};
 use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
@@ -17,7 +17,7 @@ use crate::run::testbed::Testbed;
 
 /// An error that was logged this many seconds before the fault is not new.
 const BEFORE_FAULT: f64 = 20.0;
-/// For how many seconds to look for connections to a machine that does not answer.
+/// For how many seconds to look for connections that get no answer, and for dropped packets.
 const WATCH_CALLS: &str = "6";
 
 /// Its settings, units and routes. The flags are separate, because their values must not be stored.
@@ -35,6 +35,10 @@ pub(super) async fn settings(
     }
     let mut machine = MachineSnapshot::default();
     let mut flags = Flags::new();
+    let file = |program: &str, path: &str| ProgramFile {
+        program: program.to_owned(),
+        path: path.to_owned(),
+    };
     for fields in printed.records() {
         match fields[..] {
             ["file", path, line] => machine
@@ -47,6 +51,8 @@ pub(super) async fn settings(
                 let of_program = flags.entry(program.to_owned()).or_default();
                 of_program.insert(flag.to_owned(), value.to_owned());
             }
+            ["edited", program, path] => machine.edited.push(file(program, path)),
+            ["expired", program, path] => machine.expired.push(file(program, path)),
             ["route", route] => machine.routes.push(route.to_owned()),
             ["etcd-in-memory", folder] => machine.etcd_in_memory = Some(folder.to_owned()),
             ["unit", name, state, at_boot] => {
@@ -70,24 +76,16 @@ pub(super) async fn all(
     name: &MachineName,
     deadline: Instant,
 ) -> Option<(MachineSnapshot, Flags)> {
-    let (fault, is_any_lost) = {
+    let fault = {
         let history = testbed.monitor.history();
-        let fault = history
-            .injected()
-            .find(|it| it.over.is_none())
-            .or(history.injected().last());
-        (
-            fault.map_or(Moment::START, |it| it.begun),
-            history
-                .injected()
-                .any(|it| history.lost(&it.machine).is_ongoing()),
-        )
+        let active = history.injected().find(|it| it.over.is_none());
+        let fault = active.or(history.injected().last());
+        fault.map_or(Moment::START, |it| it.begun)
     };
     let age_of_fault = testbed.recorder.now() - fault;
     let seconds = (age_of_fault + BEFORE_FAULT).ceil().to_string();
     let mut log_args = vec![seconds.as_str()];
     log_args.extend(visible_namespaces(testbed));
-    let call_args = [if is_any_lost { WATCH_CALLS } else { "0" }];
     // First, because they say the most and cost the least.
     let (mut machine, flags) = settings(testbed, name, deadline).await?;
     let (targets, calls, logs) = join3(
@@ -96,7 +94,7 @@ pub(super) async fn all(
             testbed,
             name,
             include_str!("calls.sh"),
-            &call_args,
+            &[WATCH_CALLS],
             deadline,
         ),
         run(testbed, name, include_str!("logs.sh"), &log_args, deadline),
@@ -123,6 +121,7 @@ fn add_calls(machine: &mut MachineSnapshot, printed: &Printed) {
                     .backends
                     .insert(address.to_owned(), status.to_owned());
             }
+            ["drop", rule] => machine.drops.push(rule.to_owned()),
             ["call", program, pod, to] => machine.calls.push(Call {
                 program: program.to_owned(),
                 pod: pod.to_owned(),
