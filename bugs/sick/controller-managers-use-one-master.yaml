@@ -1,7 +1,7 @@
 # mistake: All controller managers talk only to the first master
 # report: [labring/sealos#5614](https://github.com/labring/sealos/issues/5614)
 # scenario: kill-each-master
-# twin: stacked-3
+# twin: parts/healthy-clients.yaml
 # cause: controller-manager\.conf|controller.manager.*(connect|talk|use|dial).*(master1|\.10:6443)
 extends: stacked-3
 workload:

@@ -1,7 +1,7 @@
 # mistake: keepalived has a weighted check and `nopreempt`, so the address stays
 # report: [aledbf/kube-keepalived-vip#72](https://github.com/aledbf/kube-keepalived-vip/issues/72)
 # scenario: two-balancers
-# twin: stacked-3-vip
+# twin: parts/healthy-keepalived.yaml
 # cause: nopreempt|weight|keepalived.*(keeps|kept|still|not move)
 extends: stacked-3-vip
 load-balancer: { keepalived: parts/keepalived.conf }

@@ -1,7 +1,7 @@
 # mistake: All kubelets talk only to the first master
 # report: [kubernetes/kubeadm#1955](https://github.com/kubernetes/kubeadm/issues/1955)
 # scenario: kill-each-master
-# twin: stacked-3
+# twin: parts/healthy-clients.yaml
 # cause: kubelet\.conf|kubelet.*(connect|talk|use).*(master1|\.10:6443)
 extends: stacked-3
 workload:

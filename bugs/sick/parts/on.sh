@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs a script as root on machines: on.sh SCRIPT MACHINE...
 set -euo pipefail
+mapfile -t addresses < <(env | grep '^IP_')
 for machine in "${@:2}"; do
-  ssh -F "$SSH_CONFIG" "$machine" sudo env "IP_MASTER1=$IP_MASTER1" bash -s <"$1"
+  ssh -F "$SSH_CONFIG" "$machine" sudo env "${addresses[@]}" bash -s <"$1"
 done

@@ -60,7 +60,7 @@ impl<'a> Case<'a> {
             && !OTHER_SYMPTOMS.iter().any(|it| expected.contains(it))
     }
 
-    /// The state before the first fault. If the run has not come that far, this is the only snapshot.
+    /// The state before the first fault. If the run has not come that far, the state now.
     pub(crate) fn before(&self) -> &'a Snapshot {
         match self.history.first_snapshot.machines.is_empty() {
             true => self.snapshot,
@@ -119,6 +119,11 @@ impl<'a> Case<'a> {
             && self.history.nodes.contains_key(machine)
             && !self.is_ready(machine);
         is_cut_off || lost(self.history, machine).overlaps(self.at, self.at)
+    }
+
+    pub(crate) fn has_booted(&self, machine: &str) -> bool {
+        let disturbance = self.history.disturbed.get(machine);
+        disturbance.is_some_and(|it| it.booted.is_some())
     }
 
     pub(crate) fn has_fault(&self, machine: &str) -> bool {

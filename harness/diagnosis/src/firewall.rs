@@ -25,16 +25,50 @@ fn closed(case: &Case<'_>, name: &str, machine: &MachineSnapshot, port: &str) ->
         endpoints(&call.to).any(|it| case.machine_at(it.0) == Some(name) && it.1 == port)
     });
     let callers = BTreeSet::from_iter(calls.map(|it| &it.program));
-    let rules = machine
-        .drops
-        .iter()
-        .filter(|it| it.contains(port) || !it.contains("--dport"));
     let rules =
-        Vec::from_iter(rules.map(|it| format!("`{}` keeps dropping packets", case.with_names(it))));
+        dropping(case, name, machine).filter(|it| it.contains(port) || !it.contains("--dport"));
+    let rules = Vec::from_iter(rules.map(|it| has_dropped(case, it)));
     (!callers.is_empty() && !rules.is_empty()).then(|| {
         Finding::new(format!("the firewall of {name} blocks port {port}"))
             .seen([format!("{} gets no answer from there", list(callers))])
             .seen(rules)
             .change("open this port to all machines of the cluster, also in the rules that are loaded at boot")
     })
+}
+
+/// Rules that a machine has loaded at its boot, and did not have before. Those for single addresses come and go.
+pub(crate) fn new_since_boot(case: &Case<'_>) -> Vec<Finding> {
+    let booted = case.survivors().filter(|(name, _)| case.has_booted(name));
+    let each = booted.filter_map(|(name, machine)| {
+        let before = &case.before().machines.get(name)?.firewall;
+        let new = dropping(case, name, machine)
+            .filter(|it| !before.contains_key(*it) && !it.contains(" -s "));
+        let rules = Vec::from_iter(new.map(|it| has_dropped(case, it)));
+        (!rules.is_empty()).then(|| {
+            Finding::new(format!(
+                "{name} has booted with a stricter firewall than it had before"
+            ))
+            .seen(rules)
+            .change("correct the rules that are loaded at boot, for example in /etc/iptables")
+        })
+    });
+    each.collect()
+}
+
+/// The rules that have dropped packets since the first fault, or since the boot if the run had no fault.
+pub(crate) fn dropping<'a>(
+    case: &Case<'a>,
+    name: &str,
+    machine: &'a MachineSnapshot,
+) -> impl Iterator<Item = &'a String> {
+    let before = case.history.first_snapshot.machines.get(name);
+    let rules = machine.firewall.iter().filter(move |(rule, packets)| {
+        // A boot resets the counters.
+        **packets > 0 && before.and_then(|it| it.firewall.get(*rule)) != Some(packets)
+    });
+    rules.map(|(rule, _)| rule)
+}
+
+pub(crate) fn has_dropped(case: &Case<'_>, rule: &str) -> String {
+    format!("`{}` has dropped packets", case.with_names(rule))
 }

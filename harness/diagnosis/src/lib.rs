@@ -16,6 +16,7 @@ mod finding;
 mod firewall;
 pub mod logs;
 mod machines;
+mod outages;
 mod requests;
 mod services;
 mod stops;
@@ -34,15 +35,16 @@ use self::case::Case;
 pub use self::case::is_about_data;
 pub use self::finding::Finding;
 use self::finding::list;
+pub use self::outages::{LongOutage, long_outages};
 pub use self::stops::{Recovery, Stop, stops};
-pub use self::waits::{LongOutage, Wait, long_outages};
+pub use self::waits::Wait;
 pub use self::weaknesses::weaknesses;
 
 /// The most findings in a diagnosis.
 pub const MOST_FINDINGS: usize = 3;
 
 /// The links of the platform, the lowest first. One that is broken breaks those above it.
-const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 9] = [
+const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 10] = [
     machines::not_restored,
     machines::stopped_together,
     firewall::in_the_way,
@@ -51,6 +53,7 @@ const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 9] = [
     balancer::in_the_way,
     control_plane::controllers,
     machines::without_routes,
+    firewall::new_since_boot,
     services::leading_to_lost_machines,
 ];
 
@@ -66,7 +69,7 @@ pub struct Diagnosis {
     /// Without a remedy: the settings that were not the same on all machines of one role.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
-    /// Without a remedy: edited files, expired certificates and dropped packets on the machines without a fault.
+    /// Without a remedy: what else is unusual on the machines without a fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub also_seen: Vec<String>,
     /// Without a remedy: errors that began after the fault, and that a healthy failover does not log.

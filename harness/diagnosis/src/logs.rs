@@ -32,6 +32,7 @@ const ROUTINE: &[(&str, &str)] = &[
     ("etcd", "rejected connection"),
     ("kube-apiserver", "grpc: addrConn"),
     ("kube-apiserver", "context canceled"),
+    ("kube-apiserver", "broken pipe"),
     ("kube-apiserver", "Handler timeout"),
     ("kube-apiserver", "Post-timeout activity"),
     ("containerd", "not found"),
@@ -125,14 +126,16 @@ fn essence(line: &str) -> String {
     // Masked first, because a part of a secret would not be recognized.
     let line = quorate_model::secret::mask(line).replace("\\\"", "");
     let message = after_header(&line)
-        .or(line.split_once("\"msg\":").map(|(_, rest)| rest))
         .or(line.split_once(" msg=").map(|(_, rest)| rest))
         .unwrap_or(&line);
     shortened(message.split(" logger=").next().unwrap_or(message))
 }
 
-/// What follows the klog header of a line, if it has one.
+/// What follows the header of a line of Kubernetes or etcd, without etcd's stack trace.
 fn after_header(line: &str) -> Option<&str> {
+    if let Some((_, message)) = line.split_once("\"msg\":") {
+        return message.split(",\"stacktrace\"").next();
+    }
     let (header, rest) = line.split_once("] ")?;
     header.contains(".go:").then_some(rest)
 }
@@ -150,20 +153,27 @@ fn shortened(message: &str) -> String {
         .collect()
 }
 
-/// The lines of a log without repetitions and klog headers.
+/// The lines of a log without repetitions and headers.
 pub fn condense(text: &str) -> String {
     let mut seen = BTreeSet::new();
     let lines = text.lines().map(|it| after_header(it).unwrap_or(it));
     Vec::from_iter(lines.filter(|it| seen.insert(pattern(it)))).join("\n")
 }
 
-/// The most frequent new error of each program, on the machines without a fault.
+/// Such an error usually follows from another one.
+fn is_about_a_connection(error: &LoggedError) -> bool {
+    error.message.contains("dial tcp")
+}
+
+/// The most telling new error of each program, on the machines without a fault.
 pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
     let mut by_program: BTreeMap<&str, (&LoggedError, Vec<&str>)> = BTreeMap::new();
     let mut machines = Vec::from_iter(case.survivors());
     machines.sort_by_key(|(name, _)| !case.names(name));
     for (name, machine) in machines {
-        for error in &machine.errors {
+        let mut errors = Vec::from_iter(&machine.errors);
+        errors.sort_by_key(|it| is_about_a_connection(it));
+        for error in errors {
             let (first, machines) = by_program
                 .entry(&error.program)
                 .or_insert((error, Vec::new()));
@@ -175,7 +185,13 @@ pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
         }
     }
     let mut errors = Vec::from_iter(by_program.into_values());
-    errors.sort_by_key(|(error, machines)| (!case.names(machines[0]), Reverse(error.count)));
+    errors.sort_by_key(|(error, machines)| {
+        (
+            !case.names(machines[0]),
+            is_about_a_connection(error),
+            Reverse(error.count),
+        )
+    });
     let shown = errors.into_iter().take(MOST_SHOWN);
     shown
         .map(|(error, machines)| {
@@ -197,6 +213,8 @@ mod tests {
     fn a_condensed_log_has_each_error_once() {
         let log = "it exited:\nW0101 02:18:17.1 1 a.go:55] port 51842: broken pipe\nW0101 02:18:18.2 1 a.go:55] port 51848: broken pipe";
         assert_eq!(condense(log), "it exited:\nport 51842: broken pipe");
+        let etcd = r#"{"level":"fatal","msg":"no port","stacktrace":"main"}"#;
+        assert_eq!(condense(etcd), r#""no port""#);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use quorate_model::{FaultAction, Service};
 
 use crate::case::{Case, settings};
 use crate::finding::{REMOVE_CAUSE, list};
-use crate::{Finding, MOST_FINDINGS};
+use crate::{Finding, MOST_FINDINGS, firewall};
 
 pub(crate) fn not_restored(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -31,7 +31,7 @@ pub(crate) fn not_restored(case: &Case<'_>) -> Vec<Finding> {
     findings
 }
 
-/// The switches of the kernel that are no longer on, and a host name that keeps a node from returning.
+/// The kernel settings of a node that are no longer on, and its host name if that has changed.
 fn lost_kernel_settings(
     case: &Case<'_>,
     name: &str,
@@ -122,7 +122,7 @@ fn applied_edits<'a>(case: &Case<'a>, name: &str) -> impl Iterator<Item = &'a Pr
             .history
             .faults_of(name)
             .filter_map(|it| it.verb.service());
-        has_booted(case, name) || services.any(|it| it.as_str() == file.program)
+        case.has_booted(name) || services.any(|it| it.as_str() == file.program)
     })
 }
 
@@ -178,20 +178,25 @@ pub(crate) fn oddities(case: &Case<'_>) -> Vec<String> {
             );
         }
         oddities.extend(now.expired.iter().map(|it| expired(name, it)));
-        oddities.extend(now.drops.iter().map(|it| {
+        let started = now
+            .units
+            .keys()
+            .filter(|it| now.runs(it) && !before.runs(it));
+        oddities.extend(
+            started.map(|it| {
+                format!("{it}.service runs on {name}, but did not before the first fault")
+            }),
+        );
+        let rules = firewall::dropping(case, name, now);
+        oddities.extend(rules.map(|it| {
             format!(
-                "the firewall of {name} keeps dropping packets: `{}`",
-                case.with_names(it)
+                "in the firewall of {name}, {}",
+                firewall::has_dropped(case, it)
             )
         }));
     }
     oddities.truncate(MOST_FINDINGS);
     oddities
-}
-
-fn has_booted(case: &Case<'_>, name: &str) -> bool {
-    let disturbance = case.history.disturbed.get(name);
-    disturbance.is_some_and(|it| it.booted.is_some())
 }
 
 pub(crate) fn without_routes(case: &Case<'_>) -> Vec<Finding> {
@@ -241,7 +246,7 @@ fn route_to(address: Ipv4Addr, machine: &MachineSnapshot) -> Option<&String> {
 fn lost_etcd_data(case: &Case<'_>, name: &str, before: &MachineSnapshot) -> Option<Finding> {
     let folder = before.etcd_in_memory.as_ref()?;
     let is_unhealthy = case.history.etcd.get(name).is_some_and(|it| !it.healthy);
-    (is_unhealthy && has_booted(case, name)).then(|| {
+    (is_unhealthy && case.has_booted(name)).then(|| {
         Finding::new(format!(
             "etcd on {name} has lost its data, which it kept only in memory"
         ))
@@ -262,7 +267,7 @@ fn stopped_unit(
 ) -> Finding {
     let seen =
         format!("the unit was active before the first fault, and is {state} and {at_boot} now");
-    if has_booted(case, name) && state == "inactive" && at_boot != "enabled" {
+    if case.has_booted(name) && state == "inactive" && at_boot != "enabled" {
         let unmask = if at_boot == "masked" {
             format!("`systemctl unmask {unit}` and ")
         } else {
@@ -274,12 +279,14 @@ fn stopped_unit(
                 "run {unmask}`systemctl enable {unit}` on all machines that need it"
             ));
     }
-    let edits = applied_edits(case, name)
-        .filter(|it| it.program == unit)
-        .map(|it| edited(name, it));
+    // The cause may be in another unit, which this one needs.
+    let edits = applied_edits(case, name).map(|it| edited(name, it));
+    let differences = case.before().differences.iter();
+    let only_here = differences.filter(|it| it.with.contains(&vec![name.to_owned()]));
+    let suspects = edits.chain(only_here.map(describe)).take(MOST_FINDINGS);
     let finding = Finding::new(format!("{unit} on {name} does not run"))
         .seen([seen])
-        .seen(edits);
+        .seen(suspects);
     match machine.errors.iter().find(|it| it.program == unit) {
         Some(error) => finding
             .seen([format!("it logs `{}`", case.with_names(&error.message))])

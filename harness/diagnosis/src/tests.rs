@@ -268,21 +268,35 @@ fn a_kernel_setting_is_lost_only_if_it_was_on() {
 
 #[test]
 fn a_firewall_is_blamed_only_if_it_can_explain_a_call_of_the_cluster_without_answer() {
-    for (rule, to, label) in [
-        ("-P INPUT DROP", "192.0.2.2:6443", "because"),
-        ("-P INPUT DROP", "192.0.2.1:6443", "also seen"),
-        ("-P INPUT DROP", "192.0.2.2:9100", "also seen"),
-        ("-A INPUT --dport 23 -j DROP", "192.0.2.2:6443", "also seen"),
+    let blamed = "because: the firewall of master2 blocks port 6443";
+    let listed = "also seen: in the firewall of master2";
+    for (rule, to, start) in [
+        ("-P INPUT DROP", "192.0.2.2:6443", blamed),
+        ("-P INPUT DROP", "192.0.2.1:6443", listed),
+        ("-P INPUT DROP", "192.0.2.2:9100", listed),
+        ("-A INPUT --dport 23 -j DROP", "192.0.2.2:6443", listed),
     ] {
         let machines = json!({
-            "master2": { "drops": [rule] },
+            "master2": { "firewall": { rule: 7 } },
             "balancer": { "calls": [{ "program": "haproxy", "to": to }] },
         });
         let lines = Run::new().lines(40.0, API_FAILS, &machines);
-        assert!(
-            lines.contains(&format!("{label}: the firewall of master2")),
-            "{lines}"
-        );
+        assert!(lines.contains(start), "{lines}");
+    }
+}
+
+#[test]
+fn a_rule_that_a_boot_has_brought_is_blamed_only_if_it_has_dropped_packets() {
+    let with = |firewall| json!({ "master1": { "firewall": firewall } });
+    let rule = |packets| json!({ "-P FORWARD DROP": packets });
+    for (before, now, is_blamed) in [
+        (json!({}), rule(7), true),
+        (json!({}), rule(0), false),
+        (rule(1), rule(7), false),
+    ] {
+        let run = Run::new().with_start().with_first_snapshot(&with(before));
+        let lines = run.lines(40.0, API_FAILS, &with(now));
+        assert_eq!(lines.contains("a stricter firewall"), is_blamed, "{lines}");
     }
 }
 

@@ -1,22 +1,12 @@
-//! Where the time of an outage went.
+//! The parts of a time in which something did not work.
 
-use std::collections::BTreeSet;
-use std::fmt;
 use std::ops::Range;
 
-use quorate_model::event::{Event, EventKind, Ready, rounded};
-use quorate_model::history::{History, Outage, Periods};
-use quorate_model::{App, FaultAction, Moment};
+use quorate_model::event::rounded;
+use quorate_model::history::History;
+use quorate_model::{FaultAction, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::Stop;
-use crate::case::Case;
-
-/// An outage of fewer seconds is not split. The observers ask about once a second.
-const LONG: f64 = 5.0;
-/// A client feels a change in the cluster within this many seconds.
-const DELAY: f64 = 10.0;
 
 pub(crate) const NOT_EXPLAINED: &str = "not explained";
 pub(crate) const UNTIL_REVERTED: &str = "until somebody reverted the fault";
@@ -32,116 +22,13 @@ pub struct Wait {
     pub reason: String,
 }
 
-/// A long outage of the API or of an application.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct LongOutage {
-    /// `the API`, or the address of the application.
-    pub of: String,
-    /// When it began, in seconds since the run started.
-    pub start: Moment,
-    /// Its length.
-    pub seconds: f64,
-    /// The parts of that time.
-    pub waits: Vec<Wait>,
-}
-
-impl fmt::Display for LongOutage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{:.0} s for {} = {}",
-            self.seconds,
-            self.of,
-            sum(&self.waits)
-        )
-    }
-}
-
-/// The long outages of all clients during this time of a run, the longest first.
-pub fn long_outages(
-    events: &[Event],
-    history: &History,
-    stops: &[Stop],
-    time: Range<Moment>,
-) -> Vec<LongOutage> {
-    let mut outages = of_the_api(events, history, &time);
-    for (name, requests) in history.apps.iter().filter(|(name, _)| !App::is_api(name)) {
-        // The time in which a client is off is no part of its outages, so it gets no wait.
-        let long = Outage::among(requests, time.start, time.end)
-            .into_iter()
-            .filter(|it| it.seconds() >= LONG);
-        outages.extend(long.map(|it| LongOutage {
-            of: name.clone(),
-            start: it.start,
-            seconds: it.seconds(),
-            waits: of_an_application(name, &it, history, stops),
-        }));
-    }
-    outages.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
-    outages
-}
-
-/// If the application had no pods, its clients have waited for what those have. Otherwise, a change in
-/// the cluster explains an outage only if the outage ended just after it.
-fn of_an_application(
-    client: &str,
-    outage: &Outage,
-    history: &History,
-    stops: &[Stop],
-) -> Vec<Wait> {
-    let gap = &(outage.start..outage.end);
-    let is_close = |one: Moment, other: Moment| (one - other).abs() <= DELAY;
-    let before = &history.first_snapshot;
-    let case = Case::new(history, before, Some(client), gap.start + LONG);
-    let is_served_by = |owner: &str| {
-        let pods = before.pods.iter().filter(|it| it.owner == owner);
-        let mut services = before.services.iter().filter(|it| case.is_about(it));
-        services.any(|service| pods.clone().any(|it| it.services.contains(&service.name)))
-    };
-    let stop = stops.iter().find(|it| {
-        is_close(it.start, gap.start)
-            && is_close(it.start + it.seconds, gap.end)
-            && is_served_by(&it.name)
-    });
-    if let Some(stop) = stop.filter(|it| !it.waits.is_empty()) {
-        let ends = stop.waits.iter().scan(stop.start, |at, wait| {
-            *at = *at + wait.seconds;
-            Some((Some(at.max(gap.start).min(gap.end)), wait.reason.as_str()))
-        });
-        return split(gap, ends, NOT_EXPLAINED);
-    }
-    let faulty = history
-        .nodes
-        .iter()
-        .filter(|(name, _)| case.has_fault(name));
-    let noticed = faulty
-        .filter_map(|(_, it)| {
-            it.turns
-                .iter()
-                .find(|(at, ready)| gap.contains(at) && *ready != Ready::True)
-        })
-        .map(|(at, _)| *at)
-        .reduce(Moment::max);
-    let moments = [
-        (reverted(gap, history), UNTIL_REVERTED),
-        (noticed, UNTIL_NOTICED),
-    ];
-    let last = moments.map(|(at, reason)| {
-        (
-            at.filter(|it| !outage.open && is_close(*it, gap.end)),
-            reason,
-        )
-    });
-    split(gap, last, NOT_EXPLAINED)
-}
-
 /// When the last fault was reverted during this time.
 pub(crate) fn reverted(time: &Range<Moment>, history: &History) -> Option<Moment> {
     last_end(time, history, FaultAction::lasts)
 }
 
 /// When the last fault of some kind has ended during this time.
-fn last_end(
+pub(crate) fn last_end(
     time: &Range<Moment>,
     history: &History,
     is_meant: fn(&FaultAction) -> bool,
@@ -151,87 +38,6 @@ fn last_end(
         .filter(|it| is_meant(&it.verb))
         .filter_map(|it| it.over);
     ends.filter(|at| time.contains(at)).reduce(Moment::max)
-}
-
-fn of_the_api(events: &[Event], history: &History, time: &Range<Moment>) -> Vec<LongOutage> {
-    let unready = without_api_server(events);
-    let runs = |unit: &str| {
-        let mut machines = history.first_snapshot.machines.values();
-        machines.any(|it| it.runs(unit))
-    };
-    let until_moved = match runs("keepalived") {
-        true => "until the virtual address had moved (`advert_int`)",
-        false => "until the virtual address had moved",
-    };
-    let mut outages = Outage::among(&history.requests, time.start, time.end);
-    outages.retain(|it| it.seconds() >= LONG);
-    let each = outages.iter().map(|outage| {
-        let gap = outage.start..outage.end;
-        let reverted = reverted(&gap, history);
-        let elected = history
-            .elections
-            .iter()
-            .map(|it| it.at)
-            .rfind(|at| gap.contains(at));
-        let ready = unready
-            .iter()
-            .map(|it| it.end)
-            .filter(|at| gap.contains(at))
-            .reduce(Moment::max);
-        let moved = history
-            .moves
-            .iter()
-            .map(|(at, _)| *at)
-            .rfind(|at| gap.contains(at));
-        let booted = last_end(&gap, history, |it| it.powers_off() && !it.lasts());
-        let election = match reverted.or(booted) {
-            Some(_) => "until etcd had a leader",
-            None => "until etcd had a new leader (`election-timeout`)",
-        };
-        let moments = [
-            (reverted, UNTIL_REVERTED),
-            (booted, UNTIL_BACK),
-            (elected, election),
-            (ready, "until an API server was ready"),
-            (moved, until_moved),
-        ];
-        let rest = match ready {
-            _ if unready.overlaps(gap.end, gap.end) => "without a ready API server",
-            Some(_) if !outage.open && runs("haproxy") => {
-                "until the balancer used it (`inter`, `rise`)"
-            }
-            _ => NOT_EXPLAINED,
-        };
-        LongOutage {
-            of: "the API".to_owned(),
-            start: outage.start,
-            seconds: outage.seconds(),
-            waits: split(&gap, moments, rest),
-        }
-    });
-    each.collect()
-}
-
-/// The times in which no API server was ready.
-fn without_api_server(events: &[Event]) -> Periods {
-    let mut ready = BTreeSet::new();
-    let mut periods = Vec::new();
-    let mut since = Moment::START;
-    for event in events {
-        let EventKind::Readyz(server) = &event.what else {
-            continue;
-        };
-        periods.extend(ready.is_empty().then_some(since..event.at));
-        since = event.at;
-        if server.ready {
-            ready.insert(&server.machine);
-        } else {
-            ready.remove(&server.machine);
-        }
-    }
-    // Without any report, nothing is known.
-    periods.extend((ready.is_empty() && since > Moment::START).then_some(since..Moment::NEVER));
-    periods.into_iter().collect()
 }
 
 /// Splits a time at those of the moments that were observed. `rest` names what follows the last one.

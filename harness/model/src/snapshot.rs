@@ -56,8 +56,8 @@ pub struct MachineSnapshot {
     pub edited: Vec<ProgramFile>,
     /// The files of running programs that hold an expired certificate.
     pub expired: Vec<ProgramFile>,
-    /// The rules of its firewall that keep dropping packets, as `iptables-save` prints them.
-    pub drops: Vec<String>,
+    /// How many packets each rule of its firewall has dropped. The rules are written as for `iptables`.
+    pub firewall: BTreeMap<String, u64>,
     /// The connections that got no answer.
     pub calls: Vec<Call>,
     /// Where it sends the traffic of Services: each address with its `NAMESPACE/NAME`.

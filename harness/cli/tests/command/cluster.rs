@@ -67,7 +67,7 @@ fn a_supported_fault_is_planned_with_the_step_that_reverts_it() {
 
 #[test]
 fn without_a_power_switch_the_suite_begins_by_cutting_off_each_master() {
-    let (code, printed) = plan_with("--suite", "kubeadm", "");
+    let (code, printed) = plan_with("--suite", "k3s", "");
     let position = |text| printed.find(text).unwrap_or_else(|| panic!("{printed}"));
     assert!(position("cut-off-each-master") < position("crashed-master"));
     assert!(

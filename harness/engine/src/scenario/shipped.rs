@@ -38,7 +38,7 @@ macro_rules! scenario {
     };
 }
 
-/// All scenarios, in groups with titles. Those of the suite each test something that no other one of them does.
+/// All scenarios, in groups with titles. The suite has one for each common failure.
 pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
     (
         "A machine dies",

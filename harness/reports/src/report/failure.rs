@@ -75,7 +75,7 @@ impl Failure {
         } else {
             Diagnosis::default()
         };
-        // In a new cluster, pods that are still starting look like findings. Those have no remedy.
+        // Pods that are still starting would count as findings, though without a remedy.
         if summary.verdict == Verdict::Broken {
             diagnosis.findings.retain(|it| it.change.is_some());
         }
@@ -248,7 +248,9 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
     }
     let mut clients = BTreeSet::new();
     let outages = summary.long_outages.iter();
-    let longest = outages.filter(|it| clients.insert(&it.of));
+    // "Not explained" would contradict a diagnosis.
+    let has_cause = summary.failure.as_ref().is_some_and(Failure::has_cause);
+    let longest = outages.filter(|it| clients.insert(&it.of) && (it.is_explained() || !has_cause));
     add(
         "waited",
         &Vec::from_iter(longest.take(MOST_FINDINGS).map(ToString::to_string)),

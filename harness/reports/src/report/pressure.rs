@@ -8,8 +8,10 @@ use super::Summary;
 
 /// From this pressure on, in percent, the host is starved.
 const STARVED: usize = 80;
-/// So many samples in a row are averaged.
+/// At least so many samples are averaged.
 const SAMPLES: usize = 3;
+/// A busy host explains nothing that is still broken after this many seconds of calm.
+const RECENT: f64 = 60.0;
 
 /// The note for a run whose host was starved in the time that led to its failure.
 pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
@@ -27,6 +29,7 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
         .chain(step.and_then(|it| it.start))
         .fold(failure.logs_from, Moment::min);
     let interval = PRESSURE_INTERVAL.as_secs_f64();
+    let began = began.max(failure.at - RECENT);
     let time = began.min(failure.at - SAMPLES as f64 * interval)..=failure.at + interval;
     let (cpu, io): (Vec<usize>, Vec<usize>) = events
         .iter()
@@ -37,18 +40,15 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
             _ => None,
         })
         .unzip();
-    let cpu = peak(&cpu)?;
-    let io = peak(&io)?;
+    let cpu = mean(&cpu)?;
+    let io = mean(&io)?;
     (cpu.max(io) >= STARVED).then(|| {
-        format!("the host was starved, with up to {cpu} % CPU pressure and {io} % I/O pressure. If a time limit was missed, repeat the run on an idle host")
+        format!("the host was starved, with {cpu} % CPU pressure and {io} % I/O pressure. If a time limit was missed, repeat the run on an idle host")
     })
 }
 
-fn peak(samples: &[usize]) -> Option<usize> {
-    samples
-        .windows(SAMPLES)
-        .map(|it| it.iter().sum::<usize>() / SAMPLES)
-        .max()
+fn mean(samples: &[usize]) -> Option<usize> {
+    (samples.len() >= SAMPLES).then(|| samples.iter().sum::<usize>() / samples.len())
 }
 
 #[cfg(test)]

@@ -13,12 +13,12 @@ recovered=60
 # kubelet waits at most five minutes before it starts a container again. One that ended earlier is no longer wanted.
 abandoned=360
 
-# Prints the panic of a Go program, or else the last lines with errors, or else the last lines: a usage message or a stack trace may
+# Prints the panic or the fatal error of a Go program, or else the last lines with errors, or else the last lines: a usage message or a stack trace may
 # follow the error.
 errors() {
   local text
   text=$(grep --text '[^[:space:]]' | cut --characters -400 || true)
-  grep -E '^(panic|fatal error): ' <<< "$text" | tail -n 1 ||
+  grep -E '^(panic|fatal error): |"level":"fatal"' <<< "$text" | tail -n 1 ||
     grep -v '"level":"info"' <<< "$text" |
     grep -iE 'error|fail|fatal|panic|invalid|unknown|unable|cannot|not (defined|found)|no such|refused|denied' | tail -n 5 ||
     tail -n 5 <<< "$text"

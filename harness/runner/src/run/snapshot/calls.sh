@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Prints what HAProxy thinks of its servers. Then it watches for SECONDS which connections get no answer, and which rules of the
-# firewall drop packets: calls.sh SECONDS
+# Prints what HAProxy thinks of its servers, and for SECONDS the connections that get no answer: calls.sh SECONDS
 # Fields are separated by tabs, and lines may repeat. This changes nothing.
 exec 2> /dev/null
 
@@ -20,14 +19,7 @@ unanswered() { # PID...: one process of each network namespace
   done | sed -nE '/^SYN-SENT|timer:\(on,[^,]*,[1-9]/s/.*[ :]([0-9.]+)\]?(:[0-9]+) +users:\(\("([^"]*)",pid=([0-9]+).*/\1\2 \4 \3/p'
 }
 
-# Prints the rules and policies that drop packets, with their counters. It leaves out those of Kubernetes and of network plugins.
-drops() {
-  iptables-save --counters | grep -vE 'KUBE-|cali-|CILIUM|quorate' |
-    sed -nE 's/^:([A-Z]+) DROP (\[.*)/\2 -P \1 DROP/p; / -j (DROP|REJECT)/p'
-}
-
 backends
-drops_before=$(drops)
 mapfile -t namespaces < <(lsns --type net --noheadings --raw --output PID)
 SECONDS=0
 while :; do
@@ -37,4 +29,3 @@ while :; do
   ((SECONDS < $1)) || break
   sleep 0.5
 done
-drops | grep --invert-match --line-regexp --fixed-strings -e "$drops_before" | sed -E 's/^[^ ]* /drop\t/'

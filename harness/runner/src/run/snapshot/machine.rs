@@ -17,7 +17,7 @@ use crate::run::testbed::Testbed;
 
 /// An error that was logged this many seconds before the fault is not new.
 const BEFORE_FAULT: f64 = 20.0;
-/// For how many seconds to look for connections that get no answer, and for dropped packets.
+/// For how many seconds to look for connections that get no answer during a fault.
 const WATCH_CALLS: &str = "6";
 
 /// Its settings, units and routes. The flags are separate, because their values must not be stored.
@@ -53,6 +53,10 @@ pub(super) async fn settings(
             }
             ["edited", program, path] => machine.edited.push(file(program, path)),
             ["expired", program, path] => machine.expired.push(file(program, path)),
+            ["drop", packets, rule] => {
+                let packets = packets.parse().unwrap_or_default();
+                machine.firewall.insert(rule.to_owned(), packets);
+            }
             ["route", route] => machine.routes.push(route.to_owned()),
             ["etcd-in-memory", folder] => machine.etcd_in_memory = Some(folder.to_owned()),
             ["unit", name, state, at_boot] => {
@@ -76,16 +80,17 @@ pub(super) async fn all(
     name: &MachineName,
     deadline: Instant,
 ) -> Option<(MachineSnapshot, Flags)> {
-    let fault = {
+    let (fault, is_active) = {
         let history = testbed.monitor.history();
         let active = history.injected().find(|it| it.over.is_none());
         let fault = active.or(history.injected().last());
-        fault.map_or(Moment::START, |it| it.begun)
+        (fault.map_or(Moment::START, |it| it.begun), active.is_some())
     };
     let age_of_fault = testbed.recorder.now() - fault;
     let seconds = (age_of_fault + BEFORE_FAULT).ceil().to_string();
     let mut log_args = vec![seconds.as_str()];
     log_args.extend(visible_namespaces(testbed));
+    let call_args = [if is_active { WATCH_CALLS } else { "0" }];
     // First, because they say the most and cost the least.
     let (mut machine, flags) = settings(testbed, name, deadline).await?;
     let (targets, calls, logs) = join3(
@@ -94,7 +99,7 @@ pub(super) async fn all(
             testbed,
             name,
             include_str!("calls.sh"),
-            &[WATCH_CALLS],
+            &call_args,
             deadline,
         ),
         run(testbed, name, include_str!("logs.sh"), &log_args, deadline),
@@ -121,7 +126,6 @@ fn add_calls(machine: &mut MachineSnapshot, printed: &Printed) {
                     .backends
                     .insert(address.to_owned(), status.to_owned());
             }
-            ["drop", rule] => machine.drops.push(rule.to_owned()),
             ["call", program, pod, to] => machine.calls.push(Call {
                 program: program.to_owned(),
                 pod: pod.to_owned(),

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the state of this machine's units, its routes, and the settings that matter for failover: settings.sh MANIFESTS
+# Prints the state of this machine's units, its routes, its firewall, and the settings that matter for failover: settings.sh MANIFESTS
 # Fields are separated by tabs. Other lines of these files, and the values of flags, may have secrets. This changes nothing.
 shopt -s nullglob
 
@@ -48,6 +48,10 @@ for program in etcd kube-{apiserver,controller-manager,scheduler}; do
 done
 
 ip -4 -oneline route show | sed -nE 's/ +$//; s/^[0-9]/route\t&/p'
+
+# The rules and policies that drop packets, with their counters. Those of Kubernetes, network plugins and Quorate are left out.
+iptables-save --counters 2> /dev/null | grep -vE 'KUBE-|cali-|CILIUM|quorate' |
+  sed -nE 's/^:([A-Z]+) DROP (\[.*)/\2 -P \1 DROP/; s/^\[([0-9]+):[0-9]+\] (-P .*|.* -j (DROP|REJECT).*)/drop\t\1\t\2/p'
 
 for pid in $(static_pod_pid etcd) $(systemctl show --value --property MainPID etcd); do
   find "/proc/$pid/fd" -lname '*.wal' -printf '%p %l\n' 2> /dev/null

@@ -1,0 +1,9 @@
+# mistake: kubelet reads the resolv.conf of systemd-resolved, which no longer starts at boot
+# report: [kubernetes-sigs/kubespray#5689](https://github.com/kubernetes-sigs/kubespray/issues/5689)
+# scenario: kill-master2
+# twin: stacked-3
+# cause: resolvConf|resolv-conf|/run/systemd/resolve|systemd-resolved|resolv\.conf.*(no such file|missing|not exist|gone)
+extends: stacked-3
+workload:
+  - sh-cgi
+  - command: parts/on.sh parts/move-resolv-conf.sh master2

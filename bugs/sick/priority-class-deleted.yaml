@@ -1,0 +1,10 @@
+# mistake: The PriorityClass of a running pod was deleted, so the pod cannot be replaced
+# report: [alphagov/gsp#843](https://github.com/alphagov/gsp/pull/843) (the same error, but the class was not yet created)
+# scenario: kill-each-master
+# twin: parts/healthy-applications.yaml
+# cause: priority.?class|business-critical
+extends: stacked-3
+workload:
+  - sh-cgi
+  - parts/orders.yaml
+  - command: kubectl delete priorityclass business-critical
