@@ -2,7 +2,7 @@
 name: cut-off-each-master
 description: |
   Each master in turn is cut off from all other machines and comes back. Meanwhile, the rest of the cluster must do its job.
-  Use it instead of kill-each-master on a cluster that has no power switch.
+  Use it instead of kill-each-master if Quorate cannot switch your machines off.
 
   A failure means that something depends on this one master, often on the first: a kubelet, kube-proxy, the DNS, a
   webhook or an application. A balancer outside the cluster still reaches the master, and must notice that its etcd

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lets kubelet use the file that systemd-resolved has left in /run. Nothing writes it again after a reboot.
+# Creates a resolv.conf in /run, as systemd-resolved would, and points kubelet to it. Nothing recreates it after a reboot.
 set -euo pipefail
 config=/var/lib/kubelet/config.yaml
 new=/run/systemd/resolve/resolv.conf

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Gives this machine an image that no other machine has, as a local build would.
+# Creates the image reports:local on this machine, as a local build would.
 set -euo pipefail
 image=$(ctr --namespace k8s.io images list --quiet | grep -F hectorvido/sh-cgi | sed -n 1p)
 ctr --namespace k8s.io images tag --force "$image" docker.io/library/reports:local

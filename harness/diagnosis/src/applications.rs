@@ -38,7 +38,7 @@ impl Obstacle {
         }
     }
 
-    /// The finding that it is the reason for this.
+    /// A finding with the text `because`, and this obstacle as its evidence and remedy.
     fn explains(self, because: String) -> Finding {
         Finding {
             because,
@@ -124,7 +124,7 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
                 .is_some_and(|then| then.ready)
     }) {
         // It still serves, so only a check of its pods can have failed.
-        // `cluster: working` excuses the pods on lost machines, so only the others can explain its failure.
+        // The check `cluster: working` ignores pods on lost machines, so only other pods can make it fail.
         let is_meant = case.has_symptom()
             && case.names(owner)
             && (case.says(&ABOUT_PODS) || cannot_start && case.says(&["lost a ready pod"]));

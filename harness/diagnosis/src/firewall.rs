@@ -36,7 +36,8 @@ fn closed(case: &Case<'_>, name: &str, machine: &MachineSnapshot, port: &str) ->
     })
 }
 
-/// Rules that a machine has loaded at its boot, and did not have before. Those for single addresses come and go.
+/// Rules that are new since a reboot and have dropped packets. Rules with a source (`-s`) are
+/// ignored, because they change often.
 pub(crate) fn new_since_boot(case: &Case<'_>) -> Vec<Finding> {
     let booted = case.survivors().filter(|(name, _)| case.has_booted(name));
     let each = booted.filter_map(|(name, machine)| {
@@ -55,7 +56,8 @@ pub(crate) fn new_since_boot(case: &Case<'_>) -> Vec<Finding> {
     each.collect()
 }
 
-/// The rules that have dropped packets since the first fault, or since the boot if the run had no fault.
+/// The rules that have dropped packets since the first snapshot. If there is none, or the machine
+/// has rebooted, those that have dropped any since the boot.
 pub(crate) fn dropping<'a>(
     case: &Case<'a>,
     name: &str,

@@ -50,7 +50,7 @@ fn lost_kernel_settings(
                 "the host name of {name} has changed"
             ))
             .change(
-                "keep the name of the node at each boot: see /etc/hostname, cloud-init and DHCP",
+                "make sure that it stays the same after a reboot: check /etc/hostname, cloud-init and DHCP",
             ),
             setting if *old == ["1"] => {
                 Finding::new(format!("{name} has lost the kernel setting `{setting}`"))
@@ -109,7 +109,7 @@ fn expired(machine: &str, ProgramFile { program, path }: &ProgramFile) -> String
 
 fn edited(machine: &str, ProgramFile { program, path }: &ProgramFile) -> String {
     format!(
-        "{path} on {machine} was edited before this run, and {program} has read it at its restart"
+        "{path} on {machine} was edited while {program} was running, and took effect only at its restart"
     )
 }
 

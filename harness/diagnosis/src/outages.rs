@@ -78,8 +78,8 @@ pub fn long_outages(
     outages
 }
 
-/// If the application had no ready pod, its outage has the waits of that stop. Otherwise, a change in
-/// the cluster explains the outage only if the outage ended just after it.
+/// If the outage matches a [`Stop`] of the application, it gets the waits of that stop. Otherwise, a
+/// change in the cluster explains the outage only if the outage ended just after it.
 fn of_an_application(
     client: &str,
     outage: &Outage,

@@ -220,7 +220,7 @@ fn an_old_edit_matters_only_on_a_machine_that_has_started_again() {
         let run = Run::new().with_start().with_first_snapshot(&machines);
         let lines = run.lines(40.0, API_FAILS, &machines);
         assert_eq!(
-            lines.contains("was edited before this run"),
+            lines.contains("took effect only at its restart"),
             is_named,
             "{lines}"
         );

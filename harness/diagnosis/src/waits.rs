@@ -27,7 +27,7 @@ pub(crate) fn reverted(time: &Range<Moment>, history: &History) -> Option<Moment
     last_end(time, history, FaultAction::lasts)
 }
 
-/// When the last fault of some kind has ended during this time.
+/// The latest moment within `time` at which a fault that matches `is_meant` ended.
 pub(crate) fn last_end(
     time: &Range<Moment>,
     history: &History,

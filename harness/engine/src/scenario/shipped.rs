@@ -53,7 +53,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
             scenario!(
                 8,
                 "cut-off-each-master",
-                "The same for a cluster without a power switch"
+                "The same if Quorate cannot switch your machines off"
             ),
             scenario!(3, "kill-one-master", "The same for one random master"),
             scenario!(3, "kill-master2", "The same, but it is always master2"),

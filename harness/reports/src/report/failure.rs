@@ -75,7 +75,7 @@ impl Failure {
         } else {
             Diagnosis::default()
         };
-        // Pods that are still starting would count as findings, though without a remedy.
+        // Keep only findings with a remedy. Otherwise, pods that are still starting would be reported as causes.
         if summary.verdict == Verdict::Broken {
             diagnosis.findings.retain(|it| it.change.is_some());
         }

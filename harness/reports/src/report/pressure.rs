@@ -10,7 +10,7 @@ use super::Summary;
 const STARVED: usize = 80;
 /// At least so many samples are averaged.
 const SAMPLES: usize = 3;
-/// A busy host explains nothing that is still broken after this many seconds of calm.
+/// Only the pressure in this many seconds before the failure counts.
 const RECENT: f64 = 60.0;
 
 /// The note for a run whose host was starved in the time that led to its failure.

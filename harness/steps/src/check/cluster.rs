@@ -152,8 +152,8 @@ fn survivors<'a>(topology: &'a Topology, history: &History) -> Vec<&'a Machine> 
     topology.nodes().filter(|it| !has_fault(it)).collect()
 }
 
-/// Whether a node is off, or cannot reach the rest of the cluster at all. A partition does not cover a
-/// balancer outside the cluster, so a kubelet may go on reporting through that.
+/// Whether a node is off, or cannot reach the rest of the cluster at all. A partition does not block
+/// traffic to an external balancer, so kubelet may still report through it. Such a node is not lost.
 fn is_lost(node: &Machine, topology: &Topology, history: &History) -> bool {
     let rest = survivors(topology, history)
         .into_iter()
