@@ -14,7 +14,7 @@ use quorate_model::{
     Replicated, Selector, Service, Target, Topology,
 };
 use quorate_observe::probe::locate::RunningPod;
-use quorate_steps::fault::FaultActionExt;
+use quorate_steps::fault::{Fault, FaultActionExt};
 use sha2::{Digest, Sha256};
 
 use crate::Engine;
@@ -120,11 +120,14 @@ impl Engine<'_> {
         }
     }
 
-    /// The faults that `restore` leaves alone on the machines of a target: the pods of two choices
-    /// may happen to share a node.
-    pub(super) fn spared_by(&self, step: usize, target: &Target) -> Vec<FaultAction> {
+    /// The faults that `restore` leaves alone on its machines: the pods of two faults may happen to
+    /// share a node.
+    pub(super) fn spared_by(&self, step: usize, restore: &Fault) -> Vec<FaultAction> {
+        let target = &restore.on;
         if !matches!(target, Target::Chosen(_)) {
-            return Vec::new();
+            let history = self.monitor.history();
+            let faults = history.injected().map(|it| it.verb.clone());
+            return faults.filter(|it| restore.spares(it)).collect();
         }
         let own = self.choosing_step(step, target);
         let faults = self.faults_in_pods.borrow();

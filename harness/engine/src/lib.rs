@@ -223,7 +223,8 @@ impl<'a> Engine<'a> {
             self.steps_began.set(Some(self.recorder.now()));
             steps.await?;
             self.check_health_again().await?;
-            self.await_requests(self.scenario.limited_apps(), true)
+            let checked = checks.iter().flat_map(|check| check.spec().apps);
+            self.await_requests(self.scenario.limited_apps().chain(checked), true)
                 .await?;
             self.await_start_up().await
         };
@@ -538,10 +539,9 @@ impl<'a> Engine<'a> {
                 })
             )
         };
-        self.wait(PENDING_REQUESTS_TIMEOUT * slowness(), |_| {
-            (!is_early()).then_some(())
-        })
-        .await?;
+        let patience = PENDING_REQUESTS_TIMEOUT + self.scenario.time_for_a_new_write();
+        self.wait(patience * slowness(), |_| (!is_early()).then_some(()))
+            .await?;
         let tracker = tracked.borrow();
         Err(if tracker.first_true.is_some() {
             unmet
@@ -568,7 +568,11 @@ impl<'a> Engine<'a> {
         let since = self.monitor.judged().clock.show(tracker.latest_since);
         match &tracker.latest {
             Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::TooEarly => {
-                let fix = format!("give this check at least {}", format_duration(TOLERANCE));
+                let needed = PENDING_REQUESTS_TIMEOUT + self.scenario.time_for_a_new_write();
+                let fix = format!(
+                    "give this check at least {}",
+                    format_duration(needed.max(TOLERANCE))
+                );
                 Failure::Broken(format!(
                     "the time was too short to tell: {}; {fix}",
                     doubt.reason
@@ -702,6 +706,7 @@ impl<'a> Engine<'a> {
             verb,
             on: target,
             only,
+            ..
         } = fault;
         let deadline = fault::LIMIT * slowness();
         let injected = tokio::time::timeout(deadline, async {
@@ -728,10 +733,12 @@ impl<'a> Engine<'a> {
                 .iter()
                 .filter(|_| !verb.reverts() && !verb.hits_only_pods());
             let machines = hit.map(ToString::to_string).collect();
-            self.recorder.record(EventKind::InjectionBegan { machines });
+            let halts = verb.halts() || verb.powers_off();
+            self.recorder
+                .record(EventKind::InjectionBegan { machines, halts });
             match verb {
                 FaultAction::Restore => {
-                    let spared = self.spared_by(step, target);
+                    let spared = self.spared_by(step, fault);
                     self.world
                         .restore(step, &on, only.as_deref(), &spared)
                         .await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 
-use crate::faults::Faults;
+use crate::faults::{Fault, Faults};
 use crate::language::{CHECKS, text};
 use crate::log::{Client, Log, Request, at, float};
 use crate::time::Period;
@@ -129,7 +129,8 @@ impl Question<'_> {
             ("object", _) => (self.tests(|test| self.objects_have(check, test))?, true),
             ("api", _) if !check["on"].is_null() => (self.states(key, check)?, false),
             ("api" | "writes" | "http" | "tcp" | "lookup", _) => (self.requests(key, check)?, true),
-            ("certificates" | "controllers" | "dns" | "command" | "pods", _) => {
+            ("dns" | "pods", _) => (self.tests(|test| self.pods_get_answers(test))?, true),
+            ("certificates" | "controllers" | "command", _) => {
                 (self.tests(|test| Some(test["result"] == "true"))?, true)
             }
             _ => (self.states(key, check)?, false),
@@ -179,6 +180,16 @@ impl Question<'_> {
             None if each.contains(&Some(false)) => Some(false),
             None => (certain == each.len()).then_some(true),
         }
+    }
+
+    /// The answer of a test with requests from pods. One that was being stopped has not failed.
+    fn pods_get_answers(&self, test: &Json) -> Option<bool> {
+        let stopping = self.faults.all.iter().filter(|it| it.is_stopping());
+        let is_disturbed = stopping
+            .map(Fault::injection)
+            .any(|it| it.start <= at(test) && float(&test["began"]) <= it.end);
+        let has_passed = test["result"] == "true";
+        (has_passed || !is_disturbed).then_some(has_passed)
     }
 
     fn tests(&self, value: impl Fn(&Json) -> Option<bool>) -> Option<Vec<Answer>> {

@@ -28,6 +28,18 @@ pub(crate) struct Fault<'a> {
 }
 
 impl Fault<'_> {
+    /// Whether it switches off or pauses a machine, or pauses pods.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.verb == "pause"
+            || POWER_CUTS.contains(&self.verb)
+            || self.event["fault"]["verb"] == "pause"
+    }
+
+    /// The time until it was verified, and the moment before it began.
+    pub(crate) fn injection(&self) -> Period {
+        Period::new(self.time.start - 1.0, at(self.event))
+    }
+
     fn separates(&self, a: &str, b: &str) -> bool {
         let other = match (self.machine == a, self.machine == b) {
             (true, false) => b,
@@ -89,12 +101,17 @@ impl<'a> Faults<'a> {
         })
     }
 
-    /// The time in which a machine is separated from at least half of the etcd members.
-    fn separated(&self, machine: &str) -> Periods {
+    /// The time in which a machine is separated from at least half of the etcd members, by any fault or
+    /// `only` by those of one kind.
+    fn separated(&self, machine: &str, only: Option<&str>) -> Periods {
         let members = self.log.group("etcd");
         let apart: Vec<_> = members
             .iter()
-            .map(|member| self.times(|it| it.separates(machine, member)))
+            .map(|member| {
+                self.times(|it| {
+                    only.is_none_or(|verb| it.verb == verb) && it.separates(machine, member)
+                })
+            })
             .collect();
         let mut edges: Vec<_> = self
             .all
@@ -130,13 +147,13 @@ impl<'a> Faults<'a> {
                 "" => Periods::default().gaps(),
                 "any-fault" => self.times(|_| true),
                 "cut-off" | "local-fault" if client.machine.is_none() => continue,
-                "cut-off" => self.off(client).and(&self.separated(machine)),
+                "cut-off" => self.off(client).and(&self.separated(machine, None)),
                 "local-fault" => self
                     .times(|it| {
                         let is_in_pods = !it.event["pods"].is_null();
                         it.machine == machine && it.verb != "partition" && !is_in_pods
                     })
-                    .and(&self.separated(machine)),
+                    .and(&self.separated(machine, Some("partition"))),
                 "start-up" => {
                     let success = self.log.requests(&client.name).iter().find(|it| it.ok);
                     Periods(vec![Period::new(

@@ -115,7 +115,10 @@ impl Limit<'_> {
             let own = match self.key {
                 _ if is_statistic && harming.len() < MIN_REQUESTS => Some(0.0),
                 "error-share-below" => Some(error_share(&harming, &helping)),
-                "latency-p99-below" => Some(p99(&harming, helping.len())),
+                "latency-p99-below" => Some(p99(
+                    self.latencies(&harming),
+                    self.latencies(&helping).len(),
+                )),
                 "outage-below" if self.subject == "watch" => {
                     Some(self.longest(&self.gaps(&traffic)?, &traffic.left_out))
                 }
@@ -182,6 +185,22 @@ impl Limit<'_> {
             excepted,
             left_out,
         })
+    }
+
+    /// A slow write also counts for each quarter of a second in which the next one had to wait.
+    fn latencies(&self, requests: &[Request]) -> Vec<f64> {
+        let each = requests
+            .iter()
+            .map(|it| it.time.seconds())
+            .flat_map(|seconds| {
+                let count = if self.subject == "writes" {
+                    (4.0 * seconds) as u32
+                } else {
+                    1
+                };
+                (0..count.max(1)).map(move |index| seconds - f64::from(index) / 4.0)
+            });
+        each.collect()
     }
 
     /// The requests that are not left out.
@@ -636,8 +655,7 @@ fn error_share(harming: &[Request], helping: &[Request]) -> f64 {
 }
 
 /// The nearest rank passes over the slowest hundredth of `count` requests.
-fn p99(requests: &[Request], count: usize) -> f64 {
-    let mut latencies: Vec<_> = requests.iter().map(|it| it.time.seconds()).collect();
+fn p99(mut latencies: Vec<f64>, count: usize) -> f64 {
     latencies.sort_by(|a, b| b.total_cmp(a));
     latencies.get(count / 100).copied().unwrap_or_default()
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{ObjectMeta, PostParams};
-use quorate::{Check, Cluster, Fault, Requests, Target, Writes};
+use quorate::{Check, Cluster, Fault, Requests, Writes};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -23,9 +23,7 @@ async fn main() -> ExitCode {
         .always(Writes::to_api().none_lost());
     let ended = test.run(async |cluster| {
         create_the_only_config_map(&cluster).await?;
-        let fault = cluster
-            .inject(Fault::block(Target::OneMaster, [10250]))
-            .await?;
+        let fault = cluster.inject(Fault::block("master1", [10250])).await?;
         match name.as_str() {
             "passes" => {
                 // This blocks the test's runtime, but not the observers.

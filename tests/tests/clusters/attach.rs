@@ -847,7 +847,8 @@ fn a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment(bench: Bench) {
         killed.signal(Signal::KILL);
         killed.finish();
         let master = &tutorial.ids()[1 + run % 3];
-        let repair = "systemctl start containerd kubelet; iptables -t mangle -F";
+        let repair =
+            "systemctl start containerd kubelet; iptables -t raw -F; iptables -t mangle -F";
         let meddling: &[&str] = match run % 4 {
             1 => &["restart", "--time", "0", master],
             3 => &["exec", master, "sh", "-c", repair],
@@ -1000,11 +1001,13 @@ fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(ben
     on_masters(&tutorial, "wait-for-health.sh");
     let left = tutorial.on(
         "master1",
-        "kubectl get -A -o name pvc,gadget,configmap,secret",
+        "kubectl get -A -o name pvc,gadget,configmap,secret,daemonset",
     );
     assert_eq!(left.matches("/theirs").count(), 3, "{left}");
     assert!(
-        !left.contains("/ours") && !left.contains("/settings"),
+        ["/ours", "/settings", "/quorate-observer"]
+            .iter()
+            .all(|it| !left.contains(it)),
         "{left}"
     );
     bench

@@ -63,7 +63,7 @@ fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {
         &[
             "iptables",
             "--table",
-            "mangle",
+            "raw",
             "--flush",
             "quorate-partition-in",
         ],

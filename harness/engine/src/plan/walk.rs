@@ -467,7 +467,7 @@ impl<'a> Walk<'a> {
 
     /// Injects a fault or reverts one, and returns what it acts on.
     fn act(&mut self, fault: &Fault, line: u32) -> Result<Vec<PlannedTarget>, Problem> {
-        let Fault { verb, on, only } = fault;
+        let Fault { verb, on, only, .. } = fault;
         let subjects = self.subjects(verb, on, line)?;
         if verb.spec().acts_on.is_some_and(Service::is_balancer) {
             self.has_proxy()?;

@@ -255,6 +255,16 @@ impl Scenario {
         self.always.iter().flat_map(|it| it.invariant.apps())
     }
 
+    /// How long it can take until a client has given up both the write that is under way and the next.
+    pub(crate) fn time_for_a_new_write(&self) -> Duration {
+        2 * self
+            .clients
+            .iter()
+            .map(|it| it.timeout)
+            .max()
+            .unwrap_or_default()
+    }
+
     /// Whether a step may run a command of the user's, or upgrades Kubernetes.
     pub(crate) fn has_procedure(&self) -> bool {
         self.has_unknown_steps()

@@ -191,6 +191,27 @@ fn all_times_in_a_verdict_count_from_the_first_step() {
 }
 
 #[test]
+fn a_cable_of_other_machines_is_no_local_fault() {
+    let scenario = |during| {
+        format!(
+            "always: [{{ api: {{ from: worker1, outage-below: 5s }}, except: {{ during: {during}, plus: 20s }} }}]
+steps: [{{ hold: 2s }}, {{ isolate: [master1, master2] }}, {{ hold: 20s }}, {{ restore: [master1, master2] }}]"
+        )
+    };
+    let outage = [(3.0..15.0, ApiDown)];
+    assert_verdict(&scenario("local-fault"), &outage, Failed, "");
+    assert_verdict(&scenario("cut-off"), &outage, Passed, "");
+}
+
+#[test]
+fn a_check_does_not_count_the_time_in_which_a_client_was_off() {
+    let text = "
+        always: [{ api: { from: workers, is: reachable } }]
+        steps: [{ hold: 2s }, { kill: worker1 }, { hold: 1m }, { start: worker1 }, { hold: 10s }]";
+    assert_verdict(text, &[], Passed, "");
+}
+
+#[test]
 fn a_fault_in_pods_does_not_excuse_a_client_on_their_node() {
     let scenario = |fault| {
         format!(

@@ -636,6 +636,9 @@ pub enum EventKind {
     InjectionBegan {
         /// The machines that are getting a fault of their own. Empty for a revert or a fault in pods.
         machines: Vec<String>,
+        /// Whether that fault switches them off or pauses them.
+        #[serde(default)]
+        halts: bool,
     },
     /// That step has recorded its faults, or has given up.
     InjectionEnded,

@@ -38,6 +38,8 @@ pub struct Injection {
     pub begun: Moment,
     /// The machines that are getting a fault of their own.
     pub machines: Vec<String>,
+    /// Whether that fault switches them off or pauses them.
+    pub halts: bool,
 }
 
 impl ActiveFault {
@@ -90,6 +92,12 @@ impl History {
             .collect()
     }
 
+    /// Whether a machine is being switched off or paused right now.
+    pub fn is_halting(&self, machine: &str) -> bool {
+        self.new_fault()
+            .is_some_and(|it| it.halts && it.machines.iter().any(|name| name == machine))
+    }
+
     /// Whether faults of the network kept a machine from all of these others at a time of the run.
     /// False if there are none.
     pub fn is_separated<'a>(
@@ -122,6 +130,17 @@ impl History {
     /// When a machine was off, or separated from at least half of the etcd members. It does not
     /// matter which side had the faults, or how many it took.
     pub fn cut_off(&self, machine: &str, topology: &Topology) -> Periods {
+        let separated = self.without_quorum(machine, topology, |_| true);
+        separated.iter().chain(self.off(machine).iter()).collect()
+    }
+
+    /// When some of the faults separated a machine from at least half of the etcd members.
+    fn without_quorum(
+        &self,
+        machine: &str,
+        topology: &Topology,
+        is_meant: impl Fn(&ActiveFault) -> bool,
+    ) -> Periods {
         let Some(own) = topology
             .machines
             .values()
@@ -134,6 +153,7 @@ impl History {
             .map(|member| {
                 let faults = self
                     .injected()
+                    .filter(|it| is_meant(it))
                     .filter(|it| it.separates(own, member) || it.separates(member, own));
                 faults.map(ActiveFault::period).collect()
             })
@@ -150,16 +170,17 @@ impl History {
                 .filter(|it| it.overlaps(time.start, time.start));
             2 * lost.count() >= separated.len()
         });
-        without_quorum.chain(self.off(machine).iter()).collect()
+        without_quorum.collect()
     }
 
     /// When a machine had a fault. A partition has two sides, and belongs to the one that is cut
     /// off.
     pub fn faulty(&self, machine: &str, topology: &Topology) -> Periods {
+        let is_partition = |it: &ActiveFault| matches!(it.verb, FaultAction::Partition { .. });
         self.faults_of(machine)
-            .filter(|it| !matches!(it.verb, FaultAction::Partition { .. }))
+            .filter(|it| !is_partition(it))
             .map(ActiveFault::period)
-            .chain(self.cut_off(machine, topology).iter())
+            .chain(self.without_quorum(machine, topology, is_partition).iter())
             .collect()
     }
 }

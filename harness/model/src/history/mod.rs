@@ -503,10 +503,11 @@ impl History {
             }
             EventKind::FirstSnapshot(snapshot) => self.first_snapshot = snapshot.clone().into(),
             EventKind::Snapshot(snapshot) => self.snapshot = snapshot.clone().into(),
-            EventKind::InjectionBegan { machines } => {
+            EventKind::InjectionBegan { machines, halts } => {
                 self.injection = Some(Injection {
                     begun: event.at,
                     machines: machines.clone(),
+                    halts: *halts,
                 });
             }
             EventKind::InjectionEnded => self.injection = None,
@@ -632,7 +633,7 @@ impl History {
     }
 
     fn exit(&mut self, event: &Event, exit: &Exit) {
-        let in_run = |time| event.at - event.wall.duration_since(time).as_secs_f64().max(0.0);
+        let in_run = |time| event.at - self.age(event, &exit.node, time).as_secs_f64();
         self.exits.push(ContainerExit {
             started: exit.started.map(in_run),
             ended: in_run(exit.ended),
@@ -650,19 +651,20 @@ impl History {
         reason.clone_into(&mut node.reason);
     }
 
-    /// Converts the time of a renewal to the host's clock.
+    /// How long before an event the clock of a node showed this time.
+    fn age(&self, event: &Event, node: &str, time: Timestamp) -> SignedDuration {
+        let skew = self.active_faults(node).find_map(|it| match it.verb {
+            FaultAction::SkewClock { by } => Some(by),
+            _ => None,
+        });
+        let age = event.wall.duration_since(time);
+        // Whatever the node's clock says, nothing is younger than its report.
+        age.saturating_add(skew.unwrap_or_default())
+            .max(SignedDuration::ZERO)
+    }
+
     fn lease(&mut self, event: &Event, node: &str, renewed: Timestamp) {
-        let skew = |fault: &ActiveFault| {
-            if let FaultAction::SkewClock { by } = fault.verb {
-                Some(by)
-            } else {
-                None
-            }
-        };
-        let skew = self.active_faults(node).find_map(skew).unwrap_or_default();
-        let ago = event.wall.duration_since(renewed).saturating_add(skew);
-        // Whatever the node's clock says, the renewal is not younger than its report.
-        let ago = ago.max(SignedDuration::ZERO);
+        let ago = self.age(event, node, renewed);
         let renewed = event.wall.checked_sub(ago).unwrap_or(event.wall);
         let node = self.nodes.entry(node.to_owned()).or_default();
         // API servers can report an old renewal again.

@@ -25,6 +25,8 @@ mod virtual_address;
 pub mod watch;
 mod writer;
 
+pub use writer::WRITE_INTERVAL;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_connector::{RequestError, Stream};
+use quorate_connector::Stream;
 use quorate_model::Probe;
 use quorate_model::event::{EventKind, names};
 use quorate_model::slowness::slowness;
@@ -75,13 +75,10 @@ impl Sampler {
                         started += interval;
                     }
                 };
-                match answer {
-                    Ok(status) => self.record(started, None, Ok(status)),
-                    Err(error) => self.record_failures(started, &error),
-                }
+                self.record_with_waiting(started, &answer.map_err(|it| NoAnswer::of(&it)));
                 let started = Instant::now();
                 if let Err(error) = client.stay_connected().await {
-                    self.record_failures(started, &error);
+                    self.record_with_waiting(started, &Err(NoAnswer::of(&error)));
                 }
             }
         };
@@ -158,13 +155,13 @@ impl Sampler {
         }
     }
 
-    /// Records an attempt that has failed, and those that have waited behind it. Otherwise, slow
-    /// failures would weigh less than quick successes.
-    fn record_failures(&self, started: Instant, error: &RequestError) {
+    /// Records an attempt, and those that have waited behind it. Otherwise, slow ones would weigh less
+    /// than quick ones. This is known as coordinated omission.
+    fn record_with_waiting(&self, started: Instant, answer: &Result<u16, NoAnswer>) {
         let interval = self.probe.interval() * slowness();
         let attempts = started.elapsed().div_duration_f64(interval) as u32;
         for index in 0..attempts.max(1) {
-            self.record(started + interval * index, None, Err(NoAnswer::of(error)));
+            self.record(started + interval * index, None, answer.clone());
         }
     }
 

@@ -335,20 +335,33 @@ pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
         })
 }
 
-/// The last end of each container of a pod that kubelet has started again, sidecars included.
+/// The last ends of each container of a pod that kubelet starts again, sidecars included.
 fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
-    let status = pod.status.iter().filter(|_| !deleted);
-    let lists = status.flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);
-    let exits = lists.flatten().flatten().filter_map(|container| {
-        let node = pod.spec.as_ref()?.node_name.as_deref()?;
-        let last = container.last_state.as_ref()?.terminated.as_ref()?;
+    let (Some(spec), Some(status), false) = (&pod.spec, &pod.status, deleted) else {
+        return Vec::new();
+    };
+    let main = || status.container_statuses.iter().flatten();
+    let all = status
+        .init_container_statuses
+        .iter()
+        .flatten()
+        .chain(main());
+    let restarted = all.map(|it| (it, &it.last_state));
+    // The first restart comes at once. Later ones wait for a back-off of 10 s or more.
+    let is_kept_running = spec.restart_policy.as_deref() == Some("Always")
+        && status.phase.as_deref() == Some("Running")
+        && pod.metadata.deletion_timestamp.is_none();
+    let waiting = main().filter(|it| is_kept_running && it.restart_count > 0);
+    let states = restarted.chain(waiting.map(|it| (it, &it.state)));
+    let exits = states.filter_map(|(container, state)| {
+        let end = state.as_ref()?.terminated.as_ref()?;
         Some(event::Exit {
             pod: key(pod),
             container: container.name.clone(),
-            node: machine(node),
-            code: last.exit_code,
-            started: last.started_at.as_ref().map(|it| it.0),
-            ended: last.finished_at.as_ref()?.0,
+            node: machine(spec.node_name.as_deref()?),
+            code: end.exit_code,
+            started: end.started_at.as_ref().map(|it| it.0),
+            ended: end.finished_at.as_ref()?.0,
         })
     });
     exits.map(EventKind::Exit).collect()
@@ -550,5 +563,20 @@ mod tests {
             serde_json::json!({ "initContainerStatuses": [a], "containerStatuses": [b, c] });
         let pod = serde_json::json!({ "spec": { "nodeName": "m1" }, "status": status });
         assert_eq!(exit(&serde_json::from_value(pod).unwrap(), false).len(), 3);
+    }
+
+    #[test]
+    fn a_container_that_waits_for_its_restart_has_an_exit_unless_its_pod_has_ended() {
+        let state = serde_json::json!({ "terminated": { "exitCode": 1, "finishedAt": "2026-01-01T00:00:00Z" } });
+        for (phase, exits) in [("Running", 1), ("Failed", 0)] {
+            let pod = serde_json::json!({
+                "spec": { "nodeName": "m1", "restartPolicy": "Always" },
+                "status": { "phase": phase, "containerStatuses": [{ "restartCount": 1, "state": state }] },
+            });
+            assert_eq!(
+                exit(&serde_json::from_value(pod).unwrap(), false).len(),
+                exits
+            );
+        }
     }
 }

@@ -18,7 +18,8 @@ use tokio_util::sync::CancellationToken;
 use super::answer::{NoAnswer, NoAnswerCause, within};
 use super::{ANSWER_TIMEOUT, ObserverContext};
 
-const INTERVAL: Duration = Duration::from_millis(250);
+/// How often a write to the API is due.
+pub const WRITE_INTERVAL: Duration = Duration::from_millis(250);
 /// The namespace of all objects that observers create.
 pub const NAMESPACE: &str = "quorate-writes";
 /// The object that every second write changes. All other writes create an object.
@@ -103,7 +104,7 @@ impl Writer {
     /// Writes until stopped. Each write waits for the one before it, so their order is known.
     pub(super) async fn run(mut self, stop: &CancellationToken) {
         let timeout = ANSWER_TIMEOUT * slowness();
-        let mut ticks = self.context.ticks(INTERVAL);
+        let mut ticks = self.context.ticks(WRITE_INTERVAL);
         let mut prepared = false;
         let mut seq = 1;
         loop {

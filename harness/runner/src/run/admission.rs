@@ -53,11 +53,18 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
         let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
         return Err(broken(Problem::new("this cluster has no DNS", fix)));
     }
-    let Some(Fault { verb, on, only }) = step.fault() else {
+    let Some(Fault {
+        verb,
+        on,
+        only,
+        undoes,
+    }) = step.fault()
+    else {
         return Ok(());
     };
     alone.steps[0].action = Action::Fault(Fault {
         only: only.clone(),
+        undoes: undoes.clone(),
         verb: verb.clone(),
         on: candidates(testbed, on),
     });

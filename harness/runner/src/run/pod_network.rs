@@ -64,6 +64,7 @@ fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<Po
     let pods: Vec<PodAddress> = running
         .filter_map(|pod| {
             Some(PodAddress {
+                name: pod.pod.clone(),
                 machine: MachineName(pod.node.clone()?),
                 address: pod.address.clone()?,
             })

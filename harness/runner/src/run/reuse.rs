@@ -15,12 +15,11 @@ use quorate_engine::failure::{Result, broken, end, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
 use quorate_observe::probe::{CANARY, NAMESPACE};
-use quorate_steps::fault::FaultActionExt;
 use serde::de::DeserializeOwned;
 
 use super::code;
 use super::testbed::Testbed;
-use super::workload::foreign;
+use super::workload::{foreign, observer_pods};
 
 /// The time limit for deleting what the previous run wrote.
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(60);
@@ -57,16 +56,8 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
     end(&span, within(deadline, &span, &testbed.cancel, work).await)
 }
 
-/// Makes kubelet start a container that the scenario kills as quickly as in a new cluster.
-async fn forget_restarts(
-    Testbed {
-        scenario, fleet, ..
-    }: &Testbed,
-) -> Result<()> {
-    let mut faults = scenario.steps.iter().filter_map(|it| it.fault());
-    if !scenario.has_unknown_steps() && !faults.any(|it| it.verb.as_str().starts_with("kill-")) {
-        return Ok(());
-    }
+/// Makes kubelet start a container that ends as quickly as in a new cluster.
+async fn forget_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
     let each = fleet.machines().map(async |machine| {
         let ssh = fleet.ssh(&machine.name).map_err(broken)?;
         ssh.script(include_str!("forget-restarts.sh"), &[])
@@ -118,6 +109,7 @@ async fn clear(client: &Client, what: Clear) -> Result<Vec<String>, Error> {
             && let Some(note) = foreign::occupied(client, &name).boxed_local().await?
         {
             kept.push(note);
+            observer_pods::delete(client, &name).await?;
         } else if name == NAMESPACE {
             clear_writes(client.clone(), what).await?;
         } else {

@@ -1,14 +1,14 @@
 //! A run from its first event to its last: opens its folder, runs its stages, and carries out the
 //! [`Ending`] of its cluster.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::rc::Rc;
 
 use futures::FutureExt;
 use quorate_engine::console::Console;
-use quorate_engine::failure::{Result, broken, bug, end, last_event};
+use quorate_engine::failure::{Failure, Result, broken, bug, end, last_event};
 use quorate_engine::record_plan;
 use quorate_engine::scenario::{Scenario, StepSource};
 use quorate_machines::artifact::images::Images;
@@ -48,9 +48,24 @@ pub struct Session {
     pub(super) link: RefCell<Option<Link>>,
     /// What the run installs, once that is rendered.
     pub(super) workloads: Workloads,
+}
+
+/// The result of a run, and how it leaves its cluster.
+pub(super) struct Outcome {
+    pub(super) result: Result<()>,
     /// Whether the cluster is as it was built, as far as this run knows. The health check of the next one
     /// decides whether it is healthy.
-    pub(super) is_intact: Cell<bool>,
+    pub(super) is_intact: bool,
+}
+
+impl From<Failure> for Outcome {
+    /// The run has stopped before it could release a cluster.
+    fn from(failure: Failure) -> Self {
+        Self {
+            result: Err(failure),
+            is_intact: false,
+        }
+    }
 }
 
 impl Session {
@@ -92,7 +107,6 @@ impl Session {
             console: None,
             link: RefCell::default(),
             workloads: Workloads::default(),
-            is_intact: Cell::default(),
         })
     }
 
@@ -123,8 +137,9 @@ impl Session {
         self.left = left;
         self.announce();
         let stages = AssertUnwindSafe(self.stages()).catch_unwind().await;
-        let ended = stages.unwrap_or_else(|panic| Err(bug(panic.as_ref())));
-        let is_as_built = self.is_intact.get() && !self.scenario.upgrades();
+        let stages = stages.unwrap_or_else(|panic| Err(bug(panic.as_ref())));
+        let Outcome { result, is_intact } = stages.unwrap_or_else(Outcome::from);
+        let is_as_built = is_intact && !self.scenario.upgrades();
         let ending = match self.options.ending {
             Ending::Stand if self.cancel.is_cancelled() || self.own.folder.logins().is_empty() => {
                 Ending::Remove
@@ -140,7 +155,7 @@ impl Session {
         };
         let has_used_standing = self.standing.is_some();
         let cleaned_up = match self.standing.take() {
-            Some(taken) => self.give_back(taken).await,
+            Some(taken) => self.give_back(taken, is_intact).await,
             None => self.clean_up(ending).await,
         };
         let ended = match self.recorder.failure() {
@@ -148,7 +163,7 @@ impl Session {
                 "cannot write the event log: {}",
                 paths::explain(&error)
             ))),
-            None => ended.and(cleaned_up),
+            None => result.and(cleaned_up),
         };
         self.recorder.record(last_event(ended));
         if has_used_standing {
@@ -158,10 +173,10 @@ impl Session {
     }
 
     /// Gives the cluster of `quorate up` back, without anything of this run in it.
-    async fn give_back(&self, taken: BorrowedCluster) -> Result<()> {
+    async fn give_back(&self, taken: BorrowedCluster, is_intact: bool) -> Result<()> {
         images::add(&self.images, taken.folder()).map_err(broken)?;
         let span = self.recorder.span(Phase::CleanUp, "give the cluster back");
-        let given = taken.give_back(self.is_intact.get()).boxed_local().await;
+        let given = taken.give_back(is_intact).boxed_local().await;
         // The verdict is about the steps. The next command tries again.
         span.end(Verdict::Passed, given.err().map(|it| it.to_string()));
         self.own.folder.remove().await.map(drop).map_err(broken)

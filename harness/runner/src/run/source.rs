@@ -5,7 +5,7 @@ use quorate_engine::failure::{Failure, Result};
 use quorate_machines::artifact::NodeImage;
 use quorate_model::{Attachment, Recipe};
 
-use super::session::Session;
+use super::session::{Outcome, Session};
 use super::standing::{self, BorrowedCluster, Record};
 use super::store::Folder;
 use super::testbed::{ClusterCondition, StandingCluster, Testbed};
@@ -35,15 +35,15 @@ pub(super) enum ClusterSource<'a> {
 pub(super) enum Attempt {
     /// The cluster is of no use for this reason, and the run can build another.
     Rejected(String),
-    Ended(Result<()>),
+    Ended(Outcome),
 }
 
 impl Attempt {
-    /// The result, if there is no other cluster to try.
-    pub(super) fn into_result(self) -> Result<()> {
+    /// The outcome, if there is no other cluster to try.
+    pub(super) fn into_outcome(self) -> Result<Outcome> {
         match self {
             Self::Rejected(reason) => Err(Failure::Broken(reason)),
-            Self::Ended(result) => result,
+            Self::Ended(outcome) => Ok(outcome),
         }
     }
 }

@@ -26,7 +26,7 @@ use super::clients::Applications;
 use super::cluster::{HeldCluster, fingerprint};
 use super::lock::Lock;
 use super::render::Workloads;
-use super::session::Session;
+use super::session::{Outcome, Session};
 use super::source::{Attempt, ClusterSource};
 use super::standing::Standing;
 use super::store::Folder;
@@ -45,7 +45,7 @@ const VAGRANT_LOG: &str = "logs/vagrant.log";
 
 impl Session {
     /// Gets a cluster and runs the scenario on it.
-    pub(super) async fn stages(&mut self) -> Result<()> {
+    pub(super) async fn stages(&mut self) -> Result<Outcome> {
         // Without `dyn`, the futures of callers are nested more deeply than the compiler allows.
         match self.scenario.topology.origin.clone() {
             Origin::Built(recipe) => self.build_or_reuse(recipe).boxed_local().await,
@@ -54,7 +54,7 @@ impl Session {
     }
 
     /// Runs the scenario on a cluster that somebody else built.
-    async fn attach(&mut self, attachment: Attachment) -> Result<()> {
+    async fn attach(&mut self, attachment: Attachment) -> Result<Outcome> {
         self.render(None).await?;
         let span = self.recorder.span(Phase::Prepare, "check the machines");
         let (fleet, lock) = end(&span, self.check(&attachment).await)?;
@@ -62,7 +62,7 @@ impl Session {
         lock.keep_during(attempt)
             .await
             .map_err(broken)?
-            .into_result()
+            .into_outcome()
     }
 
     /// Checks the machines of a cluster that somebody else built, and locks them for this run.
@@ -98,7 +98,7 @@ impl Session {
 
     /// Runs the scenario on the cluster of `quorate up` or of an earlier run if that fits, or else on
     /// a new one.
-    async fn build_or_reuse(&mut self, recipe: Recipe) -> Result<()> {
+    async fn build_or_reuse(&mut self, recipe: Recipe) -> Result<Outcome> {
         let standing = self.find_standing()?;
         let provider = self.choose_provider(standing.as_ref()).await?;
         let image = self
@@ -154,7 +154,7 @@ impl Session {
                             "building a new cluster, because the old one is unhealthy or changed: {reason}"
                         ));
                     }
-                    Attempt::Ended(ended) => return ended,
+                    Attempt::Ended(outcome) => return Ok(outcome),
                 }
                 self.scenario.topology = written;
             }
@@ -179,7 +179,7 @@ impl Session {
             image: &image,
             provider: provider.name(),
         };
-        self.run_on(fleet, source).await.into_result()
+        self.run_on(fleet, source).await.into_outcome()
     }
 
     /// Gets the software and the images, and renders the workloads.
@@ -276,7 +276,7 @@ impl Session {
         Ok(true)
     }
 
-    async fn run_on_standing(&self, provider: &str, recipe: &Recipe) -> Result<()> {
+    async fn run_on_standing(&self, provider: &str, recipe: &Recipe) -> Result<Outcome> {
         let taken = self
             .standing
             .as_ref()
@@ -284,7 +284,7 @@ impl Session {
         let fleet = self.fleet(provider, taken.folder(), VmBox::default())?;
         self.run_on(fleet, ClusterSource::Standing { recipe, taken })
             .await
-            .into_result()
+            .into_outcome()
     }
 
     /// The provider of a cluster that runs already needs no checks, which take seconds.
@@ -493,9 +493,12 @@ impl Session {
             .and(balancer::use_first_master(&testbed));
         let is_intact =
             cleaned_up.is_ok() && source.release(&testbed, self.options.ending, &ended).await;
-        self.is_intact.set(is_intact);
         testbed.fleet.close().await;
-        rejection.map_or_else(|| Attempt::Ended(ended.and(cleaned_up)), Attempt::Rejected)
+        let result = ended.and(cleaned_up);
+        rejection.map_or(
+            Attempt::Ended(Outcome { result, is_intact }),
+            Attempt::Rejected,
+        )
     }
 }
 

@@ -105,17 +105,19 @@ impl Definition for Answers {
         since: Moment,
     ) -> Result<Judgement, Doubt> {
         let nodes = targeted(self.from.as_ref(), topology, history);
-        let running = self.clients.iter().filter(|client| {
-            client.machine().is_none_or(|it| {
-                nodes.contains(&it.as_str()) && history.halted(it.as_str()).is_none()
-            })
+        let is_meant = |client: &&App| {
+            client
+                .machine()
+                .is_none_or(|it| nodes.contains(&it.as_str()))
+        };
+        let each = self.clients.iter().filter(is_meant).filter_map(|client| {
+            let since = evidence::running_since(client, history, since)?;
+            Some(
+                self.judge_one(client, history, since)
+                    .unwrap_or_else(Judgement::Unknown),
+            )
         });
-        let each: Vec<Judgement> = running
-            .map(|it| {
-                self.judge_one(it, history, since)
-                    .unwrap_or_else(Judgement::Unknown)
-            })
-            .collect();
+        let each: Vec<Judgement> = each.collect();
         if each.is_empty() {
             let reason = format!("{} is down, so its pods send no requests", nodes.join(", "));
             return Err(Doubt::new(Obstacle::Cluster, reason));

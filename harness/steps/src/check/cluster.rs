@@ -5,6 +5,7 @@ mod canary;
 mod trial;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use async_trait::async_trait;
 use quorate_model::event::names::{LEASES, NODES, PODS};
@@ -283,6 +284,12 @@ fn applications<'a>(
     for pod in history.ready_pods_at(before).filter(|it| counts(it)) {
         applications.entry(&pod.owner).or_default().ready_before += 1;
     }
+    // A new fault does not forgive what an earlier one has left broken. A pod that has only moved is not lost.
+    let first_step = history.clock.first_step().unwrap_or(before);
+    let lost_anywhere = lost_pods(history, first_step..before, |_| true);
+    for (owner, lost) in lost_pods(history, first_step..before, counts) {
+        applications.entry(owner).or_default().lost_earlier = lost.min(lost_anywhere[owner]);
+    }
     for pod in history.last_ready_pods() {
         applications
             .entry(&pod.owner)
@@ -290,6 +297,23 @@ fn applications<'a>(
             .has_lost_last_pod = counts(pod);
     }
     applications
+}
+
+/// For each owner, how many fewer of some pods were ready at the end of this time than at its start.
+fn lost_pods(
+    history: &History,
+    time: Range<Moment>,
+    is_meant: impl Fn(&Pod) -> bool,
+) -> BTreeMap<&str, usize> {
+    let mut lost: BTreeMap<&str, usize> = BTreeMap::new();
+    for pod in history.ready_pods_at(time.start).filter(|it| is_meant(it)) {
+        *lost.entry(&pod.owner).or_default() += 1;
+    }
+    for pod in history.ready_pods_at(time.end).filter(|it| is_meant(it)) {
+        lost.entry(&pod.owner)
+            .and_modify(|count| *count = count.saturating_sub(1));
+    }
+    lost
 }
 
 /// The pods of one owner. Those that have a fault, or whose machine has one, do not count.
@@ -301,6 +325,8 @@ struct Application<'a> {
     excused: usize,
     /// How many were ready before the faults, or else before the steps.
     ready_before: usize,
+    /// How many it had already lost by then, since the first step.
+    lost_earlier: usize,
     /// Whether any pod is ready, even one that does not count.
     has_ready_pod: bool,
     /// Whether the pod that last stopped being ready counts.
@@ -311,7 +337,7 @@ impl Application<'_> {
     /// Whether it has fewer ready pods than before. They need not be the same ones: in some
     /// applications, only the leader is ready.
     fn has_shrunk(&self) -> bool {
-        self.pods.iter().filter(|it| it.ready).count() < self.ready_before
+        self.pods.iter().filter(|it| it.ready).count() < self.ready_before + self.lost_earlier
     }
 
     /// Whether it has lost a pod, and none is starting. Only a [`Trial`] can tell whether it still
@@ -512,6 +538,23 @@ mod tests {
     }
 
     #[test]
+    fn a_later_fault_does_not_forgive_the_loss_of_one_of_several_pods() {
+        let mut story = Story::default().pod(5.0, "a", Some("master2"), 1.0).pod(
+            5.0,
+            "b",
+            Some("master3"),
+            1.0,
+        );
+        story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
+        let lost = story.pod_as(15.0, "a", Some("master2"), 1.0, "Running", false, false);
+        for (machine, holds) in [("master1", false), ("master2", true)] {
+            let later = lost.clone().fault(20.0, 21.0, FaultAction::Kill, machine);
+            let judgement = pods_stay_ready(&topology(), &later.0);
+            assert_eq!(judgement == Judgement::True, holds, "{machine}");
+        }
+    }
+
+    #[test]
     fn an_application_without_any_ready_pod_does_not_work_even_if_nothing_is_starting() {
         let story = Story::default()
             .pod(5.0, "a", Some("master1"), 1.0)
@@ -525,7 +568,13 @@ mod tests {
     #[test]
     fn a_machine_has_a_fault_from_the_start_of_its_injection() {
         let machines = vec!["master1".to_owned()];
-        let story = Story::healthy().add(20.0, EventKind::InjectionBegan { machines });
+        let story = Story::healthy().add(
+            20.0,
+            EventKind::InjectionBegan {
+                machines,
+                halts: true,
+            },
+        );
         assert_eq!(survivors(&topology(), &story.0).len(), 2);
         let given_up = story.add(21.0, EventKind::InjectionEnded);
         assert_eq!(survivors(&topology(), &given_up.0).len(), 3);

@@ -2,17 +2,20 @@
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use quorate_model::{Destination, Judgement, MachineName, Obstacle};
+use quorate_model::history::History;
+use quorate_model::{Destination, Doubt, Judgement, MachineName, Moment, Obstacle, Topology};
 use quorate_observe::Relay;
 use quorate_observe::probe::{ANSWER_TIMEOUT, failures};
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
+use super::attempts::{self, Attempt};
 use super::definition::{CheckSpec, Definition, Requirement, TestContext, Tested};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
 
+const WORDS: &str = "DNS working on all running nodes";
 /// A Service that every cluster has.
 const SERVICE: &str = "kubernetes.default.svc";
 /// The number of lookups in a test. Each goes to a random server, and a dead one must not go
@@ -43,14 +46,19 @@ impl Definition for DnsResolves {
         CheckSpec {
             is_tested: true,
             requires: Some(Requirement::Dns),
-            ..CheckSpec::new("DNS working on all running nodes")
+            ..CheckSpec::new(WORDS)
         }
+    }
+
+    fn judge(&self, _: &Topology, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+        attempts::judge(WORDS, history, since)
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
         let nodes = context.topology.nodes().map(|machine| &machine.name);
         let running: Vec<_> = nodes
             .filter(|machine| context.history.halted(machine.as_str()).is_none())
+            .filter(|machine| !context.history.is_halting(machine.as_str()))
             .collect();
         if running.is_empty() {
             return (
@@ -60,14 +68,14 @@ impl Definition for DnsResolves {
         }
         let lookups = join_all(running.iter().map(|it| look_up(it, context))).await;
         let machines: Vec<_> = running.iter().map(|it| it.as_str()).collect();
-        (Judgement::all(lookups), json!({ "machines": machines }))
+        attempts::record(&machines, lookups)
     }
 }
 
 /// Looks up a Service in Quorate's pod on this machine.
-async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Judgement {
+async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Attempt {
     let pod = Relay::in_observer_pod(context.fleet, machine);
-    match failures(
+    let judgement = match failures(
         &pod,
         Destination::Lookup(SERVICE.to_owned()),
         LOOKUPS,
@@ -81,6 +89,11 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Judgement 
                 .map(|error| format!("a pod on {machine} cannot look up {SERVICE}: {error}")),
         ),
         Err(doubt) => doubt.into(),
+    };
+    Attempt {
+        machines: vec![machine.to_string()],
+        pods: Vec::new(),
+        judgement,
     }
 }
 

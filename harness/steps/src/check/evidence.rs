@@ -47,6 +47,17 @@ pub(super) fn latest<'a, T>(
     }
 }
 
+/// From when the requests of a client count. One that was off needs new evidence, and has had no time
+/// for it. `None` while it is off.
+pub(super) fn running_since(client: &App, history: &History, since: Moment) -> Option<Moment> {
+    let Some(machine) = client.machine() else {
+        return Some(since);
+    };
+    let off = history.off(machine.as_str());
+    let back = off.iter().last().map_or(since, |it| it.end.max(since));
+    (!off.is_ongoing() && history.halted(machine.as_str()).is_none()).then_some(back)
+}
+
 /// The requests that a client has sent since `since`, unless it has sent none or has stopped.
 /// `what` names one of them.
 pub(super) fn requests<'a>(

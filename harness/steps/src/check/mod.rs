@@ -8,6 +8,7 @@
 mod answers;
 mod api;
 mod app;
+mod attempts;
 mod certificates;
 pub(crate) mod clients;
 mod cluster;

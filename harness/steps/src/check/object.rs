@@ -24,6 +24,8 @@ use super::wanted::Wanted;
 use crate::constructors;
 
 const MOST_OBJECTS: u32 = 10_000;
+/// The most seconds between two lists from an API that works.
+const BETWEEN_LISTS: f64 = 3.0;
 
 pub(super) static KEY: Key = Key {
     fields: &[
@@ -240,10 +242,12 @@ impl ObjectHas {
                     .map(|it| self.really_has(it, topology, history)),
             );
         };
-        // Otherwise, a typo would satisfy the check. If none may have it, only the labels can be shown to be right.
-        let (is_spelled_right, proof) = match most {
-            0 => (!listed.is_empty() || !gone.is_empty(), &Wanted::Create),
-            _ => (*has_matched, &self.wanted),
+        // Otherwise, a typo would satisfy the check. If a healthy cluster has no match, only the labels
+        // can be shown to be right.
+        let (is_spelled_right, proof) = if most == 0 || self.wanted.claims_life() == Some(false) {
+            (!listed.is_empty() || !gone.is_empty(), &Wanted::Create)
+        } else {
+            (*has_matched, &self.wanted)
         };
         if !is_spelled_right {
             let reason = format!(
@@ -262,7 +266,8 @@ impl ObjectHas {
                 .pods
                 .get(&self.in_history(pod))
                 .is_some_and(|it| it.node == pod.machine);
-            (!exists && kubelet::has_missed(machine, *at, topology, history)).then(|| {
+            let deleted = self.deleted_at(pod, *at, history);
+            (!exists && kubelet::has_missed(machine, deleted, topology, history)).then(|| {
                 (
                     pod,
                     format!("{} (deleted, but still on {machine})", pod.name),
@@ -278,6 +283,16 @@ impl ObjectHas {
             all.map(|(it, name)| (self.really_has(it, topology, history), name))
                 .chain(self.unread_pods(readings, topology, history)),
         )
+    }
+
+    /// When a pod was deleted that a list has lacked at this time. The watch of pods learns of it sooner.
+    fn deleted_at(&self, pod: &ObjectReading, listed: Moment, history: &History) -> Moment {
+        let name = self.in_history(pod);
+        let mut deletions = history.deleted_pods();
+        let just_before = listed - BETWEEN_LISTS..listed;
+        deletions
+            .find(|(at, it)| it.pod == name && it.node == pod.machine && just_before.contains(at))
+            .map_or(listed, |(at, _)| *at)
     }
 
     /// The name of a pod in the history.
@@ -350,7 +365,7 @@ impl ObjectHas {
             (Some(true), Liveness::Dead) => {
                 Judgement::False(format!("{name} has died with {machine}"))
             }
-            (Some(false), Liveness::Dead) => Judgement::True,
+            (Some(false), Liveness::Dead | Liveness::Frozen) => Judgement::True,
             // A pod that is frozen or cut off can go on at any moment.
             (Some(_), _) if self.at_most.is_some() => has.clone(),
             (Some(true), Liveness::Frozen) => {
@@ -362,11 +377,10 @@ impl ObjectHas {
                     None => self.wanted.is_about_containers(),
                 };
                 match kubelet::confirms_pod(*started, machine, topology, history) {
-                    Err(silent) if needs_kubelet && silent.obstacle == Obstacle::Cluster => silent
-                        .judgement(format!(
-                            "nobody has heard from {name} on {machine} since {}",
-                            history.clock.show(silent.since)
-                        )),
+                    Err(silent) if needs_kubelet => silent.judgement(format!(
+                        "nobody has heard from {name} on {machine} since {}",
+                        history.clock.show(silent.since)
+                    )),
                     _ => has.clone(),
                 }
             }
@@ -499,6 +513,16 @@ pub(super) mod tests {
             let judged = all_run.judge_all(vec![pod("a", "Running", 1)], &history);
             assert!(matches!(judged, Judgement::False(_)), "{state}");
         }
+    }
+
+    #[test]
+    fn a_paused_pod_is_not_ready_although_the_api_has_never_said_so() {
+        let mut history = History::default();
+        history.machines.insert("a".to_owned(), State::Paused);
+        history.machines.insert("b".to_owned(), State::Paused);
+        let pods = vec![pod("a", "Running", 1), pod("b", "Running", 1)];
+        let judged = limit(1, "condition=Ready=False").judge_all(pods, &history);
+        assert!(matches!(judged, Judgement::False(_)), "{judged:?}");
     }
 
     #[test]

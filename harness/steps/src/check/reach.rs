@@ -5,7 +5,8 @@ use futures::future::join_all;
 use quorate_model::event::names::PODS;
 use quorate_model::history::{History, Liveness};
 use quorate_model::{
-    Destination, Doubt, Judgement, MachineName, NetworkPlugin, Obstacle, Placement, Topology,
+    Destination, Doubt, Judgement, MachineName, Moment, NetworkPlugin, Obstacle, Placement,
+    Topology,
 };
 use quorate_observe::Relay;
 use quorate_observe::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
@@ -13,6 +14,7 @@ use quorate_syntax::name;
 use quorate_syntax::table::{Field, Words, number, number_schema};
 use serde_json::json;
 
+use super::attempts::{self, Attempt};
 use super::daemonset::DaemonSet;
 use super::definition::{CheckSpec, Definition, Requirement, TestContext, Tested};
 use super::key::Key;
@@ -67,6 +69,8 @@ pub struct PodsConnected {
 /// A pod and the machine that it runs on.
 #[derive(Debug, Clone)]
 pub struct PodAddress {
+    /// Its name in the history.
+    pub name: String,
     /// The machine that it runs on.
     pub machine: MachineName,
     /// Its IP address.
@@ -112,6 +116,10 @@ impl Definition for PodsConnected {
         }
     }
 
+    fn judge(&self, _: &Topology, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+        attempts::judge(&self.spec().words, history, since)
+    }
+
     async fn test(&self, context: &TestContext<'_>) -> Tested {
         let pods = match self.pods(context.topology, &context.history) {
             Ok(pods) => pods,
@@ -123,7 +131,7 @@ impl Definition for PodsConnected {
         )
         .await;
         let machines: Vec<_> = pods.iter().map(|pod| pod.machine.as_str()).collect();
-        (Judgement::all(each), json!({ "machines": machines }))
+        attempts::record(&machines, each.into_iter().flatten().collect())
     }
 }
 
@@ -154,6 +162,7 @@ impl PodsConnected {
             let machine = MachineName(pod.node.clone().unwrap_or_default());
             // A pod from before a boot stays, so that it is missed.
             if !topology.machines.contains_key(&machine)
+                || history.is_halting(machine.as_str())
                 || matches!(
                     history.pod_liveness(&pod.pod, machine.as_str(), None),
                     Liveness::Dead | Liveness::Frozen
@@ -166,7 +175,11 @@ impl PodsConnected {
                     "the pod on {machine} has no address yet"
                 )));
             };
-            pods.push(PodAddress { machine, address });
+            pods.push(PodAddress {
+                name: pod.pod.clone(),
+                machine,
+                address,
+            });
         }
         if pods.iter().all(|pod| pod.machine == pods[0].machine) {
             let reason = format!("{} does not have running pods on two machines", self.of);
@@ -176,25 +189,28 @@ impl PodsConnected {
     }
 }
 
-/// Whether a pod reaches all pods on other machines.
+/// Sends a request from a pod to each pod on another machine.
 async fn reach_from(
     from: &PodAddress,
     pods: &[PodAddress],
     port: u16,
     context: &TestContext<'_>,
-) -> Judgement {
+) -> Vec<Attempt> {
     let relay = Relay::in_pod(context.fleet, &from.machine, &from.address);
-    let from = &from.machine;
-    let each = pods.iter().filter(|pod| pod.machine != *from).map(
-        async |PodAddress { machine, address }| match request(&relay, address, port).await {
+    let others = pods.iter().filter(|pod| pod.machine != from.machine);
+    let each = others.map(async |to| Attempt {
+        machines: vec![from.machine.to_string(), to.machine.to_string()],
+        pods: vec![from.name.clone(), to.name.clone()],
+        judgement: match request(&relay, &to.address, port).await {
             Ok(None) => Judgement::True,
             Ok(Some(error)) => Judgement::False(format!(
-                "the pod on {from} does not reach the pod on {machine} ({address}): {error}"
+                "the pod on {} does not reach the pod on {} ({}): {error}",
+                from.machine, to.machine, to.address
             )),
             Err(doubt) => doubt.into(),
         },
-    );
-    Judgement::all(join_all(each).await)
+    });
+    join_all(each).await
 }
 
 /// Sends an HTTP request from one pod to another, and returns its error if it fails.

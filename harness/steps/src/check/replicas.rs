@@ -1,4 +1,4 @@
-//! Whether a Deployment or a StatefulSet has all its pods, Running and Ready, on the given machines
+//! Whether a Deployment or a StatefulSet has a number of Running and Ready pods, on the given machines
 //! and nowhere else.
 
 use quorate_model::event::Pod;
@@ -64,7 +64,7 @@ fn decode(kind: Replicated, given: &CheckFields<'_>, problems: &mut Problems) ->
     }))
 }
 
-/// A workload has a number of pods, and all of them are on the given machines, if any.
+/// A workload has a number of ready pods, and all of them are on the given machines, if any.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Replicas {
     pub kind: Replicated,
@@ -112,11 +112,28 @@ impl Definition for Replicas {
             .iter()
             .filter(|(_, pod)| pod.owner == owner && pod.is_live())
             .collect();
+        let nodes = targeted(None, topology, history);
+        let is_ready = |pod| pods::run_on(&nodes, &[pod], Vec::new(), topology, history);
+        let mut ready = mine.clone();
+        ready.retain(|pod| !matches!(is_ready(*pod), Judgement::False(_)));
+        let certain = ready
+            .iter()
+            .filter(|pod| is_ready(**pod) == Judgement::True);
+        if (certain.count()..=ready.len()).contains(pods) {
+            return Ok(pods::run_on(
+                &machines,
+                &ready,
+                Vec::new(),
+                topology,
+                history,
+            ));
+        }
         let count = (mine.len() != *pods).then(|| {
-            format!(
-                "the {kind} `{name}` has {}, not {pods}",
-                counted(mine.len())
-            )
+            let ready = match ready.len() {
+                all if all == mine.len() => counted(all),
+                some => format!("{some} of {} ready", counted(mine.len())),
+            };
+            format!("the {kind} `{name}` has {ready}, not {pods}")
         });
         Ok(pods::run_on(
             &machines,

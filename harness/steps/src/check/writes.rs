@@ -172,26 +172,15 @@ impl Definition for WritesTo {
         };
         let nodes = targeted(self.on.as_ref(), topology, history);
         let clients = self.clients.iter().filter(|it| match it.machine() {
-            Some(node) => {
-                nodes.contains(&node.as_str()) && !history.off(node.as_str()).is_ongoing()
-            }
+            Some(node) => nodes.contains(&node.as_str()),
             None => self.on.is_none(),
         });
-        let each = clients.map(|client| {
+        let each = clients.filter_map(|client| {
             let what = format!("write of {client}");
             let all = history.app(client);
-            // A client that was off needs new evidence, and has had no time for it.
-            let back = client
-                .machine()
-                .and_then(|it| history.off(it.as_str()).iter().last());
-            evidence::last_request(
-                &what,
-                all,
-                SURVEY,
-                history,
-                back.map_or(since, |it| it.end.max(since)),
-            )
-            .map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since))
+            let running_since = evidence::running_since(client, history, since)?;
+            let last = evidence::last_request(&what, all, SURVEY, history, running_since);
+            Some(last.map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since)))
         });
         let each: Vec<Judgement> = each.collect();
         if each.is_empty() {

@@ -2,9 +2,13 @@
 # Kills all processes of a program, and prints the proof: kill-process.sh NAME
 name=$1
 
-# Match the command line, because the kernel truncates process names to 15 characters.
+# The kernel truncates the name of a process to 15 characters, and programs such as nginx overwrite their command line.
+find_processes() {
+  pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" || true
+  ps -e -o pid=,stat=,comm= | awk -v name="$name" '$2 !~ /^Z/ && $3 == name && NF == 3 { print $1 }'
+}
 own=$BASHPID
-mapfile -t pids < <(pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" | grep -vx -e "$$" -e "$own" || true)
+mapfile -t pids < <(find_processes | sort -nu | grep -vx -e "$$" -e "$own" || true)
 [ "${#pids[@]}" -gt 0 ] || fail "no $name process is running here"
 kill -KILL "${pids[@]}"
 for _ in $(seq 100); do

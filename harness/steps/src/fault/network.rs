@@ -15,7 +15,8 @@ use crate::constructors;
 /// Drops packets in the machine.
 const SCRIPT: &str = include_str!("network.sh");
 /// What it changes.
-const DROPS: &str = "drops packets with rules in the table `mangle`, in chains named `quorate-…`";
+const DROPS: &str =
+    "drops packets with rules in the tables `raw` and `mangle`, in chains named `quorate-…`";
 
 /// How many ports one rule of the packet filter can have.
 const PORTS: usize = 15;

@@ -4,8 +4,9 @@
 #   network.sh block ADDRESS both|in|out PORT...
 #   network.sh restore ADDRESS partition|block PEER...
 # ADDRESS is the machine's own address on the private network. Only the interface with this address is affected, so SSH still works.
-# The rules are in the mangle table. It also sees packets to and from pods, on new and established connections, before the addresses
-# of Services are translated. The rules for a peer cover its own address and everything that is routed through it.
+# The rules see packets to and from pods too, on new and established connections. Incoming ones are dropped in the table raw, before the
+# addresses of Services are translated, and before Calico accepts open connections in mangle. Outgoing ones are dropped in mangle.
+# The rules for a peer cover its own address and everything that is routed through it.
 verb=$1 address=$2
 [ "$verb" = restore ] || looking
 state=/run/quorate
@@ -13,9 +14,12 @@ state=/run/quorate
 tool=$(command -v iptables || command -v iptables-legacy)
 interface=$(interface_of "$address")
 
-ipt() { "$tool" --wait 10 --table mangle "$@"; }
-rules() { ipt -S | grep -e "quorate-$1-" || true; }
-lose() { ipt -A "$@" -m comment --comment quorate -j DROP; }
+# ipt in|out ARGUMENT...
+ipt() { "$tool" --wait 10 --table "$([ "$1" = in ] && echo raw || echo mangle)" "${@:2}"; }
+both_ways() { ipt in "$@" && ipt out "$@"; }
+rules() { both_ways -S | grep -e "quorate-$1-" || true; }
+# lose in|out MATCH...
+lose() { ipt "$1" -A "quorate-$verb-$1" "${@:2}" -m comment --comment quorate -j DROP; }
 answering() {
   local peer
   for peer in "$@"; do
@@ -27,8 +31,8 @@ hook() {
   local on
   for on in "$interface" $(if [ "$verb" = block ]; then tunnels; fi); do
     case $1 in
-    in) ipt -I PREROUTING -i "$on" -m comment --comment quorate -j "quorate-$verb-in" ;;
-    out) ipt -I POSTROUTING -o "$on" -m comment --comment quorate -j "quorate-$verb-out" ;;
+    in) ipt in -I PREROUTING -i "$on" -m comment --comment quorate -j "quorate-$verb-in" ;;
+    out) ipt out -I POSTROUTING -o "$on" -m comment --comment quorate -j "quorate-$verb-out" ;;
     esac
   done
 }
@@ -40,30 +44,31 @@ tunnels() {
   done
 }
 remove() {
-  local chain
+  local chain way
   for chain in $(rules "$1" | awk '$1 == "-N" { print $2 }'); do
-    ipt -S | awk -v chain="$chain" '$1 == "-A" && $2 != chain && $NF == chain { sub(/^-A/, "-D"); print }' |
-      while read -r -a rule; do ipt "${rule[@]}"; done
-    ipt -F "$chain"
-    ipt -X "$chain"
+    way=${chain##*-}
+    ipt "$way" -S | awk -v chain="$chain" '$1 == "-A" && $2 != chain && $NF == chain { sub(/^-A/, "-D"); print }' |
+      while read -r -a rule; do ipt "$way" "${rule[@]}"; done
+    ipt "$way" -F "$chain"
+    ipt "$way" -X "$chain"
   done
 }
-lost() { ipt -L -v -x -n | awk -v chain="quorate-$1-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "DROP" { sum += $1 } END { print sum + 0 }'; }
+lost() { both_ways -L -v -x -n | awk -v chain="quorate-$1-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "DROP" { sum += $1 } END { print sum + 0 }'; }
 
 # Multicast and broadcast would reach all machines at once. Now only the bystanders get a copy, which is not tracked.
 cut_multicast() { # BYSTANDER...
   local to_many=(-m addrtype --dst-type 'MULTICAST,BROADCAST' -m conntrack ! --ctstate UNTRACKED) bystander
   for bystander; do
-    ipt -A quorate-partition-out "${to_many[@]}" -j TEE --gateway "$bystander" 2> /dev/null || remark='; no machine gets its multicast, because the kernel lacks xt_TEE'
+    ipt out -A quorate-partition-out "${to_many[@]}" -j TEE --gateway "$bystander" 2> /dev/null || remark='; no machine gets its multicast, because the kernel lacks xt_TEE'
   done
-  lose quorate-partition-out "${to_many[@]}"
+  lose out "${to_many[@]}"
 }
 # The virtual address moves, so its packets are recognized by the machine that sends them.
 cut_virtual_address() { # ADDRESS PEER...
   local peer mac
   for peer in "${@:2}"; do
     mac=$(ip neighbour show to "$peer" dev "$interface" | awk '$2 == "lladdr" { print $3 }')
-    [ -z "$mac" ] || lose quorate-partition-in -s "$1" -m mac --mac-source "$mac"
+    [ -z "$mac" ] || lose in -s "$1" -m mac --mac-source "$mac"
   done
 }
 
@@ -80,13 +85,13 @@ inject() {
   fi
   changing
   for way in $ways; do
-    ipt -N "quorate-$verb-$way"
+    ipt "$way" -N "quorate-$verb-$way"
     if [ "$verb" = partition ]; then
       for peer in "$@"; do
         for of in "$peer" $(routed "$peer"); do
           case $way in
-          in) lose "quorate-$verb-in" -s "$of" ;;
-          out) lose "quorate-$verb-out" -d "$of" ;;
+          in) lose in -s "$of" ;;
+          out) lose out -d "$of" ;;
           esac
         done
       done
@@ -96,7 +101,7 @@ inject() {
       esac
     else
       for protocol in tcp udp; do
-        lose "quorate-$verb-$way" -p "$protocol" -m multiport --dports "$(IFS=, && echo "$*")"
+        lose "$way" -p "$protocol" -m multiport --dports "$(IFS=, && echo "$*")"
       done
     fi
     hook "$way"
@@ -112,7 +117,7 @@ inject() {
     after=$(answering "$@")
     [ -z "$after" ] || fail "these addresses still answer pings: $after"
     # These pings are no effect on the cluster.
-    for way in $ways; do ipt -Z "quorate-$verb-$way"; done
+    for way in $ways; do ipt "$way" -Z "quorate-$verb-$way"; done
     echo "$count rules on $interface drop packets; pinged $*; answers before: ${before:-none}; answers now: none$remark"
   else
     echo "$count rules on $interface drop packets to TCP and UDP ports $*"

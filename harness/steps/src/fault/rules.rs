@@ -42,6 +42,12 @@ pub fn reverts(verb: &FaultAction, active: &FaultAction) -> bool {
     (boots && is_unit) || inverse(active).as_ref() == Some(verb)
 }
 
+/// Whether two faults do the same to the same thing. A machine can have only one of them.
+pub(super) fn is_repetition(one: &FaultAction, other: &FaultAction) -> bool {
+    let (one, other) = (one.spec(), other.spec());
+    one.name == other.name && one.subject == other.subject
+}
+
 /// Whether `next` cannot be done to a machine on which `active` is active: it would do nothing,
 /// fail, or revert it unnoticed.
 pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
@@ -56,7 +62,7 @@ pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
             .any(|it| matches!(it, Service::Etcd | Service::KubeApiserver))
     };
     match (active, next) {
-        _ if spec.name == other.name && spec.subject == other.subject => true,
+        _ if is_repetition(active, next) => true,
         _ if spec.excludes.is_some_and(|excludes| excludes(next)) => true,
         // The machine forgets such a fault, or only a part of it.
         (_, Kill | Stop | Reboot | Crash) => spec.inverse == Some(Restore) && !spec.outlasts_boot,

@@ -8,7 +8,7 @@ use quorate_syntax::{Problems, Scope, text};
 
 use super::key::nodes_of;
 use super::registry::{FaultActionExt, KEYS};
-use super::rules::{describe, inverse, short_name};
+use super::rules::{describe, inverse, is_repetition, short_name};
 
 /// A step that injects or reverts a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +19,8 @@ pub struct Fault {
     pub on: Target,
     /// For `restore`: the name of the fault to end, unless it ends all.
     pub only: Option<String>,
+    /// For the end of `while`, and for `revert` in Rust: the fault to end. Others with its name stay.
+    pub undoes: Option<Box<FaultAction>>,
 }
 
 impl Fault {
@@ -28,7 +30,20 @@ impl Fault {
             FaultAction::Start => (FaultAction::Start, None),
             _ => (FaultAction::Restore, Some(short_name(&self.verb))),
         };
-        Some(Self { verb, on, only })
+        let undoes = Some(Box::new(self.verb.clone()));
+        Some(Self {
+            verb,
+            on,
+            only,
+            undoes,
+        })
+    }
+
+    /// Whether this step leaves an active fault alone, because it undoes another one.
+    pub fn spares(&self, active: &FaultAction) -> bool {
+        self.undoes
+            .as_ref()
+            .is_some_and(|it| !is_repetition(active, it))
     }
 }
 
@@ -57,5 +72,6 @@ pub fn decode(key: &str, value: &Node, scope: &Scope, problems: &mut Problems) -
         verb,
         on,
         only: only.map(str::to_owned),
+        undoes: None,
     })
 }

@@ -1,15 +1,15 @@
-//! Finds the pods that have started with an older ConfigMap or Secret. Most programs read their
-//! configuration only once, so a run would test the old one.
+//! Finds the pods that have started with an older ConfigMap, Secret or template. Most programs read their
+//! configuration only once, and with `OnDelete` a controller keeps its pods. A run would test the old one.
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
+use kube::api::{DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::Object;
 use serde_json::{Value, json};
 
 use crate::run::workload::objects;
 
-/// The ConfigMaps and Secrets of a workload with their contents, and the pods that run meanwhile.
+/// The ConfigMaps, Secrets and pod templates of a workload, and the pods that run meanwhile.
 pub(super) struct Configuration {
     contents: Vec<(Object, Option<Value>)>,
     pods: Vec<Pod>,
@@ -18,13 +18,15 @@ pub(super) struct Configuration {
 impl Configuration {
     pub(super) async fn read(client: &Client, workload: &[Object]) -> kube::Result<Self> {
         let mut contents = Vec::new();
-        for object in workload
-            .iter()
-            .filter(|it| it.kind == "ConfigMap" || it.kind == "Secret")
-        {
+        for object in workload {
+            let content: fn(DynamicObject) -> Value = match object.kind.as_str() {
+                "ConfigMap" | "Secret" => |it| it.data,
+                "DaemonSet" | "StatefulSet" => |it| it.data["spec"]["template"].clone(),
+                _ => continue,
+            };
             contents.push((
                 object.clone(),
-                objects::get(client, object).await?.map(|it| it.data),
+                objects::get(client, object).await?.map(content),
             ));
         }
         let mut pods = Vec::new();
@@ -47,10 +49,15 @@ impl Configuration {
             let mut nearby = changed
                 .iter()
                 .filter(|(it, _)| pod.namespace().as_ref() == Some(&it.namespace));
-            nearby.any(|(object, _)| refers_to(&json!(pod.spec), object))
+            nearby.any(|(object, _)| is_owner(object, pod) || refers_to(&json!(pod.spec), object))
         });
         Ok(self.pods)
     }
+}
+
+fn is_owner(object: &Object, pod: &Pod) -> bool {
+    let mut owners = pod.owner_references().iter();
+    owners.any(|it| it.kind == object.kind && it.name == object.name)
 }
 
 /// Volumes and variables refer to a ConfigMap with `configMap`, `configMapRef` or `configMapKeyRef`,

@@ -53,15 +53,19 @@ pub(in crate::run) async fn provide(testbed: &Testbed, client: &Client) -> Resul
     match start.await {
         Err(Failure::Broken(reason)) if !is_built && !are_needed(&testbed.scenario) => {
             testbed.recorder.notice(reason);
-            let ours = ListParams::default().fields(&format!("metadata.name={NAME}"));
-            let api = Api::<DaemonSet>::namespaced(client.clone(), namespace(testbed));
-            api.delete_collection(&DeleteParams::default(), &ours)
-                .await
-                .map(drop)
-                .map_err(broken)
+            delete(client, namespace(testbed)).await.map_err(broken)
         }
         started => started,
     }
+}
+
+/// Deletes the DaemonSet, if this namespace has it.
+pub(in crate::run) async fn delete(client: &Client, namespace: &str) -> kube::Result<()> {
+    let ours = ListParams::default().fields(&format!("metadata.name={NAME}"));
+    let api = Api::<DaemonSet>::namespaced(client.clone(), namespace);
+    api.delete_collection(&DeleteParams::default(), &ours)
+        .await
+        .map(drop)
 }
 
 /// The relay needs it to send requests from the pods.

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use quorate_model::event::{Measurement, Unit, WritesAudit};
 use quorate_model::history::{Outage, between, percentile};
+use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{App, Moment};
+use quorate_observe::probe::WRITE_INTERVAL;
 use quorate_syntax::share::Share;
 
 use super::{Client, ENOUGH_REQUESTS, Limit};
@@ -248,9 +250,15 @@ impl Client<'_> {
 fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
     let limit = bound.as_secs_f64();
     let successes = client.counted().filter(|it| it.ok);
-    let latencies: Vec<f64> = successes.clone().map(|it| it.latency_ms / 1e3).collect();
+    let mut latencies: Vec<f64> = successes.clone().map(|it| it.latency_ms / 1e3).collect();
     if latencies.len() < ENOUGH_REQUESTS {
         return None;
+    }
+    if client.traffic == Traffic::Writes {
+        latencies = latencies
+            .into_iter()
+            .flat_map(with_waiting_writes)
+            .collect();
     }
     let p99 = percentile(latencies, 0.99)?;
     Some(Number::new(
@@ -267,6 +275,15 @@ fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
                 .reduce(Moment::min),
         },
     ))
+}
+
+/// The latency of a write, and of those that were due while it was under way. Otherwise, a long freeze
+/// would be one slow write. This is known as coordinated omission.
+fn with_waiting_writes(latency: f64) -> impl Iterator<Item = f64> {
+    let interval = (WRITE_INTERVAL * slowness()).as_secs_f64();
+    std::iter::successors(Some(latency), move |it| {
+        Some(it - interval).filter(|it| *it >= interval)
+    })
 }
 
 fn lost(audit: &WritesAudit) -> Number {
@@ -302,4 +319,18 @@ fn refused_present(audit: &WritesAudit) -> Number {
         )
         .into()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_write_counts_for_those_that_were_due_meanwhile() {
+        assert_eq!(Vec::from_iter(with_waiting_writes(0.01)), [0.01]);
+        assert_eq!(
+            Vec::from_iter(with_waiting_writes(1.0)),
+            [1.0, 0.75, 0.5, 0.25]
+        );
+    }
 }

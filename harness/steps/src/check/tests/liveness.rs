@@ -3,11 +3,14 @@
 use quorate_model::event::{EventKind, Ready, Test, Window};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
 use quorate_model::history::ObjectReading;
-use quorate_model::{Direction, FaultAction, Judgement, Moment, Peers, Selector, Service, State};
+use quorate_model::{
+    Direction, FaultAction, Judgement, Moment, Peers, Replicated, Selector, Service, State,
+};
 use serde_json::json;
 
 use super::story::{MASTERS, PODS, Story, topology, wall};
 use crate::check::object::tests::{pods_with, ready_pods};
+use crate::check::replicas::Replicas;
 use crate::check::{Check, PodsConnected, containers, judge, kubelet};
 
 const VICTIM: &str = "master1";
@@ -165,6 +168,30 @@ fn a_kubelet_without_its_runtime_has_not_stopped_a_deleted_pod() {
             has_missed
         );
     }
+}
+
+#[test]
+fn a_status_from_before_a_fault_is_no_evidence_even_if_the_kubelet_works() {
+    let killed = after(&FaultAction::FillEtcd).fault(NOW, NOW, FaultAction::FillEtcd, VICTIM);
+    assert_eq!(answer(&ready_pods(None), &killed), '?');
+}
+
+#[test]
+fn pods_that_are_not_ready_do_not_count_as_replicas() {
+    let mut story = after(&FaultAction::Kill);
+    for pod in story.0.pods.values_mut() {
+        pod.owner = Replicated::StatefulSet.owner("db");
+    }
+    let each = [1, 2, 3].map(|pods| {
+        let check = Replicas {
+            kind: Replicated::StatefulSet,
+            name: "db".to_owned(),
+            pods,
+            on: None,
+        };
+        answer(&Check::new(check), &story)
+    });
+    assert_eq!(String::from_iter(each), "nyn");
 }
 
 #[test]

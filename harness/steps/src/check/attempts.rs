@@ -1,0 +1,113 @@
+//! Tests that send requests from pods. A machine or a pod that was stopped meanwhile has not failed.
+
+use std::ops::Range;
+
+use quorate_model::history::History;
+use quorate_model::{Doubt, FaultAction, Judgement, Moment, Obstacle};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::definition::{Tested, latest_test};
+
+/// Requests from one pod.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Attempt {
+    /// The machines that must run for it to succeed.
+    pub(super) machines: Vec<String>,
+    /// The pods that must not be paused.
+    pub(super) pods: Vec<String>,
+    pub(super) judgement: Judgement,
+}
+
+impl Attempt {
+    fn was_stopped(&self, time: &Range<Moment>, history: &History) -> bool {
+        let is_off = |machine: &String| {
+            history.is_halting(machine) || history.off(machine).overlaps(time.start, time.end)
+        };
+        let is_paused = history.injected().any(|it| {
+            matches!(&it.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
+                && it.pods.iter().any(|pod| self.pods.contains(pod))
+                && it.begun <= time.end
+                && time.start <= it.confirmed
+        });
+        is_paused || self.machines.iter().any(is_off)
+    }
+}
+
+/// What a test on these machines records. Attempts that have succeeded are left out.
+pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> Tested {
+    attempts.retain(|it| it.judgement != Judgement::True);
+    let judgement = Judgement::all(attempts.iter().map(|it| it.judgement.clone()));
+    (
+        judgement,
+        json!({ "machines": machines, "failed": attempts }),
+    )
+}
+
+/// Judges the latest test by the attempts whose machines and pods have kept running.
+pub(super) fn judge(check: &str, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+    let tested = latest_test(check, history, since)?;
+    let test = &history.tests[check];
+    let mut failed = Vec::<Attempt>::deserialize(&test.found["failed"]).unwrap_or_default();
+    let all = failed.len();
+    failed.retain(|it| !it.was_stopped(&(test.began..test.at), history));
+    Ok(match failed.len() {
+        counted if counted == all => tested,
+        _ => match Judgement::all(failed.into_iter().map(|it| it.judgement)) {
+            // The other attempts may have been too few to show anything.
+            Judgement::True => Judgement::unknown(
+                Obstacle::TooEarly,
+                "a machine or a pod was stopped during the test",
+            ),
+            rest => rest,
+        },
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::event::{EventKind, Test};
+
+    use super::*;
+    use crate::check::tests::story::Story;
+
+    /// master1 has not reached master2, in a test from 20 s to 24 s.
+    fn has_failed(story: Story) -> bool {
+        let attempt = Attempt {
+            machines: vec!["master1".to_owned(), "master2".to_owned()],
+            pods: Vec::new(),
+            judgement: Judgement::False("no answer".to_owned()),
+        };
+        let (judgement, found) = record(&[], vec![attempt]);
+        let test = Test {
+            check: "connected".to_owned(),
+            began: Moment::from_secs(20.0),
+            judgement,
+            found,
+        };
+        let history = story.add(24.0, EventKind::Test(test)).0;
+        matches!(
+            judge("connected", &history, Moment::START),
+            Ok(Judgement::False(_))
+        )
+    }
+
+    #[test]
+    fn a_failed_request_counts_unless_one_of_its_machines_was_stopped_meanwhile() {
+        for (verb, machine, counts) in [
+            (FaultAction::Pause, "master2", false),
+            (FaultAction::Pause, "master3", true),
+            (FaultAction::Isolate, "master2", true),
+        ] {
+            let began = EventKind::InjectionBegan {
+                machines: vec![machine.to_owned()],
+                halts: verb.halts(),
+            };
+            assert_eq!(has_failed(Story::healthy().add(21.0, began)), counts);
+            assert_eq!(
+                has_failed(Story::healthy().fault(21.0, 22.0, verb, machine)),
+                counts
+            );
+        }
+    }
+}
