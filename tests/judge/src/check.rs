@@ -204,13 +204,15 @@ impl Question<'_> {
         let stalls = self.log.stalls().widened(self.log.clock.slack());
         let answers = tests
             .iter()
-            .filter(|it| it["result"] != "unknown")
+            .filter(|it| it["result"] != "unknown" || it["found"]["objects"].is_array())
             .map(|test| {
                 let time = Period::new(float(&test["began"]), at(test));
+                // A kubelet may confirm the objects of a test later.
+                let is_known = test["result"] != "unknown";
                 Answer {
                     at: time.end,
-                    value: value(test),
-                    is_binding: time.start >= self.time.start && !stalls.touch(time),
+                    value: value(test).filter(|_| is_known),
+                    is_binding: is_known && time.start >= self.time.start && !stalls.touch(time),
                 }
             });
         Some(answers.collect())

@@ -49,7 +49,7 @@ pub struct History {
     pub nodes: BTreeMap<String, NodeStatus>,
     /// Existing pods by name.
     pub pods: BTreeMap<String, Pod>,
-    /// Each pod as it was whenever it became ready, stopped being ready, or was deleted.
+    /// Each pod as it was whenever it appeared, became ready, stopped being ready, or was deleted.
     readiness: BTreeMap<String, Vec<(Moment, Pod)>>,
     /// What each `object` check has read, by its words.
     pub objects: BTreeMap<String, ObjectReadings>,

@@ -100,6 +100,28 @@ impl History {
         then.map(|(_, pod)| pod).filter(|it| is_ready(it))
     }
 
+    /// Since when a pod has existed without being ready. `None` if it is ready.
+    pub fn unready_since(&self, pod: &Pod) -> Option<Moment> {
+        let (since, _) = self.readiness.get(&pod.pod)?.last()?;
+        (!is_ready(pod)).then_some(*since)
+    }
+
+    /// How many fewer ready pods an owner had at the end of this time than at its best moment in it.
+    pub fn ready_pods_lost(&self, owner: &str, time: &Range<Moment>) -> usize {
+        let ready = |at| {
+            self.ready_pods_at(at)
+                .filter(|it| it.owner == owner)
+                .count()
+        };
+        let turns = self.readiness.values().flatten();
+        let gains =
+            turns.filter(|(at, pod)| pod.owner == owner && is_ready(pod) && time.contains(at));
+        let most = gains
+            .map(|(at, _)| ready(*at))
+            .fold(ready(time.start), usize::max);
+        most.saturating_sub(ready(time.end))
+    }
+
     /// For each owner, the pod that last stopped being ready, if that was during the steps.
     pub fn last_ready_pods(&self) -> impl Iterator<Item = &Pod> {
         let since = self.clock.first_step().unwrap_or(Moment::NEVER);
@@ -123,7 +145,7 @@ impl History {
             true => self.pods.remove(&pod.pod),
             false => self.pods.insert(pod.pod.clone(), pod.clone()),
         };
-        if pod.is_gone() || before.as_ref().is_some_and(is_ready) != is_ready(pod) {
+        if pod.is_gone() || before.is_none_or(|it| is_ready(&it) != is_ready(pod)) {
             self.readiness
                 .entry(pod.pod.clone())
                 .or_default()

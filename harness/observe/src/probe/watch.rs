@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::{ContainerStatus, Node, Pod};
 use kube::core::NamespaceResourceScope;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
@@ -340,19 +340,14 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
     let (Some(spec), Some(status), false) = (&pod.spec, &pod.status, deleted) else {
         return Vec::new();
     };
-    let main = || status.container_statuses.iter().flatten();
-    let all = status
-        .init_container_statuses
-        .iter()
-        .flatten()
-        .chain(main());
-    let restarted = all.map(|it| (it, &it.last_state));
-    // The first restart comes at once. Later ones wait for a back-off of 10 s or more.
-    let is_kept_running = spec.restart_policy.as_deref() == Some("Always")
-        && status.phase.as_deref() == Some("Running")
-        && pod.metadata.deletion_timestamp.is_none();
-    let waiting = main().filter(|it| is_kept_running && it.restart_count > 0);
-    let states = restarted.chain(waiting.map(|it| (it, &it.state)));
+    let lists = [&status.init_container_statuses, &status.container_statuses];
+    let states = lists.into_iter().flatten().flatten().flat_map(|it| {
+        let current = awaits_restart(pod, it).then_some(&it.state);
+        [&it.last_state]
+            .into_iter()
+            .chain(current)
+            .map(move |state| (it, state))
+    });
     let exits = states.filter_map(|(container, state)| {
         let end = state.as_ref()?.terminated.as_ref()?;
         Some(event::Exit {
@@ -365,6 +360,32 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
         })
     });
     exits.map(EventKind::Exit).collect()
+}
+
+/// Whether a container has ended, and kubelet will start it again after a back-off. The first restart
+/// comes at once.
+fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
+    let end = container
+        .state
+        .as_ref()
+        .and_then(|it| it.terminated.as_ref());
+    let (Some(spec), Some(status), Some(end)) = (&pod.spec, &pod.status, end) else {
+        return false;
+    };
+    let mut init_containers = spec.init_containers.iter().flatten();
+    let policy = match init_containers.find(|it| it.name == container.name) {
+        Some(init) => &init.restart_policy,
+        None => &spec.restart_policy,
+    };
+    let restarts = match policy.as_deref() {
+        Some("Always") => true,
+        Some("OnFailure") => end.exit_code != 0,
+        _ => false,
+    };
+    restarts
+        && container.restart_count > 0
+        && status.phase.as_deref() == Some("Running")
+        && pod.metadata.deletion_timestamp.is_none()
 }
 
 /// When each of the pod's running containers started.

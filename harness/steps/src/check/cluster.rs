@@ -5,7 +5,6 @@ mod canary;
 mod trial;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use async_trait::async_trait;
 use quorate_model::event::names::{LEASES, NODES, PODS};
@@ -284,11 +283,15 @@ fn applications<'a>(
     for pod in history.ready_pods_at(before).filter(|it| counts(it)) {
         applications.entry(&pod.owner).or_default().ready_before += 1;
     }
-    // A new fault does not forgive what an earlier one has left broken. A pod that has only moved is not lost.
-    let first_step = history.clock.first_step().unwrap_or(before);
-    let lost_anywhere = lost_pods(history, first_step..before, |_| true);
-    for (owner, lost) in lost_pods(history, first_step..before, counts) {
-        applications.entry(owner).or_default().lost_earlier = lost.min(lost_anywhere[owner]);
+    // A new fault does not forgive the pods that an earlier one has left unready.
+    let earlier = history.clock.first_step().unwrap_or(before)..before;
+    for (owner, application) in &mut applications {
+        let pods = application.pods.iter();
+        let stuck = pods.filter(|it| history.unready_since(it).is_some_and(|at| at <= before));
+        application.lost_earlier = match stuck.count() {
+            0 => 0,
+            stuck => stuck.min(history.ready_pods_lost(owner, &earlier)),
+        };
     }
     for pod in history.last_ready_pods() {
         applications
@@ -297,23 +300,6 @@ fn applications<'a>(
             .has_lost_last_pod = counts(pod);
     }
     applications
-}
-
-/// For each owner, how many fewer of some pods were ready at the end of this time than at its start.
-fn lost_pods(
-    history: &History,
-    time: Range<Moment>,
-    is_meant: impl Fn(&Pod) -> bool,
-) -> BTreeMap<&str, usize> {
-    let mut lost: BTreeMap<&str, usize> = BTreeMap::new();
-    for pod in history.ready_pods_at(time.start).filter(|it| is_meant(it)) {
-        *lost.entry(&pod.owner).or_default() += 1;
-    }
-    for pod in history.ready_pods_at(time.end).filter(|it| is_meant(it)) {
-        lost.entry(&pod.owner)
-            .and_modify(|count| *count = count.saturating_sub(1));
-    }
-    lost
 }
 
 /// The pods of one owner. Those that have a fault, or whose machine has one, do not count.
@@ -325,7 +311,7 @@ struct Application<'a> {
     excused: usize,
     /// How many were ready before the faults, or else before the steps.
     ready_before: usize,
-    /// How many it had already lost by then, since the first step.
+    /// How many it had already lost by then, and still lacks.
     lost_earlier: usize,
     /// Whether any pod is ready, even one that does not count.
     has_ready_pod: bool,
@@ -552,6 +538,22 @@ mod tests {
             let judgement = pods_stay_ready(&topology(), &later.0);
             assert_eq!(judgement == Judgement::True, holds, "{machine}");
         }
+    }
+
+    #[test]
+    fn a_pod_that_was_removed_before_a_fault_is_not_lost() {
+        let mut story = Story::default().pod(5.0, "a", Some("master2"), 1.0).pod(
+            5.0,
+            "b",
+            Some("master3"),
+            1.0,
+        );
+        story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
+        let story = story
+            .deleted_pod("sh-cgi", 15.0, "a", "master2")
+            .fault(20.0, 21.0, FaultAction::Kill, "master1")
+            .pod_as(25.0, "c", Some("master2"), 1.0, "Pending", false, false);
+        assert_eq!(pods_stay_ready(&topology(), &story.0), Judgement::True);
     }
 
     #[test]

@@ -55,7 +55,10 @@ pub(super) fn running_since(client: &App, history: &History, since: Moment) -> O
     };
     let off = history.off(machine.as_str());
     let back = off.iter().last().map_or(since, |it| it.end.max(since));
-    (!off.is_ongoing() && history.halted(machine.as_str()).is_none()).then_some(back)
+    let is_off = off.is_ongoing()
+        || history.is_halting(machine.as_str())
+        || history.halted(machine.as_str()).is_some();
+    (!is_off).then_some(back)
 }
 
 /// The requests that a client has sent since `since`, unless it has sent none or has stopped.

@@ -372,12 +372,13 @@ impl ObjectHas {
                 Judgement::False(format!("{name} is frozen on {machine}"))
             }
             _ => {
-                let needs_kubelet = match claims_life {
+                // A container can be in a state for less time than its kubelet needs to confirm it.
+                let needs_kubelet = |obstacle| match claims_life {
                     Some(claims_life) => claims_life && *has == Judgement::True,
-                    None => self.wanted.is_about_containers(),
+                    None => self.wanted.is_about_containers() && obstacle == Obstacle::Cluster,
                 };
                 match kubelet::confirms_pod(*started, machine, topology, history) {
-                    Err(silent) if needs_kubelet => silent.judgement(format!(
+                    Err(silent) if needs_kubelet(silent.obstacle) => silent.judgement(format!(
                         "nobody has heard from {name} on {machine} since {}",
                         history.clock.show(silent.since)
                     )),

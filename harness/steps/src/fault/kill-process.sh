@@ -5,7 +5,7 @@ name=$1
 # The kernel truncates the name of a process to 15 characters, and programs such as nginx overwrite their command line.
 find_processes() {
   pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" || true
-  ps -e -o pid=,stat=,comm= | awk -v name="$name" '$2 !~ /^Z/ && $3 == name && NF == 3 { print $1 }'
+  ps -e -o pid=,stat=,comm= | awk -v name="$name" '$2 !~ /^Z/ && $3 == name && NF == 3 && length(name) < 15 { print $1 }'
 }
 own=$BASHPID
 mapfile -t pids < <(find_processes | sort -nu | grep -vx -e "$$" -e "$own" || true)
