@@ -28,6 +28,11 @@ crate::case::cases! {
     Verdicts, Workers: a_fault_does_not_last_if_its_pod_gets_a_new_network;
     Verdicts, Workers: a_pod_stays_paused_if_only_its_sidecar_restarts;
     Verdicts, Workers: a_hold_waits_for_the_requests_that_hang;
+    Verdicts, Workers: a_check_under_always_waits_for_the_requests_that_hang;
+    Verdicts, Workers: a_slow_request_counts_for_those_that_wait_behind_it;
+    Verdicts, Workers: a_rule_of_the_network_plugin_does_not_bypass_a_partition;
+    Verdicts, Workers: a_process_is_killed_even_if_it_has_changed_its_title;
+    Verdicts, Workers: a_pod_that_has_stopped_just_before_a_fault_does_not_count;
     Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
     Verdicts, Workers: a_paused_client_has_no_outage;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
@@ -212,6 +217,36 @@ fn a_pod_stays_paused_if_only_its_sidecar_restarts(bench: Bench) {
 
 fn a_hold_waits_for_the_requests_that_hang(bench: Bench) {
     assert_verdict(&bench, "hold-ends-before-its-requests", Failed, &["step 3"]);
+}
+
+fn a_check_under_always_waits_for_the_requests_that_hang(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "always-ends-before-its-requests",
+        Failed,
+        &["no answer within"],
+    );
+}
+
+fn a_slow_request_counts_for_those_that_wait_behind_it(bench: Bench) {
+    assert_verdict(&bench, "reused-connection-hides-latency", Failed, &["p99"]);
+}
+
+fn a_rule_of_the_network_plugin_does_not_bypass_a_partition(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "rule-ahead-of-the-partition",
+        Failed,
+        &["(limit 20s)"],
+    );
+}
+
+fn a_process_is_killed_even_if_it_has_changed_its_title(bench: Bench) {
+    assert_verdict(&bench, "process-with-a-title", Passed, &[]);
+}
+
+fn a_pod_that_has_stopped_just_before_a_fault_does_not_count(bench: Bench) {
+    assert_verdict(&bench, "pod-had-stopped-before-the-fault", Passed, &[]);
 }
 
 fn a_node_that_is_being_drained_need_not_keep_its_pods(bench: Bench) {
