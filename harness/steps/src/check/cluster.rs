@@ -523,16 +523,18 @@ mod tests {
         }
     }
 
+    /// `a` runs on master2 and `b` on master3. The steps begin at 10 s.
+    fn two_ready_pods() -> Story {
+        let story = Story::default().pod(5.0, "a", Some("master2"), 1.0);
+        let mut story = story.pod(5.0, "b", Some("master3"), 1.0);
+        story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
+        story
+    }
+
     #[test]
     fn a_later_fault_does_not_forgive_the_loss_of_one_of_several_pods() {
-        let mut story = Story::default().pod(5.0, "a", Some("master2"), 1.0).pod(
-            5.0,
-            "b",
-            Some("master3"),
-            1.0,
-        );
-        story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
-        let lost = story.pod_as(15.0, "a", Some("master2"), 1.0, "Running", false, false);
+        let lost =
+            two_ready_pods().pod_as(15.0, "a", Some("master2"), 1.0, "Running", false, false);
         for (machine, holds) in [("master1", false), ("master2", true)] {
             let later = lost.clone().fault(20.0, 21.0, FaultAction::Kill, machine);
             let judgement = pods_stay_ready(&topology(), &later.0);
@@ -542,14 +544,7 @@ mod tests {
 
     #[test]
     fn a_pod_that_was_removed_before_a_fault_is_not_lost() {
-        let mut story = Story::default().pod(5.0, "a", Some("master2"), 1.0).pod(
-            5.0,
-            "b",
-            Some("master3"),
-            1.0,
-        );
-        story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
-        let story = story
+        let story = two_ready_pods()
             .deleted_pod("sh-cgi", 15.0, "a", "master2")
             .fault(20.0, 21.0, FaultAction::Kill, "master1")
             .pod_as(25.0, "c", Some("master2"), 1.0, "Pending", false, false);

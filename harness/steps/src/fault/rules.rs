@@ -44,7 +44,8 @@ pub fn reverts(verb: &FaultAction, active: &FaultAction) -> bool {
 
 /// Whether two faults do the same to the same thing. A machine can have only one of them.
 pub(super) fn is_repetition(one: &FaultAction, other: &FaultAction) -> bool {
-    let (one, other) = (one.spec(), other.spec());
+    let one = one.spec();
+    let other = other.spec();
     one.name == other.name && one.subject == other.subject
 }
 
