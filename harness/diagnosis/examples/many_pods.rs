@@ -50,6 +50,7 @@ fn events() -> Vec<Event> {
             address: None,
             started: None,
             first_started: None,
+            uid: String::new(),
         })
     };
     let kill = EventKind::Fault {

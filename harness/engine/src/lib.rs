@@ -643,9 +643,10 @@ impl<'a> Engine<'a> {
 
     async fn run_step(&self, index: usize, procedure: &Procedure, span: &Span) -> Result<()> {
         let revert = match &procedure.during {
-            Some(fault) => {
-                fault.revert_on(Target::Machines(self.inject(index, fault, span).await?))
-            }
+            Some(fault) => fault.revert_on(
+                index,
+                Target::Machines(self.inject(index, fault, span).await?),
+            ),
             None => None,
         };
         let on = match &procedure.on {
@@ -710,7 +711,7 @@ impl<'a> Engine<'a> {
         } = fault;
         let deadline = fault::LIMIT * slowness();
         let injected = tokio::time::timeout(deadline, async {
-            let mut verb = verb.clone();
+            let mut verb = verb.in_step(step);
             if let Some(from) = verb.peers_mut()
                 && let Peers::Choice(choice) = from
             {

@@ -197,6 +197,7 @@ impl<'a> Server<'a> {
         let _turn = self.unless_stopped(turn).await?;
         let taken = self.run(&step, at).await?;
         if let Action::Fault(fault) = &mut step.action {
+            fault.verb = fault.verb.in_step(taken.index);
             fault.on = Target::Machines(taken.machines.clone());
         }
         self.changes.borrow_mut().insert(taken.index, step);
@@ -210,7 +211,7 @@ impl<'a> Server<'a> {
             .get(&of)
             .and_then(Step::fault)
             .cloned();
-        let inverse = injected.and_then(|fault| fault.revert_on(fault.on.clone()));
+        let inverse = injected.and_then(|fault| fault.revert_on(of, fault.on.clone()));
         let Some(inverse) = inverse else {
             // Such a fault was over as soon as it had happened.
             return Ok(Taken {

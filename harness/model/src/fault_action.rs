@@ -78,6 +78,9 @@ pub enum FaultAction {
     InPods {
         pods: Selector,
         fault: Box<FaultAction>,
+        /// The step, once that has begun. In a later step, the same labels may mean other pods.
+        #[serde(rename = "injected-by")]
+        injected_by: Option<usize>,
     },
     /// Fills the volumes of some pods, or else etcd's disk, and leaves this many bytes free.
     FillDisk {
@@ -147,6 +150,24 @@ impl FaultAction {
         match self {
             Self::Partition { from, .. } => Some(from),
             Self::InPods { fault, .. } => fault.peers_mut(),
+            _ => None,
+        }
+    }
+
+    /// The same fault, as this step injects it.
+    #[must_use]
+    pub fn in_step(&self, step: usize) -> Self {
+        let mut verb = self.clone();
+        if let Self::InPods { injected_by, .. } = &mut verb {
+            *injected_by = Some(step);
+        }
+        verb
+    }
+
+    /// The step that has injected it, if it is [`Self::InPods`].
+    pub fn injected_by(&self) -> Option<usize> {
+        match self {
+            Self::InPods { injected_by, .. } => *injected_by,
             _ => None,
         }
     }

@@ -176,7 +176,15 @@ impl<'a> Faults<'a> {
 }
 
 fn reverts(event: &Json, fault: &Json) -> bool {
-    let keys = ["verb", "service", "unit", "name", "pods", "fault"];
+    let keys = [
+        "verb",
+        "service",
+        "unit",
+        "name",
+        "pods",
+        "fault",
+        "injected-by",
+    ];
     event["machine"] == fault["machine"]
         && list(&event["reverted"])
             .iter()

@@ -1,4 +1,4 @@
-//! `quorate up`, the console in a real terminal, and `quorate down`. The parts share one cluster.
+//! `quorate up`, the console in a real terminal, and `quorate down`.
 
 use std::path::PathBuf;
 
@@ -10,6 +10,7 @@ use rustix::process::{Signal, kill_process};
 
 crate::case::cases! {
     Ci, OwnSmall, Images, Tmux: a_cluster_stays_until_down_whatever_happens_to_its_consoles;
+    Lifecycle, OwnSmall: pods_get_their_new_configuration_even_after_an_up_that_failed;
 }
 
 const IMAGE: &str = "shop/by-hand:dev";
@@ -35,6 +36,27 @@ fn a_cluster_stays_until_down_whatever_happens_to_its_consoles(bench: Bench) {
     desk.faults_end_with_the_console();
     desk.images_can_be_pulled_and_runs_notice_the_new_pod();
     desk.up_starts_the_machines_after_a_reboot();
+    desk.0.down();
+}
+
+fn pods_get_their_new_configuration_even_after_an_up_that_failed(bench: Bench) {
+    let desk = Desk(bench);
+    std::fs::copy(fixture("by-hand/configured.yaml"), desk.file("pods.yaml")).unwrap();
+    let scenario = "name: shop\ntopology: single\nworkload: ./pods.yaml\nsteps: [hold: 1s]";
+    std::fs::write(desk.file("shop.yaml"), scenario).unwrap();
+    desk.0.up(&desk.file("shop.yaml"));
+
+    desk.edit("pods.yaml", "red", "green");
+    desk.edit("pods.yaml", "port: 80", "port: 99999");
+    assert!(!desk.0.quorate(&["up"]).status.success());
+    assert!(
+        desk.kubectl("describe configmap settings")
+            .contains("green")
+    );
+
+    desk.edit("pods.yaml", "port: 99999", "port: 80");
+    desk.0.succeed(&["up"]);
+    assert!(desk.kubectl("exec shop -- env").contains("COLOR=green"));
     desk.0.down();
 }
 

@@ -27,6 +27,7 @@ crate::case::cases! {
     Verdicts, Workers: at_most_counts_a_pod_that_was_deleted_before_its_step;
     Verdicts, Workers: a_fault_does_not_last_if_its_pod_gets_a_new_network;
     Verdicts, Workers: a_pod_stays_paused_if_only_its_sidecar_restarts;
+    Verdicts, Workers: the_same_labels_can_mean_another_pod_in_a_later_fault;
     Verdicts, Workers: a_hold_waits_for_the_requests_that_hang;
     Verdicts, Workers: a_check_under_always_waits_for_the_requests_that_hang;
     Verdicts, Workers: a_slow_request_counts_for_those_that_wait_behind_it;
@@ -205,6 +206,10 @@ fn at_most_counts_a_pod_that_was_deleted_before_its_step(bench: Bench) {
         Failed,
         &["deleted, but still on worker1"],
     );
+}
+
+fn the_same_labels_can_mean_another_pod_in_a_later_fault(bench: Bench) {
+    assert_verdict(&bench, "second-primary", Passed, &[]);
 }
 
 fn a_fault_does_not_last_if_its_pod_gets_a_new_network(bench: Bench) {

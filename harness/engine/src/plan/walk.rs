@@ -467,13 +467,13 @@ impl<'a> Walk<'a> {
 
     /// Injects a fault or reverts one, and returns what it acts on.
     fn act(&mut self, fault: &Fault, line: u32) -> Result<Vec<PlannedTarget>, Problem> {
-        let Fault { verb, on, only, .. } = fault;
+        let Fault { verb, on, .. } = fault;
         let subjects = self.subjects(verb, on, line)?;
         if verb.spec().acts_on.is_some_and(Service::is_balancer) {
             self.has_proxy()?;
         }
         if *verb == FaultAction::Restore {
-            self.restore(&subjects, only.as_deref())?;
+            self.restore(&subjects, fault)?;
             return Ok(subjects);
         }
         if *verb == FaultAction::Wipe {
@@ -772,10 +772,12 @@ impl<'a> Walk<'a> {
     }
 
     /// Ends the faults on these machines. Some of them may have none.
-    fn restore(&mut self, subjects: &[PlannedTarget], only: Option<&str>) -> Result<(), Problem> {
+    fn restore(&mut self, subjects: &[PlannedTarget], step: &Fault) -> Result<(), Problem> {
+        let only = step.only.as_deref();
         let faulty = self.active.0.iter().map(|(subject, _)| subject.clone());
         let faulty: Vec<_> = faulty.filter(|it| Self::includes(subjects, it)).collect();
-        let faults = self.active.restored_by(&faulty, only);
+        let mut faults = self.active.restored_by(&faulty, only);
+        faults.retain(|(fault, _)| !step.spares(fault));
         if faults.is_empty() {
             let names: Vec<_> = subjects.iter().map(ToString::to_string).collect();
             let name = only

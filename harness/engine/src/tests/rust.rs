@@ -8,7 +8,7 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
 use quorate_reports::report::Summary;
-use quorate_steps::constructors::{Check, Fault, Procedure, Requests, Target};
+use quorate_steps::constructors::{Check, Fault, Pods, Procedure, Requests, Target};
 use quorate_syntax::Rendering;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -361,6 +361,18 @@ fn always_and_finally_can_use_a_name_that_an_announced_step_gives() {
     };
     let loaded = with_finally.load("rust", &LoadOptions::default());
     assert_eq!(loaded.err().map(|it| it.render(Rendering::Plain)), None);
+}
+
+#[test]
+fn two_faults_with_the_same_labels_are_reverted_one_by_one() {
+    let code = async |test: &Code| {
+        let pause = || Written::here(Fault::pause(Pods::with("k8s-app=kube-dns")));
+        let first = test.take(pause()).await?;
+        let second = test.take(pause()).await?;
+        test.revert(&first).await?;
+        test.revert(&second).await
+    };
+    assert_eq!(assert_verdict(code, &[], Passed, "").steps.len(), 4);
 }
 
 #[test]

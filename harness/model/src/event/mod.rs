@@ -222,6 +222,9 @@ pub struct Pod {
     pub owner: String,
     /// Its name, after its namespace and a slash unless that is `default`.
     pub pod: String,
+    /// Tells it from earlier pods with the same name, as in a StatefulSet.
+    #[serde(default)]
+    pub uid: String,
     /// The node it is bound to.
     pub node: Option<String>,
     /// Its phase, such as `Running`.
@@ -646,8 +649,8 @@ pub enum EventKind {
     PodsHit {
         /// The name of the machine.
         machine: String,
-        /// The names of the pods, as in [`Pod`].
-        pods: Vec<String>,
+        /// The uids of the pods by their names, as in [`Pod`].
+        pods: BTreeMap<String, String>,
     },
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {

@@ -1,5 +1,6 @@
 //! Faults over time: when each was active, what reverted it, and which machines it has cut off.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use jiff::Timestamp;
@@ -15,8 +16,8 @@ pub struct ActiveFault {
     pub verb: FaultAction,
     /// The machine that it acts on.
     pub machine: String,
-    /// The pods that it acts on, if it spares the rest of the machine.
-    pub pods: Vec<String>,
+    /// The pods that it acts on, if it spares the rest of the machine: their uids by their names.
+    pub pods: BTreeMap<String, String>,
     /// When it began.
     pub begun: Moment,
     /// When its effect was confirmed.
@@ -216,7 +217,7 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
     faults.push(ActiveFault {
         verb,
         machine,
-        pods: Vec::new(),
+        pods: BTreeMap::new(),
         begun: event.began(),
         confirmed: event.at,
         confirmed_wall: event.wall,

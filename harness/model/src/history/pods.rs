@@ -82,13 +82,27 @@ impl History {
             .or(started);
         let is_paused = self.active_faults(machine).any(|it| {
             matches!(&it.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
-                && it.pods.iter().any(|hit| hit == pod)
+                && it.pods.contains_key(pod)
                 && oldest.is_none_or(|started| started <= it.confirmed_wall)
         });
         match self.liveness(machine, started) {
             Liveness::Running | Liveness::Unconfirmed if is_paused => Liveness::Frozen,
             liveness => liveness,
         }
+    }
+
+    /// Whether an active fault has hit the pod with this name. That ends once another pod with the
+    /// same name has been ready, as in a StatefulSet.
+    pub fn is_hit(&self, pod: &str) -> bool {
+        let turns = self.readiness.get(pod).into_iter().flatten();
+        let mut active = self.injected().filter(|it| it.over.is_none());
+        active.any(|fault| {
+            fault.pods.get(pod).is_some_and(|uid| {
+                !turns
+                    .clone()
+                    .any(|(at, it)| *at > fault.begun && it.uid != *uid && is_ready(it))
+            })
+        })
     }
 
     /// The pods that the API reported as ready at this time of the run.

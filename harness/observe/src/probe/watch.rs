@@ -432,6 +432,7 @@ fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
     Some(EventKind::Pod(event::Pod {
         owner,
         pod: key(pod),
+        uid: pod.uid().unwrap_or_default(),
         node: pod
             .spec
             .as_ref()

@@ -3,7 +3,7 @@
 # session.rs describes the frames. Each channel has a process of its own, so that one that hangs delays no other.
 use strict;
 use warnings;
-use Socket qw(:DEFAULT :addrinfo MSG_DONTWAIT TCP_INFO TCP_KEEPIDLE TCP_KEEPINTVL TCP_NODELAY TCP_USER_TIMEOUT IPPROTO_TCP);
+use Socket qw(:DEFAULT :addrinfo MSG_DONTWAIT MSG_ERRQUEUE TCP_INFO TCP_KEEPIDLE TCP_KEEPINTVL TCP_NODELAY TCP_USER_TIMEOUT IPPROTO_TCP);
 
 my $HEADER = 7;
 # Shorter writes than 4096 bytes are atomic, so the frames of several processes do not mix.
@@ -111,10 +111,17 @@ sub connect_to {
     my $error;
     while (my $address = splice @addresses, rand @addresses, 1) {
         my $socket;
-        return $socket if socket($socket, $address->{family}, SOCK_STREAM, 0) && connect($socket, $address->{addr});
+        return without_old_errors($socket) if socket($socket, $address->{family}, SOCK_STREAM, 0) && connect($socket, $address->{addr});
         $error = $! + 0;
     }
     fail($error);
+}
+
+# If a packet filter has rejected the first SYN, Linux keeps that ICMP error. `select` would call the socket readable for ever.
+sub without_old_errors {
+    my ($socket) = @_;
+    1 while defined recv $socket, my $ignored, 1, MSG_ERRQUEUE;
+    return $socket;
 }
 
 sub carry {

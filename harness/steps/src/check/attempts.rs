@@ -26,7 +26,7 @@ impl Attempt {
         };
         let is_paused = history.injected().any(|it| {
             matches!(&it.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
-                && it.pods.iter().any(|pod| self.pods.contains(pod))
+                && it.pods.keys().any(|pod| self.pods.contains(pod))
                 && it.begun <= time.end
                 && time.start <= it.confirmed
         });

@@ -264,12 +264,10 @@ fn applications<'a>(
     else {
         return BTreeMap::new();
     };
-    let active = history.injected().filter(|it| it.over.is_none());
     let survivors = survivors(topology, history);
     let counts = |pod: &Pod| {
-        let is_hit = active.clone().any(|it| it.pods.contains(&pod.pod));
         let is_survivor = |node: &String| survivors.iter().any(|it| it.name.as_str() == node);
-        !is_hit && pod.node.as_ref().is_none_or(is_survivor)
+        !history.is_hit(&pod.pod) && pod.node.as_ref().is_none_or(is_survivor)
     };
     let mut applications: BTreeMap<&str, Application<'_>> = BTreeMap::new();
     for pod in history.pods.values().filter(|it| it.is_live()) {
@@ -362,7 +360,7 @@ impl constructors::Check {
 mod tests {
     use quorate_model::event::{EventKind, Readyz, Test};
     use quorate_model::history::StepClock;
-    use quorate_model::{Direction, Peers};
+    use quorate_model::{Direction, Peers, Selector};
 
     use super::*;
     use crate::check::tests::story::{Story, name, topology};
@@ -539,6 +537,48 @@ mod tests {
             let later = lost.clone().fault(20.0, 21.0, FaultAction::Kill, machine);
             let judgement = pods_stay_ready(&topology(), &later.0);
             assert_eq!(judgement == Judgement::True, holds, "{machine}");
+        }
+    }
+
+    #[test]
+    fn a_fault_in_a_pod_excuses_its_successor_only_until_that_has_been_ready() {
+        let pause = FaultAction::InPods {
+            pods: Selector {
+                labels: "app=db".to_owned(),
+                namespace: None,
+            },
+            fault: FaultAction::Pause.into(),
+            injected_by: None,
+        };
+        let hit = EventKind::PodsHit {
+            machine: "master2".to_owned(),
+            pods: [("a".to_owned(), String::new())].into(),
+        };
+        let story = two_ready_pods()
+            .fault(20.0, 21.0, pause, "master2")
+            .add(21.0, hit);
+        for (turns, holds) in [
+            (&[("a", "", false)][..], true),
+            (&[("a", "new", false)], true),
+            (&[("a", "new", false), ("a", "new", true)], true),
+            (
+                &[("a", "new", false), ("a", "new", true), ("a", "new", false)],
+                false,
+            ),
+            (
+                &[("a", "new", false), ("a", "new", true), ("b", "", false)],
+                false,
+            ),
+        ] {
+            let mut story = story.clone();
+            for (at, (name, uid, ready)) in (30..).zip(turns) {
+                let mut pod = story.0.pods[*name].clone();
+                pod.uid = (*uid).to_owned();
+                pod.ready = *ready;
+                story = story.add(f64::from(at), EventKind::Pod(pod));
+            }
+            let judgement = pods_stay_ready(&topology(), &story.0);
+            assert_eq!(judgement == Judgement::True, holds, "{turns:?}");
         }
     }
 

@@ -10,7 +10,7 @@ use quorate_model::{FaultAction, MachineName};
 
 use super::error::FaultError;
 use super::registry::FaultActionExt;
-use super::rules::{conflict, inverse, is_selected, reverts};
+use super::rules::{conflict, inverse, is_repetition, is_selected, reverts};
 use super::tools::OtherFaults;
 
 /// Active faults, in the order in which they were injected. Plans, which may not know the machines
@@ -42,9 +42,15 @@ impl<Name: PartialEq> ActiveFaults<Name> {
         reverted.map(|(_, fault)| fault).collect()
     }
 
-    /// Removes one fault.
+    /// Removes one fault. If a plan has it twice, that is the later one.
     pub fn remove(&mut self, machine: &Name, fault: &FaultAction) {
-        self.0.retain(|(on, other)| on != machine || other != fault);
+        if let Some(index) = self
+            .0
+            .iter()
+            .rposition(|(on, it)| on == machine && it == fault)
+        {
+            self.0.remove(index);
+        }
     }
 
     /// The faults of a machine.
@@ -323,6 +329,15 @@ impl OtherFaults for Active {
         last.map(|(_, _, pods)| pods.clone()).unwrap_or_default()
     }
 
+    fn has_already(&self, pod: &Pod, verb: &FaultAction) -> bool {
+        let known = self.known();
+        known.hit.iter().any(|(machine, fault, pods)| {
+            is_repetition(fault, verb)
+                && known.faults.has(machine, fault)
+                && pods.iter().any(|it| it.metadata.uid == pod.metadata.uid)
+        })
+    }
+
     fn begin(&self, machine: &MachineName, verb: &FaultAction) -> Result<(), FaultError> {
         let mut known = self.known();
         // Nobody could revert it if Quorate were killed now.
@@ -349,7 +364,7 @@ impl OtherFaults for Active {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::Service;
+    use quorate_model::{Selector, Service};
 
     use super::*;
 
@@ -434,6 +449,32 @@ mod tests {
             active.inverses(),
             [(one, FaultAction::Start), (two, FaultAction::Restore)]
         );
+    }
+
+    #[test]
+    fn a_pod_has_a_fault_from_its_hit_until_the_revert() {
+        let active = Active::default();
+        let node = MachineName("worker1".to_owned());
+        let isolate = FaultAction::InPods {
+            pods: Selector {
+                labels: "role=primary".to_owned(),
+                namespace: None,
+            },
+            fault: FaultAction::Isolate.into(),
+            injected_by: None,
+        };
+        let [first, second] = [1, 2].map(|step| isolate.in_step(step));
+        let [hit, other] = ["a", "b"].map(|uid| {
+            let mut pod = Pod::default();
+            pod.metadata.uid = Some(uid.to_owned());
+            pod
+        });
+        active.begin(&node, &first).unwrap();
+        active.remember_hit(&node, &first, vec![hit.clone()]);
+        assert_eq!(active.conflict(&node, &second), None);
+        assert!(active.has_already(&hit, &second) && !active.has_already(&other, &second));
+        active.forget(&node, &first);
+        assert!(!active.has_already(&hit, &second));
     }
 
     #[test]

@@ -47,6 +47,7 @@ pub(super) fn decode(
         return Some(FaultAction::InPods {
             pods: given.pods(problems)?,
             fault: Box::new(fault),
+            injected_by: None,
         });
     }
     given.check(
@@ -61,7 +62,12 @@ pub(super) fn decode(
 
 /// The spec of a fault in pods or on machines, given that of the latter.
 pub(super) fn spec(verb: &FaultAction, on_machines: SpecFn) -> Option<FaultSpec> {
-    let FaultAction::InPods { pods, fault } = verb else {
+    let FaultAction::InPods {
+        pods,
+        fault,
+        injected_by,
+    } = verb
+    else {
         return on_machines(verb);
     };
     let FaultSpec {
@@ -84,7 +90,10 @@ pub(super) fn spec(verb: &FaultAction, on_machines: SpecFn) -> Option<FaultSpec>
             None,
         ),
     };
-    let id = format!("{name}-{:.8x}", Sha256::digest(pods.to_string()));
+    let id = format!(
+        "{name}-{:.8x}",
+        Sha256::digest(format!("{pods} {injected_by:?}"))
+    );
     Some(FaultSpec {
         subject: Some(pods.to_string()),
         details,
@@ -109,7 +118,7 @@ async fn look_up(
     machine: &MachineName,
     verb: &FaultAction,
 ) -> Result<Vec<String>> {
-    let FaultAction::InPods { pods, fault } = verb else {
+    let FaultAction::InPods { pods, fault, .. } = verb else {
         unreachable!("only faults in pods get here");
     };
     let mut arguments = match &**fault {
@@ -120,6 +129,12 @@ async fn look_up(
     arguments.push("--".to_owned());
     let here = pod::find(tools, machine, Some(pods.clone())).await?;
     for pod in &here {
+        if tools.active.has_already(pod, verb) {
+            return Err(FaultError::Refused(format!(
+                "{} still has this fault from an earlier step: end that with `restore` first",
+                pod.name_any()
+            )));
+        }
         arguments.push(argument(pod, **fault != FaultAction::Pause)?);
     }
     tools.active.remember_hit(machine, verb, here);

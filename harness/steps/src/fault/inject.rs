@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use jiff::Timestamp;
+use kube::ResourceExt;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::power::PowerCutBarrier;
@@ -127,7 +128,11 @@ impl FaultContext<'_> {
             self.end_lease(machine, fault).await;
         }
         self.record(machine, verb, reverted, done);
-        let pods = Vec::from_iter(self.active.hit_by(machine, verb).iter().map(watch::key));
+        let hit = self.active.hit_by(machine, verb);
+        let pods = BTreeMap::from_iter(
+            hit.iter()
+                .map(|it| (watch::key(it), it.uid().unwrap_or_default())),
+        );
         if !pods.is_empty() {
             self.recorder.record(EventKind::PodsHit {
                 machine: machine.to_string(),

@@ -85,10 +85,10 @@ impl FaultContext<'_> {
 
 /// One word for each fault that can be active on a machine at the same time.
 fn name(verb: &FaultAction) -> String {
-    [
-        verb.as_str(),
-        verb.spec().subject.as_deref().unwrap_or_default(),
-    ]
-    .join("-")
-    .replace(['/', ' '], "_")
+    let subject = verb.spec().subject.unwrap_or_default();
+    let step = verb
+        .injected_by()
+        .map(|it| format!("-{it}"))
+        .unwrap_or_default();
+    format!("{}-{subject}{step}", verb.as_str()).replace(['/', ' '], "_")
 }

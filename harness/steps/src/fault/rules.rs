@@ -42,7 +42,7 @@ pub fn reverts(verb: &FaultAction, active: &FaultAction) -> bool {
     (boots && is_unit) || inverse(active).as_ref() == Some(verb)
 }
 
-/// Whether two faults do the same to the same thing. A machine can have only one of them.
+/// Whether two faults do the same to the same thing. A machine or a pod can have only one of them.
 pub(super) fn is_repetition(one: &FaultAction, other: &FaultAction) -> bool {
     let one = one.spec();
     let other = other.spec();
@@ -63,6 +63,8 @@ pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
             .any(|it| matches!(it, Service::Etcd | Service::KubeApiserver))
     };
     match (active, next) {
+        // Only the API knows whether the labels still mean the same pods.
+        (InPods { .. }, InPods { .. }) => false,
         _ if is_repetition(active, next) => true,
         _ if spec.excludes.is_some_and(|excludes| excludes(next)) => true,
         // The machine forgets such a fault, or only a part of it.

@@ -24,13 +24,13 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// The step that ends just this fault on these machines, unless it ends by itself.
-    pub fn revert_on(&self, on: Target) -> Option<Self> {
+    /// The step that ends just the fault that `step` has injected into these machines, unless it ends by itself.
+    pub fn revert_on(&self, step: usize, on: Target) -> Option<Self> {
         let (verb, only) = match inverse(&self.verb)? {
             FaultAction::Start => (FaultAction::Start, None),
             _ => (FaultAction::Restore, Some(short_name(&self.verb))),
         };
-        let undoes = Some(Box::new(self.verb.clone()));
+        let undoes = Some(Box::new(self.verb.in_step(step)));
         Some(Self {
             verb,
             on,
@@ -41,9 +41,9 @@ impl Fault {
 
     /// Whether this step leaves an active fault alone, because it undoes another one.
     pub fn spares(&self, active: &FaultAction) -> bool {
-        self.undoes
-            .as_ref()
-            .is_some_and(|it| !is_repetition(active, it))
+        self.undoes.as_ref().is_some_and(|it| {
+            !is_repetition(active, it) || active.injected_by() != it.injected_by()
+        })
     }
 }
 

@@ -73,6 +73,9 @@ pub(super) trait OtherFaults {
     /// The pods that a fault hit when it was last injected.
     fn hit_by(&self, machine: &MachineName, verb: &FaultAction) -> Vec<Pod>;
 
+    /// Whether an earlier step has hit this pod with the same fault, which is still active.
+    fn has_already(&self, pod: &Pod, verb: &FaultAction) -> bool;
+
     /// A step is about to act on a machine.
     fn begin(&self, machine: &MachineName, verb: &FaultAction) -> Result<()>;
 

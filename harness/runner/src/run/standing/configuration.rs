@@ -37,6 +37,11 @@ impl Configuration {
         Ok(Self { contents, pods })
     }
 
+    /// Its pods may have started with other contents, so all objects will count as changed.
+    pub(super) fn distrust(&mut self) {
+        self.contents.clear();
+    }
+
     /// Those of its pods that use an object which has changed since.
     pub(super) async fn outdated_pods(
         mut self,

@@ -38,6 +38,9 @@ pub struct Record {
     pub(in crate::run) owned: Owned,
     /// The parts of its workload that are known to be installed: their names by their digests.
     pub(super) parts: BTreeMap<String, String>,
+    /// Whether an `up` has begun to change the workload, and has not finished.
+    #[serde(default)]
+    pub(super) is_half_updated: bool,
     /// The address in its kubeconfig, if a run changes that.
     pub(super) server: Option<SocketAddr>,
     machines: Vec<(MachineName, Role, Ipv4Addr)>,
@@ -61,6 +64,7 @@ impl Record {
             network: topology.network,
             owned: Owned::default(),
             parts: BTreeMap::new(),
+            is_half_updated: false,
             server: balancer::servers(testbed).map(|it| it[0]),
             machines: topology
                 .machines

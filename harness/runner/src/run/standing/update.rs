@@ -51,6 +51,7 @@ pub(in crate::run) async fn apply(
     record
         .parts
         .retain(|digest, _| parts.iter().any(|it| it.digest() == *digest));
+    let was_half_updated = std::mem::replace(&mut record.is_half_updated, true);
     record.write(folder).map_err(broken)?;
 
     let client = testbed.access.through_balancer().await.map_err(broken)?;
@@ -72,9 +73,12 @@ pub(in crate::run) async fn apply(
         };
         change(testbed, &format!("remove {object}"), removal).await?;
     }
-    let before = Configuration::read(&client, &objects)
+    let mut before = Configuration::read(&client, &objects)
         .await
         .map_err(broken)?;
+    if was_half_updated {
+        before.distrust();
+    }
     workload::install_shared(
         testbed,
         recipe,
@@ -105,6 +109,7 @@ pub(in crate::run) async fn apply(
         .iter()
         .map(|it| (it.digest(), it.part.name.clone()))
         .collect();
+    record.is_half_updated = false;
     record.write(folder).map_err(broken)
 }
 
@@ -203,6 +208,11 @@ fn uses(pod: &Pod, image: &str) -> bool {
 async fn replace(client: &Client, pod: Pod) -> Result<(), Error> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
     let name = pod.name_any();
+    // `quorate up` may have changed it since it was listed.
+    let current = pods.get_opt(&name).await?;
+    let Some(pod) = current.filter(|it| it.uid() == pod.uid()) else {
+        return Ok(());
+    };
     let only_this = Preconditions {
         uid: pod.uid(),
         resource_version: None,

@@ -34,7 +34,7 @@ fn after(verb: &FaultAction) -> Story {
             21.0,
             EventKind::PodsHit {
                 machine: VICTIM.into(),
-                pods: vec![POD.into()],
+                pods: [(POD.into(), String::new())].into(),
             },
         )),
         _ => reporting(story),
@@ -95,6 +95,7 @@ fn all_checks_agree_on_whether_a_pod_runs() {
             FaultAction::InPods {
                 pods,
                 fault: FaultAction::Pause.into(),
+                injected_by: None,
             },
             Frozen,
             "nnn",

@@ -203,6 +203,7 @@ impl Story {
             address: None,
             started: Some(wall(started)),
             first_started: None,
+            uid: String::new(),
         });
         self.add(at, what)
     }
@@ -241,6 +242,7 @@ impl Story {
             at,
             EventKind::Pod(Pod {
                 first_started: None,
+                uid: String::new(),
                 owner,
                 pod,
                 node,
