@@ -13,6 +13,7 @@ use quorate_engine::scenario::load;
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::providers;
 use quorate_model::event::Verdict;
+use quorate_runner::run::can_share_cluster;
 use quorate_runner::support::unsupported as unsupported_steps;
 use quorate_scenarios::shared::Cluster;
 use quorate_scenarios::trials::ProviderTests;
@@ -20,8 +21,6 @@ use quorate_scenarios::{Bench, trials, workspace};
 use tokio_util::sync::CancellationToken;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
-/// The scenarios that CI runs. On containers, they share the cluster of its other tests.
-const SHARING: [&str; 2] = ["kill-master2", "quorum-lost"];
 
 #[tokio::main]
 async fn main() {
@@ -73,10 +72,17 @@ fn assert_passes(file: &Path, provider: &str) {
         run.assert(Verdict::Passed).assert_clean(&bench);
     };
     let bench = Bench::new(QUORATE);
-    let name = file.file_stem().unwrap().to_str().unwrap();
-    if provider == "docker" && SHARING.contains(&name) {
+    if provider == "docker" && fits_shared_cluster(file) {
         Cluster::ThreeMasters.run(bench, test);
     } else {
         test(bench);
     }
+}
+
+/// Whether a scenario needs the same cluster as `kill-master2`, and has no command that could change it.
+fn fits_shared_cluster(file: &Path) -> bool {
+    let read = |file: &Path| load(file, &LoadOptions::default()).unwrap().scenario;
+    let scenario = read(file);
+    let usual = read(&workspace().join("scenarios/kill-master2.yaml"));
+    can_share_cluster(&scenario, &usual) && !scenario.runs_user_code()
 }
