@@ -50,6 +50,7 @@ fn events() -> Vec<Event> {
             address: None,
             started: None,
             first_started: None,
+            restart_policy: Default::default(),
             uid: String::new(),
         })
     };

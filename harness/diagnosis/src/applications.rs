@@ -97,7 +97,7 @@ fn pods_by_owner<'a>(case: &Case<'a>) -> BTreeMap<&'a str, Vec<&'a PodSnapshot>>
     for pod in case.snapshot.pods.iter().filter(|it| !it.owner.is_empty()) {
         by_owner.entry(&pod.owner).or_default().push(pod);
     }
-    for (_, pod) in case.history.deleted_pods() {
+    for pod in case.history.deleted_pods() {
         by_owner.entry(&pod.owner).or_default();
     }
     by_owner

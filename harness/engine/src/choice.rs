@@ -105,10 +105,10 @@ impl Engine<'_> {
         Ok(machines)
     }
 
-    /// The step that has made the choice of a target. That may be the current `step`.
-    pub(super) fn choosing_step(&self, step: usize, target: &Target) -> Option<usize> {
+    /// The step that has chosen the machines of a fault. That may be the current `step`.
+    pub(super) fn choosing_step(&self, step: usize, fault: &Fault) -> Option<usize> {
         let choices = &self.monitor.history().choices;
-        match target {
+        match fault.earlier_choice.as_ref().unwrap_or(&fault.on) {
             Target::NewChoice { .. } => Some(step),
             Target::Chosen(name) => Some(
                 choices
@@ -123,13 +123,12 @@ impl Engine<'_> {
     /// The faults that `restore` leaves alone on its machines: the pods of two faults may happen to
     /// share a node.
     pub(super) fn spared_by(&self, step: usize, restore: &Fault) -> Vec<FaultAction> {
-        let target = &restore.on;
-        if !matches!(target, Target::Chosen(_)) {
+        if restore.earlier_choice.is_none() {
             let history = self.monitor.history();
             let faults = history.injected().map(|it| it.verb.clone());
             return faults.filter(|it| restore.spares(it)).collect();
         }
-        let own = self.choosing_step(step, target);
+        let own = self.choosing_step(step, restore);
         let faults = self.faults_in_pods.borrow();
         let verbs = faults
             .iter()

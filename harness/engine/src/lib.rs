@@ -721,7 +721,7 @@ impl<'a> Engine<'a> {
             }
             let on = self.machines(step, target, span).await?;
             if verb.hits_only_pods() {
-                let choice = self.choosing_step(step, target);
+                let choice = self.choosing_step(step, fault);
                 self.faults_in_pods
                     .borrow_mut()
                     .push((choice, verb.clone()));

@@ -16,6 +16,7 @@ use quorate_model::problem::Problem;
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
+use quorate_steps::fault::SparedFaults;
 use quorate_syntax::Scope;
 use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -197,6 +198,9 @@ impl<'a> Server<'a> {
         let _turn = self.unless_stopped(turn).await?;
         let taken = self.run(&step, at).await?;
         if let Action::Fault(fault) = &mut step.action {
+            if fault.earlier_choice.is_some() {
+                fault.spared = SparedFaults::These(self.engine.spared_by(taken.index, fault));
+            }
             fault.verb = fault.verb.in_step(taken.index);
             fault.on = Target::Machines(taken.machines.clone());
         }

@@ -60,6 +60,15 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Tar
     }
 }
 
+/// The choice that a word refers to, if it is `chosen` or a name from `as`.
+pub fn earlier_choice(word: &str, scope: &Scope) -> Option<Target> {
+    match word {
+        CHOSEN => Some(Target::Chosen(None)),
+        name if scope.has_choice(name) => Some(Target::Chosen(Some(name.to_owned()))),
+        _ => None,
+    }
+}
+
 fn decode_word(
     word: &str,
     place: &Place,
@@ -69,12 +78,10 @@ fn decode_word(
     let (choice, name) = with_name(word);
     if let Some(machines) = decode_group(word, place, scope, problems) {
         Some(Target::Machines(machines))
-    } else if word == CHOSEN {
-        Some(scope.choice(None))
     } else if scope.has_machine(word) {
         Some(Target::Machines(vec![MachineName(word.to_owned())]))
-    } else if scope.has_choice(word) {
-        Some(scope.choice(Some(word.to_owned())))
+    } else if let Some(Target::Chosen(name)) = earlier_choice(word, scope) {
+        Some(scope.choice(name))
     } else if let Some((part, about)) = part(choice) {
         let of = match about {
             Some(about) => Some(decode_of(part, about, place, scope, problems)?),

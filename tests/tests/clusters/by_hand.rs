@@ -57,6 +57,10 @@ fn pods_get_their_new_configuration_even_after_an_up_that_failed(bench: Bench) {
     desk.edit("pods.yaml", "port: 99999", "port: 80");
     desk.0.succeed(&["up"]);
     assert!(desk.kubectl("exec shop -- env").contains("COLOR=green"));
+
+    desk.edit("pods.yaml", "small", "large");
+    desk.0.succeed(&["up"]);
+    assert!(desk.kubectl("exec db-0 -- env").contains("SIZE=large"));
     desk.0.down();
 }
 

@@ -36,6 +36,16 @@ crate::case::cases! {
     Verdicts, Workers: a_pod_that_has_stopped_just_before_a_fault_does_not_count;
     Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
     Verdicts, Workers: a_paused_client_has_no_outage;
+    Verdicts, Workers: the_pings_that_prove_a_partition_are_no_effect_of_another;
+    Verdicts, Workers: a_job_that_is_deleted_behind_a_partition_may_have_crashed;
+    Verdicts, Workers: a_kubelet_without_its_runtime_cannot_rule_out_a_crash;
+    Verdicts, Workers: a_hold_sees_the_write_that_hangs_when_it_begins;
+    Verdicts, Workers: a_pod_stays_paused_until_its_native_sidecar_restarts;
+    Verdicts, Workers: at_most_counts_a_deleted_pod_behind_a_blocked_port;
+    Verdicts, Workers: a_pod_that_scaling_has_added_must_stay_ready;
+    Verdicts, Workers: at_most_does_not_count_a_pod_that_its_kubelet_has_stopped;
+    Verdicts, Workers: a_pod_that_scaling_has_removed_is_not_missed;
+    Verdicts, Workers: the_proof_of_a_slow_link_does_not_fill_it;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
 }
@@ -256,4 +266,69 @@ fn a_pod_that_has_stopped_just_before_a_fault_does_not_count(bench: Bench) {
 
 fn a_node_that_is_being_drained_need_not_keep_its_pods(bench: Bench) {
     assert_verdict(&bench, "rolling-drain", Passed, &[]);
+}
+
+fn the_pings_that_prove_a_partition_are_no_effect_of_another(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "partition-drops-only-own-pings",
+        Broken,
+        &["dropped no packet"],
+    );
+}
+
+fn a_job_that_is_deleted_behind_a_partition_may_have_crashed(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "crash-of-a-job-is-hidden",
+        Failed,
+        &["whether it had crashed"],
+    );
+}
+
+fn a_kubelet_without_its_runtime_cannot_rule_out_a_crash(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "crash-while-runtime-is-down",
+        Failed,
+        &["nobody has heard from worker1"],
+    );
+}
+
+fn a_hold_sees_the_write_that_hangs_when_it_begins(bench: Bench) {
+    assert_verdict(&bench, "hold-skips-the-hanging-write", Failed, &["step 4"]);
+}
+
+fn a_pod_stays_paused_until_its_native_sidecar_restarts(bench: Bench) {
+    assert_verdict(&bench, "native-sidecar-stays-frozen", Failed, &["step 3"]);
+}
+
+fn at_most_counts_a_deleted_pod_behind_a_blocked_port(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "runs-twice-behind-blocked-port",
+        Failed,
+        &["deleted, but still on worker1"],
+    );
+}
+
+fn a_pod_that_scaling_has_added_must_stay_ready(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "scaled-up-pod-never-recovers",
+        Failed,
+        &["locker-1"],
+    );
+}
+
+fn at_most_does_not_count_a_pod_that_its_kubelet_has_stopped(bench: Bench) {
+    assert_verdict(&bench, "ended-pod-counts-behind-partition", Passed, &[]);
+}
+
+fn a_pod_that_scaling_has_removed_is_not_missed(bench: Bench) {
+    assert_verdict(&bench, "rollout-after-scale-down", Passed, &[]);
+}
+
+fn the_proof_of_a_slow_link_does_not_fill_it(bench: Bench) {
+    assert_verdict(&bench, "slow-floods-its-own-link", Passed, &[]);
 }

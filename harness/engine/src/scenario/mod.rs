@@ -286,6 +286,7 @@ impl Scenario {
                     .any(|(_, check)| check.spec().watches.contains(&OTHER_LEASES)),
             restarts: self.has_procedure(),
             exits: self.invariants().contains(&Invariant::NoneCrashed),
+            scales: self.runs_user_code() || self.topology.attachment().is_some(),
             writes: self.load.writes,
         }
     }
@@ -302,8 +303,8 @@ impl Scenario {
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 
-    /// Whether anything in a run can claim a volume.
-    pub fn may_claim_volumes(&self) -> bool {
+    /// Whether it has a command or a workload of the user's. Those can claim volumes and scale applications.
+    pub fn runs_user_code(&self) -> bool {
         let mut parts = self.workloads().flat_map(|workload| &workload.parts);
         self.has_procedure() || parts.any(|part| !part.is_shipped())
     }

@@ -376,6 +376,21 @@ fn two_faults_with_the_same_labels_are_reverted_one_by_one() {
 }
 
 #[test]
+fn restoring_a_choice_spares_the_pods_of_another_choice_on_the_same_node() {
+    let code = async |test: &Code| {
+        let dns = "k8s-app=kube-dns";
+        let pods = |name| Pods::with(dns).on(Target::node_of(dns).named(name));
+        test.take(Written::here(Fault::pause(pods("first"))))
+            .await?;
+        test.take(Written::here(Fault::pause(pods("second"))))
+            .await?;
+        test.take(Written::here(Fault::restore("first"))).await?;
+        test.take(Written::here(Fault::restore("second"))).await
+    };
+    assert_eq!(assert_verdict(code, &[], Passed, "").steps.len(), 4);
+}
+
+#[test]
 fn a_hold_that_begins_with_a_fault_sees_it() {
     let code = async |test: &Code| {
         let hold = test.take(Written::hold(Check::api_reachable_on("master2"), MINUTE));

@@ -787,6 +787,7 @@ impl<'a> Script<'a> {
                 address: None,
                 started: Some(self.recorder.wall() - age),
                 first_started: None,
+                restart_policy: Default::default(),
                 uid: String::new(),
             })
         };

@@ -215,7 +215,19 @@ pub struct Artifact {
     pub sha256: BTreeMap<String, String>,
 }
 
-/// A pod that should keep running.
+/// When kubelet restarts the containers of a pod.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestartPolicy {
+    /// Whenever they end.
+    #[default]
+    Always,
+    /// Until they succeed.
+    OnFailure,
+    /// Not at all.
+    Never,
+}
+
+/// Any pod but a static one.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Pod {
     /// The DaemonSet it belongs to, or `KIND/NAME` of any other owner, such as `deployment/web`.
@@ -240,9 +252,17 @@ pub struct Pod {
     /// The same for its oldest container that still runs.
     #[serde(rename = "first-started")]
     pub first_started: Option<Timestamp>,
+    /// When its containers are restarted.
+    #[serde(default, rename = "restart-policy")]
+    pub restart_policy: RestartPolicy,
 }
 
 impl Pod {
+    /// Whether it runs only until its work is done, as the pod of a Job does.
+    pub fn is_meant_to_end(&self) -> bool {
+        self.restart_policy != RestartPolicy::Always
+    }
+
     /// Whether the API no longer has it.
     pub fn is_gone(&self) -> bool {
         self.phase == "absent"
@@ -733,6 +753,13 @@ pub enum EventKind {
     },
     /// A pod appeared or changed.
     Pod(Pod),
+    /// A Deployment or StatefulSet appeared, was scaled, or was deleted.
+    Scale {
+        /// Its name, as in [`Pod::owner`].
+        owner: String,
+        /// How many pods it wants.
+        replicas: usize,
+    },
     /// A DaemonSet changed.
     DaemonSet {
         /// The name of the DaemonSet.

@@ -12,8 +12,14 @@ pub const OTHER_LEASES: &str = "other leases";
 pub const CONTAINERS: &str = "containers";
 /// The watch of DaemonSets.
 pub const DAEMON_SETS: &str = "daemonsets";
+/// The watch of Deployments.
+pub const DEPLOYMENTS: &str = "deployments";
+/// The watch of StatefulSets.
+pub const STATEFUL_SETS: &str = "statefulsets";
 /// The watch of pods.
 pub const PODS: &str = "pods";
+/// The reason of a node that is NotReady only because of its network plugin.
+pub const NO_NETWORK_PLUGIN: &str = "NetworkPluginNotReady";
 /// The client that reads from the API.
 pub const API: &str = "the API";
 /// The client that writes to the API.

@@ -21,7 +21,7 @@ use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
 pub use objects::{ObjectReading, ObjectReadings};
 pub use periods::Periods;
-pub use pods::{Liveness, Refusal};
+pub use pods::{Liveness, PodDeletion, Refusal};
 pub use primaries::SplitBrain;
 use serde::Deserialize;
 pub use step_clock::StepClock;
@@ -47,9 +47,15 @@ pub struct History {
     pub machines: BTreeMap<String, State>,
     /// Nodes by name.
     pub nodes: BTreeMap<String, NodeStatus>,
-    /// Existing pods by name.
+    /// The existing pods that should keep running, by name.
     pub pods: BTreeMap<String, Pod>,
-    /// Each pod as it was whenever it appeared, became ready, stopped being ready, or was deleted.
+    /// Those that are meant to end.
+    batch_pods: BTreeMap<String, Pod>,
+    /// The pods of both kinds that were deleted.
+    pub deletions: Vec<PodDeletion>,
+    /// How many pods each Deployment and StatefulSet wants.
+    pub replicas: BTreeMap<String, usize>,
+    /// Each of `pods` as it was whenever it appeared, became ready, stopped being ready, or was deleted.
     readiness: BTreeMap<String, Vec<(Moment, Pod)>>,
     /// What each `object` check has read, by its words.
     pub objects: BTreeMap<String, ObjectReadings>,
@@ -428,6 +434,9 @@ impl History {
             } => self.node(event.at, node, *ready, reason),
             EventKind::NodeLease { node, renewed } => self.lease(event, node, *renewed),
             EventKind::Pod(pod) => self.pod(event.at, pod),
+            EventKind::Scale { owner, replicas } => {
+                self.replicas.insert(owner.clone(), *replicas);
+            }
             EventKind::Exit(exit) => self.exit(event, exit),
             EventKind::DaemonSet {
                 name, exists: true, ..

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::Moment;
 use crate::judgement::Judgement;
 
+/// The most seconds between two lists from an API that works.
+const BETWEEN_LISTS: f64 = 3.0;
+
 /// One object, as the API has returned it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ObjectReading {
@@ -21,6 +24,8 @@ pub struct ObjectReading {
     pub machine: Option<String>,
     /// When that pod or one of its containers last started.
     pub started: Option<Timestamp>,
+    /// When its kubelet last changed the status of that pod.
+    pub reported: Option<Timestamp>,
 }
 
 /// All objects that one check has read, by their UIDs.
@@ -32,11 +37,21 @@ pub struct ObjectReadings {
     pub gone: BTreeMap<String, (Moment, ObjectReading)>,
     /// Whether any has ever had what the check wants.
     pub has_matched: bool,
+    /// When each list was read.
+    times: Vec<Moment>,
 }
 
 impl ObjectReadings {
+    /// Whether a list was read just before this time of the run.
+    pub fn was_reading_at(&self, at: Moment) -> bool {
+        self.times
+            .iter()
+            .any(|it| (at - BETWEEN_LISTS..at).contains(it))
+    }
+
     /// Adds a list that was read at this time of the run.
     pub fn add(&mut self, at: Moment, list: Vec<ObjectReading>) {
+        self.times.push(at);
         self.has_matched |= list.iter().any(|it| it.has == Judgement::True);
         let before = std::mem::replace(&mut self.listed, list);
         self.gone

@@ -35,11 +35,26 @@ pub struct Refusal {
     pub message: String,
 }
 
+/// The API no longer has a pod.
+#[derive(Debug, Clone)]
+pub struct PodDeletion {
+    /// When that was reported.
+    pub at: Moment,
+    /// The pod.
+    pub pod: Pod,
+    /// Whether its kubelet had reported the end of the pod. A deletion by force does not wait for that.
+    pub had_stopped: bool,
+}
+
 impl History {
+    /// The existing pod with this name, even if it is meant to end.
+    pub fn pod_named(&self, name: &str) -> Option<&Pod> {
+        self.pods.get(name).or_else(|| self.batch_pods.get(name))
+    }
+
     /// The latest refusal that an application got within this time.
     pub fn refusal(&self, owner: &str, time: &Range<Moment>) -> Option<&Refusal> {
-        let deleted = self.deleted_pods().map(|(_, pod)| pod);
-        let pods = self.pods.values().chain(deleted);
+        let pods = self.pods.values().chain(self.deleted_pods());
         // A pod has the name of its controller, a hyphen and a suffix.
         let controllers: BTreeSet<&str> = pods
             .filter(|it| it.owner == owner)
@@ -76,8 +91,7 @@ impl History {
     pub fn pod_liveness(&self, pod: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
         // A pause ends when kubelet has restarted all containers, because their liveness probes have failed.
         let oldest = self
-            .pods
-            .get(pod)
+            .pod_named(pod)
             .and_then(|it| it.first_started)
             .or(started);
         let is_paused = self.active_faults(machine).any(|it| {
@@ -146,20 +160,31 @@ impl History {
         BTreeMap::from_iter(losses.into_iter().map(|(_, pod)| (&pod.owner, pod))).into_values()
     }
 
-    /// The pods that were deleted, each with the time of the run at which that was reported.
-    pub fn deleted_pods(&self) -> impl Iterator<Item = &(Moment, Pod)> {
-        self.readiness
-            .values()
-            .flatten()
-            .filter(|(_, pod)| pod.is_gone())
+    /// The pods that were deleted, except those that were meant to end.
+    pub fn deleted_pods(&self) -> impl Iterator<Item = &Pod> {
+        let pods = self.deletions.iter().map(|it| &it.pod);
+        pods.filter(|it| !it.is_meant_to_end())
     }
 
     pub(super) fn pod(&mut self, at: Moment, pod: &Pod) {
-        let before = match pod.is_gone() {
-            true => self.pods.remove(&pod.pod),
-            false => self.pods.insert(pod.pod.clone(), pod.clone()),
+        let pods = match pod.is_meant_to_end() {
+            true => &mut self.batch_pods,
+            false => &mut self.pods,
         };
-        if pod.is_gone() || before.is_none_or(|it| is_ready(&it) != is_ready(pod)) {
+        let before = match pod.is_gone() {
+            true => pods.remove(&pod.pod),
+            false => pods.insert(pod.pod.clone(), pod.clone()),
+        };
+        if pod.is_gone() {
+            self.deletions.push(PodDeletion {
+                at,
+                pod: pod.clone(),
+                // The garbage collector sets the phase too, but only kubelet reports containers.
+                had_stopped: before.as_ref().is_some_and(Pod::has_ended) && pod.started.is_none(),
+            });
+        }
+        let has_turned = pod.is_gone() || before.is_none_or(|it| is_ready(&it) != is_ready(pod));
+        if has_turned && !pod.is_meant_to_end() {
             self.readiness
                 .entry(pod.pod.clone())
                 .or_default()

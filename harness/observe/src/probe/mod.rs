@@ -167,6 +167,8 @@ pub struct Subjects<'a> {
     pub restarts: bool,
     /// Whether to watch for containers that end.
     pub exits: bool,
+    /// Whether to watch how many pods Deployments and StatefulSets want.
+    pub scales: bool,
     /// How many writes per second keep the cluster busy.
     pub writes: Option<u32>,
 }
@@ -194,6 +196,9 @@ impl Observers {
         tasks.spawn(pressure::record(context.clone()));
         if subjects.leases {
             tasks.spawn(watch::other_leases(balancer.clone(), context.clone()));
+        }
+        if subjects.scales {
+            tasks.spawn(watch::scales(balancer.clone(), context.clone()));
         }
         if subjects.exits {
             tasks.spawn(watch::exits(balancer.clone(), context.clone()));

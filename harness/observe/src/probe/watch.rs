@@ -1,22 +1,24 @@
-//! Watches nodes, leases, DaemonSets and pods through the balancer.
+//! Watches nodes, leases, pods and their controllers through the balancer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt;
-use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ContainerStatus, Node, Pod};
 use kube::core::NamespaceResourceScope;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
 use quorate_model::event::names::{
-    COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, LEASES, NODES, OTHER_LEASES, PODS,
+    COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, DEPLOYMENTS, LEASES, NO_NETWORK_PLUGIN, NODES,
+    OTHER_LEASES, PODS, STATEFUL_SETS,
 };
-use quorate_model::event::{EventKind, Ready};
+use quorate_model::event::{EventKind, Ready, RestartPolicy};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::{Replicated, Service, event};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -65,6 +67,21 @@ pub(super) fn start(
         context.clone(),
     ));
     tasks.spawn(watch(PODS, Api::all(client.clone()), pod, context.clone()));
+}
+
+/// Watches how many pods all Deployments and StatefulSets want, until cancelled.
+pub(super) async fn scales(client: Client, context: ObserverContext) {
+    let deployment = |it: &Deployment, deleted| scale(Replicated::Deployment, it, deleted);
+    let stateful_set = |it: &StatefulSet, deleted| scale(Replicated::StatefulSet, it, deleted);
+    tokio::join!(
+        watch(
+            DEPLOYMENTS,
+            Api::all(client.clone()),
+            deployment,
+            context.clone()
+        ),
+        watch(STATEFUL_SETS, Api::all(client), stateful_set, context),
+    );
 }
 
 /// Watches the Leases in all namespaces until cancelled.
@@ -144,7 +161,11 @@ async fn watch<K, E: IntoIterator<Item = EventKind>>(
                 }
                 Ok(watcher::Event::InitDone) => objects.retain(&listed),
                 Ok(watcher::Event::Apply(object)) => objects.apply(object),
-                Ok(watcher::Event::Delete(object)) => objects.delete(&key(&object)),
+                Ok(watcher::Event::Delete(object)) => {
+                    let name = key(&object);
+                    objects.apply(object);
+                    objects.delete(&name);
+                }
                 Err(error) => {
                     connected(Some(chain(&error)));
                     tokio::select! {
@@ -166,6 +187,11 @@ async fn watch<K, E: IntoIterator<Item = EventKind>>(
 
 impl<K: Resource<DynamicType = ()>, E: IntoIterator<Item = EventKind>> WatchedObjects<K, E> {
     fn apply(&mut self, object: K) {
+        // While the watch was disconnected, the object may have been replaced.
+        let known = self.known.get(&key(&object));
+        if known.is_some_and(|(old, _)| old.uid() != object.uid()) {
+            self.delete(&key(&object));
+        }
         let events = Vec::from_iter((self.to_events)(&object, false));
         let last = self.known.insert(key(&object), (object, events.clone()));
         let last = last.map(|(_, events)| events).unwrap_or_default();
@@ -227,7 +253,13 @@ fn node(node: &Node, deleted: bool) -> Option<EventKind> {
                 "False" => Ready::False,
                 _ => Ready::Unknown,
             };
-            (ready, condition.reason.clone().unwrap_or_default())
+            // kubelet gives one reason for all its troubles. If it has several, the message is a list.
+            let message = condition.message.as_deref().unwrap_or_default();
+            if message.starts_with("container runtime network not ready") {
+                (ready, NO_NETWORK_PLUGIN.to_owned())
+            } else {
+                (ready, condition.reason.clone().unwrap_or_default())
+            }
         }
         None => (Ready::Unknown, "it has no Ready condition".to_owned()),
     };
@@ -318,6 +350,19 @@ fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<EventKind> {
     })
 }
 
+fn scale(
+    kind: Replicated,
+    object: &(impl ResourceExt + Serialize),
+    deleted: bool,
+) -> Option<EventKind> {
+    // `spec` is optional only in some versions of the API.
+    let replicas = serde_json::json!(object)["spec"]["replicas"].as_u64()?;
+    Some(EventKind::Scale {
+        owner: kind.owner(&key(object)),
+        replicas: if deleted { 0 } else { replicas as usize },
+    })
+}
+
 /// The workload that a pod belongs to: its kind, unless it is a DaemonSet, and its name.
 pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
     pod.owner_references()
@@ -337,11 +382,10 @@ pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
 
 /// The last ends of each container of a pod that kubelet starts again, sidecars included.
 fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
-    let (Some(spec), Some(status), false) = (&pod.spec, &pod.status, deleted) else {
+    let Some(spec) = pod.spec.as_ref().filter(|_| !deleted) else {
         return Vec::new();
     };
-    let lists = [&status.init_container_statuses, &status.container_statuses];
-    let states = lists.into_iter().flatten().flatten().flat_map(|it| {
+    let states = containers(pod).flat_map(|it| {
         let current = awaits_restart(pod, it).then_some(&it.state);
         [&it.last_state]
             .into_iter()
@@ -388,25 +432,43 @@ fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
         && pod.metadata.deletion_timestamp.is_none()
 }
 
+/// The status of each container of a pod, including init containers and sidecars.
+pub fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    let status = pod.status.iter();
+    let lists = status.flat_map(|it| [&it.init_container_statuses, &it.container_statuses]);
+    lists.flatten().flatten()
+}
+
 /// When each of the pod's running containers started.
 pub(super) fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
-    let containers = pod
-        .status
-        .iter()
-        .flat_map(|it| it.container_statuses.iter().flatten());
-    let running = containers.filter_map(|it| it.state.as_ref()?.running.as_ref());
+    let running = containers(pod).filter_map(|it| it.state.as_ref()?.running.as_ref());
     running.filter_map(|it| Some(it.started_at.as_ref()?.0))
 }
 
 /// The application of a pod, unless the pod is meant to end or is a static pod.
-pub fn owner(pod: &Pod) -> Option<String> {
+pub fn application(pod: &Pod) -> Option<String> {
+    owner(pod).filter(|_| restart_policy(pod) == RestartPolicy::Always)
+}
+
+fn restart_policy(pod: &Pod) -> RestartPolicy {
+    match pod
+        .spec
+        .as_ref()
+        .and_then(|it| it.restart_policy.as_deref())
+    {
+        Some("Never") => RestartPolicy::Never,
+        Some("OnFailure") => RestartPolicy::OnFailure,
+        _ => RestartPolicy::Always,
+    }
+}
+
+/// What a pod belongs to, unless it is a static pod.
+fn owner(pod: &Pod) -> Option<String> {
     if let Some((kind, name)) = workload(pod) {
         return Some(kind.map_or_else(|| name.clone(), |kind| kind.owner(&name)));
     }
-    let restart_policy = pod.spec.as_ref()?.restart_policy.as_deref();
     match pod.owner_references().first() {
         Some(owner) if owner.kind == "Node" => None,
-        _ if restart_policy != Some("Always") => None,
         Some(owner) => Some(format!(
             "{}/{}",
             owner.kind.to_lowercase(),
@@ -444,6 +506,7 @@ fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
         address: status.and_then(|status| status.pod_ip.clone()),
         started: starts(pod).max(),
         first_started: starts(pod).min(),
+        restart_policy: restart_policy(pod),
     }))
 }
 
@@ -572,8 +635,33 @@ mod tests {
         );
         assert_eq!(machine("master1.example.com"), "master1");
         // A ReplicaSet without a Deployment.
-        assert_eq!(owner_of("ReplicaSet", "web", None), None);
-        assert_eq!(owner_of("Job", "web", None), None);
+        assert_eq!(
+            owner_of("ReplicaSet", "web", None).unwrap(),
+            "replicaset/web"
+        );
+        assert_eq!(owner_of("Job", "web", None).unwrap(), "job/web");
+        assert_eq!(owner_of("Node", "master1", None), None);
+    }
+
+    #[test]
+    fn a_pod_that_was_replaced_between_two_lists_is_reported_as_deleted() {
+        let recorder = Recorder::unwritten();
+        let mut events = recorder.follow();
+        let mut pods = WatchedObjects {
+            known: BTreeMap::new(),
+            to_events: pod,
+            recorder,
+        };
+        for uid in ["old", "new"] {
+            let pod = serde_json::json!({ "metadata": { "name": "db-0", "uid": uid } });
+            pods.apply(serde_json::from_value(pod).unwrap());
+        }
+        let mut events = std::iter::from_fn(|| events.try_recv().ok());
+        assert!(
+            events.any(
+                |it| matches!(it.what, EventKind::Pod(pod) if pod.is_gone() && pod.uid == "old")
+            )
+        );
     }
 
     #[test]

@@ -15,10 +15,7 @@ use crate::support::unsupported;
 /// Whether Quorate has built the cluster without CoreDNS.
 fn lacks_dns(testbed: &Testbed) -> bool {
     let history = testbed.monitor.history();
-    let mut pods = history
-        .pods
-        .values()
-        .chain(history.deleted_pods().map(|(_, pod)| pod));
+    let mut pods = history.pods.values().chain(history.deleted_pods());
     testbed.fleet.is_built() && !pods.any(|it| it.owner == "deployment/kube-system/coredns")
 }
 
@@ -53,20 +50,12 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
         let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
         return Err(broken(Problem::new("this cluster has no DNS", fix)));
     }
-    let Some(Fault {
-        verb,
-        on,
-        only,
-        undoes,
-    }) = step.fault()
-    else {
+    let Some(fault) = step.fault() else {
         return Ok(());
     };
     alone.steps[0].action = Action::Fault(Fault {
-        only: only.clone(),
-        undoes: undoes.clone(),
-        verb: verb.clone(),
-        on: candidates(testbed, on),
+        on: candidates(testbed, &fault.on),
+        ..fault.clone()
     });
     let provider = fleet.as_built().ok().map(|built| built.provider.as_ref());
     let problems = unsupported(&alone, provider, cancel).await;

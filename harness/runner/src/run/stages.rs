@@ -463,8 +463,8 @@ impl Session {
         let applications = Applications::new();
         let masters = scenario.topology.masters().map(|it| it.ip).collect();
         let volumes = Volumes::new(folder, &testbed.access, masters);
-        let needs_volumes = testbed.fleet.is_built()
-            && (testbed.standing.is_some() || scenario.may_claim_volumes());
+        let needs_volumes =
+            testbed.fleet.is_built() && (testbed.standing.is_some() || scenario.runs_user_code());
         let ended = tokio::select! {
             ended = on_cluster(&testbed, self, &applications, source).boxed_local() => ended,
             never = Box::pin(volumes.provide()), if needs_volumes => match never {},

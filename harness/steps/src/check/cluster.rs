@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::event::{Pod, Ready};
-use quorate_model::history::{History, between};
+use quorate_model::history::{ActiveFault, History, Periods, between};
 use quorate_model::{
     Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
 };
@@ -278,18 +278,30 @@ fn applications<'a>(
     for pod in history.pods.values().filter(|it| !counts(it)) {
         applications.entry(&pod.owner).or_default().excused += 1;
     }
-    for pod in history.ready_pods_at(before).filter(|it| counts(it)) {
-        applications.entry(&pod.owner).or_default().ready_before += 1;
+    // An application may have grown between two faults.
+    let faulty: Periods = history.injected().map(ActiveFault::period).collect();
+    let later = faulty.iter().map(|it| it.start).filter(|at| *at > before);
+    for at in later.chain([before]) {
+        let mut ready: BTreeMap<&str, usize> = BTreeMap::new();
+        for pod in history.ready_pods_at(at).filter(|it| counts(it)) {
+            *ready.entry(&pod.owner).or_default() += 1;
+        }
+        for (owner, count) in ready {
+            let application = applications.entry(owner).or_default();
+            application.ready_before = application.ready_before.max(count);
+        }
     }
     // A new fault does not forgive the pods that an earlier one has left unready.
     let earlier = history.clock.first_step().unwrap_or(before)..before;
     for (owner, application) in &mut applications {
         let pods = application.pods.iter();
         let stuck = pods.filter(|it| history.unready_since(it).is_some_and(|at| at <= before));
-        application.lost_earlier = match stuck.count() {
+        let lost_earlier = match stuck.count() {
             0 => 0,
             stuck => stuck.min(history.ready_pods_lost(owner, &earlier)),
         };
+        let wanted = history.replicas.get(*owner).copied().unwrap_or(usize::MAX);
+        application.required = wanted.min(application.ready_before + lost_earlier);
     }
     for pod in history.last_ready_pods() {
         applications
@@ -309,8 +321,8 @@ struct Application<'a> {
     excused: usize,
     /// How many were ready before the faults, or else before the steps.
     ready_before: usize,
-    /// How many it had already lost by then, and still lacks.
-    lost_earlier: usize,
+    /// How many must be ready now. That is never more than it wants.
+    required: usize,
     /// Whether any pod is ready, even one that does not count.
     has_ready_pod: bool,
     /// Whether the pod that last stopped being ready counts.
@@ -321,7 +333,7 @@ impl Application<'_> {
     /// Whether it has fewer ready pods than before. They need not be the same ones: in some
     /// applications, only the leader is ready.
     fn has_shrunk(&self) -> bool {
-        self.pods.iter().filter(|it| it.ready).count() < self.ready_before + self.lost_earlier
+        self.pods.iter().filter(|it| it.ready).count() < self.required
     }
 
     /// Whether it has lost a pod, and none is starting. Only a [`Trial`] can tell whether it still
@@ -527,6 +539,30 @@ mod tests {
         let mut story = story.pod(5.0, "b", Some("master3"), 1.0);
         story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
         story
+    }
+
+    #[test]
+    fn scaling_changes_how_many_pods_must_be_ready() {
+        let scale = |story: Story, at, replicas| {
+            let owner = "sh-cgi".to_owned();
+            story.add(at, EventKind::Scale { owner, replicas })
+        };
+        let reboot = |story: Story, at| story.fault(at, at + 0.5, FaultAction::Reboot, "master1");
+        let grown = scale(reboot(two_ready_pods(), 11.0), 12.0, 3);
+        let shrunk = scale(two_ready_pods(), 12.0, 1).deleted_pod("sh-cgi", 13.0, "a", "master2");
+        for (story, holds) in [
+            (reboot(grown.clone(), 14.0), true),
+            (
+                reboot(grown.pod(13.0, "c", Some("master2"), 1.0), 14.0),
+                false,
+            ),
+            (shrunk.clone(), true),
+            (scale(shrunk, 14.0, 2), false),
+        ] {
+            let story = story.pod_as(15.0, "c", Some("master2"), 1.0, "Running", false, false);
+            let judgement = pods_stay_ready(&topology(), &story.0);
+            assert_eq!(judgement == Judgement::True, holds, "{judgement:?}");
+        }
     }
 
     #[test]

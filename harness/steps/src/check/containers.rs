@@ -1,7 +1,7 @@
 //! Which containers have crashed.
 
-use quorate_model::event::{Window, names};
-use quorate_model::history::{ContainerExit, History, Periods};
+use quorate_model::event::{RestartPolicy, Window, names};
+use quorate_model::history::{ContainerExit, History, Periods, PodDeletion};
 use quorate_model::{Doubt, Moment, Obstacle, Topology};
 
 use super::except::Exception;
@@ -23,12 +23,15 @@ pub(super) fn are_reported(
     evidence::watched(names::CONTAINERS, history, ended)?;
     for node in topology.nodes().map(|it| it.name.as_str()) {
         if !left_out(node, except, topology, history).is_ongoing() {
-            kubelet::confirms_node(node, topology, history).map_err(|it| {
-                it.doubt(format!(
-                    "nobody has heard from {node} since {}",
-                    history.clock.show(it.since)
-                ))
-            })?;
+            let confirmed = kubelet::confirms_node(node, topology, history);
+            confirmed
+                .and(kubelet::sees_containers(node, history))
+                .map_err(|it| {
+                    it.doubt(format!(
+                        "nobody has heard from {node} since {}",
+                        history.clock.show(it.since)
+                    ))
+                })?;
         }
     }
     if !evidence::is_older(ended, REPORT_DELAY, history) {
@@ -47,15 +50,18 @@ pub(super) fn none_is_hidden(
     history: &History,
     window: Window,
 ) -> Result<(), Doubt> {
-    for (at, pod) in history.deleted_pods().filter(|(at, _)| *at >= window.from) {
+    for PodDeletion { at, pod, .. } in history.deletions.iter().filter(|it| it.at >= window.from) {
         // Before a kubelet deletes a pod, it reports that its containers have ended.
-        let Some(node) = pod.node.as_deref().filter(|_| pod.started.is_some()) else {
+        let may_have_crashed = pod.started.is_some() && pod.restart_policy != RestartPolicy::Never;
+        let Some(node) = pod.node.as_deref().filter(|_| may_have_crashed) else {
             continue;
         };
         let is_left_out = left_out(node, except, topology, history).overlaps(*at, *at);
-        if !is_left_out && kubelet::was_silent_at(node, *at, topology, history) {
+        let could_not_report = kubelet::was_silent_at(node, *at, topology, history)
+            || kubelet::was_blind_at(node, *at, history);
+        if !is_left_out && could_not_report {
             let reason = format!(
-                "{} was deleted while the kubelet of {node} was silent, so nobody knows whether it had crashed",
+                "{} was deleted while the kubelet of {node} could not report, so nobody knows whether it had crashed",
                 pod.pod
             );
             return Err(Doubt::new(Obstacle::Cluster, reason));

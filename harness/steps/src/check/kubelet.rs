@@ -3,10 +3,12 @@
 
 use jiff::Timestamp;
 use quorate_model::event::Ready;
-use quorate_model::event::names::LEASES;
-use quorate_model::history::History;
+use quorate_model::event::names::{LEASES, NO_NETWORK_PLUGIN};
+use quorate_model::history::{ActiveFault, History};
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Machine, Moment, Obstacle, Role, Service, Topology};
+use quorate_model::{
+    Direction, Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
+};
 
 use super::evidence::is_older;
 use crate::fault::FaultActionExt;
@@ -69,20 +71,34 @@ pub(super) fn confirms_pod(
     topology: &Topology,
     history: &History,
 ) -> Result<(), Unconfirmed> {
-    if let Some(since) = blind_since(machine, history) {
-        return Err(Unconfirmed {
-            since,
-            alive: since,
-            obstacle: Obstacle::Cluster,
-        });
-    }
-    // Kubernetes reports whole seconds.
-    let is_new = started
-        .zip(disturbed(machine, topology, history))
-        .is_some_and(|(started, since)| started.as_second() >= since.as_second());
+    sees_containers(machine, history)?;
+    let is_new = is_after_last_step(started, machine, topology, history);
     let within_period = (0..).take_while(|n| f64::from(*n) * renewal(topology) < PERIOD);
     let needed = if is_new { 1 } else { 1 + within_period.count() };
     has_renewed(machine, needed, topology, history)
+}
+
+/// Fails while a kubelet cannot see its containers.
+pub(super) fn sees_containers(machine: &str, history: &History) -> Result<(), Unconfirmed> {
+    blind_since(machine, history).map_or(Ok(()), |since| {
+        Err(Unconfirmed {
+            since,
+            alive: since,
+            obstacle: Obstacle::Cluster,
+        })
+    })
+}
+
+/// Whether a step has acted on a machine or its balancers, and this time is after the last such step.
+pub(super) fn is_after_last_step(
+    time: Option<Timestamp>,
+    machine: &str,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    // Kubernetes reports whole seconds.
+    time.zip(disturbed(machine, topology, history))
+        .is_some_and(|(time, step)| time.as_second() >= step.as_second())
 }
 
 /// Whether a kubelet has been unable to carry out a change that was made at this time of the run.
@@ -105,10 +121,8 @@ pub(super) fn has_missed(
             && it.period().contains(&change)
             && it.verb.spec().disables.contains(&Service::Kubelet)
     });
-    let was_cut_off = history.cut_off(machine, topology).overlaps(change, change)
-        || topology.nodes().any(|it| {
-            it.name.as_str() == machine && lacks_balancers(it, change, topology, history)
-        });
+    let mut nodes = topology.nodes().filter(|it| it.name.as_str() == machine);
+    let was_cut_off = nodes.any(|it| lacks_api(it, change, topology, history));
     let last = node.renewals.last().map_or(Moment::START, |(at, _)| *at);
     // Without a fault at that time, a silence that is noticed later may also have begun later.
     let had_fault = history
@@ -118,6 +132,25 @@ pub(super) fn has_missed(
     let was_silent = silent_until - last > SILENT * period(topology) * f64::from(slowness());
     let is_blind = blind_since(machine, history).is_some_and(|since| since <= change);
     is_blind || (was_not_ready || was_disabled || was_cut_off || was_silent) && last < change
+}
+
+/// Whether a fault kept a node from the API at this time of the run.
+fn lacks_api(node: &Machine, at: Moment, topology: &Topology, history: &History) -> bool {
+    let name = node.name.as_str();
+    let mut faults = history
+        .faults_of(name)
+        .filter(|it| it.period().contains(&at));
+    let is_blocked = faults.any(|it| {
+        matches!(&it.verb, FaultAction::Block { ports, direction }
+            if *direction != Direction::In && ports.contains(&topology.api_port()))
+    });
+    let needs_only_balancer =
+        node.role == Role::Worker && topology.of_role(Role::Balancer).next().is_some();
+    let unreachable = match needs_only_balancer {
+        true => history.off(name),
+        false => history.cut_off(name, topology),
+    };
+    is_blocked || unreachable.overlaps(at, at) || lacks_balancers(node, at, topology, history)
 }
 
 /// Whether no report of a kubelet arrived for a while around this time of the run.
@@ -242,16 +275,26 @@ fn obstacle(machine: &str, alive: Moment, topology: &Topology, history: &History
 /// Since when a kubelet cannot see its containers. It then repeats what it knew before.
 fn blind_since(machine: &str, history: &History) -> Option<Moment> {
     let mut active = history.active_faults(machine);
-    let stopped = active.find(|fault| fault.verb.spec().disables == [Service::Containerd]);
+    let stopped = active.find(|fault| stops_runtime(fault));
     let not_ready = || {
         history
             .nodes
             .get(machine)
-            .filter(|node| node.ready != Ready::True)?
+            .filter(|node| node.ready != Ready::True && node.reason != NO_NETWORK_PLUGIN)?
             .turns
             .last()
     };
     stopped
         .map(|fault| fault.begun)
         .or_else(|| not_ready().map(|(at, _)| *at))
+}
+
+/// Whether a fault kept a kubelet from seeing its containers at this time of the run.
+pub(super) fn was_blind_at(machine: &str, at: Moment, history: &History) -> bool {
+    let mut faults = history.faults_of(machine);
+    faults.any(|it| stops_runtime(it) && it.period().contains(&at))
+}
+
+fn stops_runtime(fault: &ActiveFault) -> bool {
+    fault.verb.spec().disables == [Service::Containerd]
 }

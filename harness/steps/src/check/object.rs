@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
-use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings};
+use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings, PodDeletion};
 use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Moment, Obstacle, Topology};
 use quorate_observe::probe;
 use quorate_observe::probe::object::{Kind, ObjectSelector};
@@ -24,8 +24,6 @@ use super::wanted::Wanted;
 use crate::constructors;
 
 const MOST_OBJECTS: u32 = 10_000;
-/// The most seconds between two lists from an API that works.
-const BETWEEN_LISTS: f64 = 3.0;
 
 pub(super) static KEY: Key = Key {
     fields: &[
@@ -214,6 +212,7 @@ impl ObjectHas {
             name,
             uid: object.uid().unwrap_or_default(),
             started: pod.as_ref().and_then(last_started),
+            reported: pod.as_ref().and_then(last_reported),
             machine: pod
                 .and_then(|it| it.spec?.node_name)
                 .as_deref()
@@ -231,6 +230,7 @@ impl ObjectHas {
             listed,
             gone,
             has_matched,
+            ..
         } = readings;
         let Some(most) = self.at_most else {
             if listed.is_empty() && self.wanted != Wanted::Delete {
@@ -256,43 +256,45 @@ impl ObjectHas {
             );
             return Judgement::unknown(Obstacle::Quorate, reason);
         }
-        let still_running = gone.values().filter_map(|(at, pod)| {
-            let machine = pod
-                .machine
-                .as_ref()
-                .filter(|_| self.wanted.claims_life() == Some(true))?;
-            // It may only have lost its label.
-            let exists = history
-                .pods
-                .get(&self.in_history(pod))
-                .is_some_and(|it| it.node == pod.machine);
-            let deleted = self.deleted_at(pod, *at, history);
-            (!exists && kubelet::has_missed(machine, deleted, topology, history)).then(|| {
-                (
-                    pod,
-                    format!("{} (deleted, but still on {machine})", pod.name),
-                )
-            })
-        });
-        let all = listed
+        let listed = listed
             .iter()
-            .map(|it| (it, it.name.clone()))
-            .chain(still_running);
-        at_most(
-            most as usize,
-            all.map(|(it, name)| (self.really_has(it, topology, history), name))
-                .chain(self.unread_pods(readings, topology, history)),
-        )
+            .map(|it| (self.really_has(it, topology, history), it.name.clone()));
+        let deleted = gone
+            .values()
+            .filter_map(|(at, pod)| self.deleted_pod(pod, *at, topology, history));
+        let unread = self.unread_pods(readings, topology, history);
+        at_most(most as usize, listed.chain(deleted).chain(unread))
     }
 
-    /// When a pod was deleted that a list has lacked at this time. The watch of pods learns of it sooner.
-    fn deleted_at(&self, pod: &ObjectReading, listed: Moment, history: &History) -> Moment {
-        let name = self.in_history(pod);
-        let mut deletions = history.deleted_pods();
-        let just_before = listed - BETWEEN_LISTS..listed;
-        deletions
-            .find(|(at, it)| it.pod == name && it.node == pod.machine && just_before.contains(at))
-            .map_or(listed, |(at, _)| *at)
+    /// The judgement and the name of a pod that lists have lacked since `unlisted`, if it may still run.
+    fn deleted_pod(
+        &self,
+        pod: &ObjectReading,
+        unlisted: Moment,
+        topology: &Topology,
+        history: &History,
+    ) -> Option<(Judgement, String)> {
+        let machine = pod.machine.as_ref()?;
+        // It may only have lost its label.
+        let exists = history
+            .pod_named(&self.in_history(pod))
+            .is_some_and(|it| it.uid == pod.uid);
+        let deletion = history.deletions.iter().find(|it| it.pod.uid == pod.uid);
+        let has_stopped = deletion.is_some_and(|it| it.had_stopped);
+        if self.wanted.claims_life() != Some(true) || exists || has_stopped {
+            return None;
+        }
+        let deleted = deletion.map_or(unlisted, |it| it.at.min(unlisted));
+        let mut has = self.really_has(pod, topology, history);
+        if !kubelet::has_missed(machine, deleted, topology, history) {
+            let silent = kubelet::has_reported_since(machine, deleted, topology, history).err()?;
+            let reason = format!("{machine} has not reported since {} was deleted", pod.name);
+            has = Judgement::all([has, silent.judgement(reason)]);
+        }
+        Some((
+            has,
+            format!("{} (deleted, but still on {machine})", pod.name),
+        ))
     }
 
     /// The name of a pod in the history.
@@ -317,22 +319,23 @@ impl ObjectHas {
             .chain(readings.gone.values().map(|(_, it)| it));
         let read = Vec::from_iter(
             read.filter(|it| it.machine.is_some())
-                .map(|it| (self.in_history(it), &it.machine)),
+                .map(|it| (self.in_history(it), &it.uid)),
         );
         let deleted = history
-            .deleted_pods()
-            .filter(|_| self.wanted.claims_life() == Some(true));
-        let each = deleted.filter_map(|(at, pod)| {
+            .deletions
+            .iter()
+            .filter(|it| !readings.was_reading_at(it.at))
+            .filter(|it| !it.had_stopped && self.wanted.claims_life() == Some(true));
+        let each = deleted.filter_map(|PodDeletion { at, pod, .. }| {
             let machine = pod.node.as_ref()?;
             let is_related = read.iter().any(|(name, _)| {
                 history
-                    .pods
-                    .get(name)
+                    .pod_named(name)
                     .is_some_and(|it| it.owner == pod.owner)
             });
             let may_run = history.liveness(machine, pod.started) != Liveness::Dead
                 && kubelet::has_missed(machine, *at, topology, history);
-            (is_related && may_run && !read.contains(&(pod.pod.clone(), &pod.node))).then(|| {
+            (is_related && may_run && !read.contains(&(pod.pod.clone(), &pod.uid))).then(|| {
                 let reason = format!(
                     "{} was deleted before this check began, but may still run on {machine}",
                     pod.pod
@@ -367,15 +370,21 @@ impl ObjectHas {
             }
             (Some(false), Liveness::Dead | Liveness::Frozen) => Judgement::True,
             // A pod that is frozen or cut off can go on at any moment.
-            (Some(_), _) if self.at_most.is_some() => has.clone(),
+            (Some(true), _) if self.at_most.is_some() => has.clone(),
             (Some(true), Liveness::Frozen) => {
                 Judgement::False(format!("{name} is frozen on {machine}"))
             }
             _ => {
                 // A container can be in a state for less time than its kubelet needs to confirm it.
+                let is_fresh =
+                    kubelet::is_after_last_step(object.reported, machine, topology, history);
                 let needs_kubelet = |obstacle| match claims_life {
-                    Some(claims_life) => claims_life && *has == Judgement::True,
-                    None => self.wanted.is_about_containers() && obstacle == Obstacle::Cluster,
+                    Some(true) => *has == Judgement::True,
+                    Some(false) => self.at_most.is_some() && *has != Judgement::True,
+                    None => {
+                        self.wanted.is_about_containers()
+                            && (obstacle == Obstacle::Cluster || !is_fresh)
+                    }
                 };
                 match kubelet::confirms_pod(*started, machine, topology, history) {
                     Err(silent) if needs_kubelet(silent.obstacle) => silent.judgement(format!(
@@ -392,14 +401,19 @@ impl ObjectHas {
 /// When the pod or any of its containers last started, even if that has ended since.
 fn last_started(pod: &Pod) -> Option<Timestamp> {
     let status = pod.status.as_ref()?;
-    let containers = [&status.init_container_statuses, &status.container_statuses];
-    let containers = containers.into_iter().flatten().flatten();
-    let states = containers.flat_map(|it| [&it.state, &it.last_state]);
+    let states = probe::watch::containers(pod).flat_map(|it| [&it.state, &it.last_state]);
     let starts = states.flatten().filter_map(|state| match &state.running {
         Some(running) => running.started_at.as_ref(),
         None => state.terminated.as_ref()?.started_at.as_ref(),
     });
     starts.chain(&status.start_time).map(|it| it.0).max()
+}
+
+/// When kubelet last changed the status of the pod.
+fn last_reported(pod: &Pod) -> Option<Timestamp> {
+    let changes = pod.managed_fields().iter();
+    let by_kubelet = changes.filter(|it| it.manager.as_deref() == Some("kubelet"));
+    by_kubelet.filter_map(|it| Some(it.time.as_ref()?.0)).max()
 }
 
 /// Checks that the number of matching objects is within the limit.
@@ -455,10 +469,11 @@ impl constructors::Check {
 #[cfg(test)]
 pub(super) mod tests {
     use quorate_model::State;
-    use quorate_model::event::Ready;
+    use quorate_model::event::{EventKind, Ready};
     use quorate_model::history::Disturbance;
 
     use super::*;
+    use crate::check::tests::story::Story;
     use crate::constructors::tests::assert_documented;
 
     impl ObjectHas {
@@ -482,9 +497,10 @@ pub(super) mod tests {
     #[test]
     fn a_pod_that_is_deleted_by_force_counts_until_its_kubelet_is_back() {
         for (ready, renewed, counts) in [
-            (Ready::Unknown, 1.0, true),
-            (Ready::Unknown, 11.0, false),
-            (Ready::True, 9.0, false),
+            (Ready::Unknown, 1.0, Some(true)),
+            (Ready::Unknown, 11.0, Some(false)),
+            (Ready::True, 9.0, None),
+            (Ready::True, 11.0, Some(false)),
         ] {
             let mut history = History::default();
             let node = history.nodes.entry("a".to_owned()).or_default();
@@ -493,13 +509,54 @@ pub(super) mod tests {
             node.renewals
                 .push((Moment::from_secs(renewed), Timestamp::UNIX_EPOCH));
             let lists = vec![vec![pod("a", "Running", 1)], vec![pod("b", "Running", 1)]];
-            let problem =
-                counts.then(|| "there are 2: pods/b, pods/a (deleted, but still on a)".to_owned());
-            assert_eq!(
-                running(1).judge_lists(lists, &history),
-                Judgement::unless(problem)
-            );
+            let problem = "there are 2: pods/b, pods/a (deleted, but still on a)".to_owned();
+            let judged = running(1).judge_lists(lists, &history);
+            match counts {
+                Some(counts) => assert_eq!(judged, Judgement::unless(counts.then_some(problem))),
+                None => assert!(matches!(judged, Judgement::Unknown(_)), "{judged:?}"),
+            }
         }
+    }
+
+    /// The watch has reported these names, UIDs and phases of pods on `a`, which is cut off.
+    fn behind_partition(reports: &[(&str, &str, &str)]) -> History {
+        let mut story = Story::default().node(5.0, "a", Ready::Unknown);
+        for (name, uid, phase) in reports {
+            let pod = json!({
+                "owner": "db", "pod": format!("shop/{name}"), "uid": uid, "node": "a",
+                "phase": phase, "ready": false, "terminating": false,
+            });
+            story = story.add(11.0, EventKind::Pod(serde_json::from_value(pod).unwrap()));
+        }
+        story.0
+    }
+
+    #[test]
+    fn a_deleted_pod_counts_unless_its_kubelet_has_reported_its_end() {
+        for (last_phase, counts) in [("Running", true), ("Succeeded", false)] {
+            let history = behind_partition(&[
+                ("a", "a", last_phase),
+                ("a", "a", "absent"),
+                ("a", "successor", "Pending"),
+            ]);
+            let lists = vec![vec![pod("a", "Running", 1)], vec![]];
+            let judged = running(0).judge_lists(lists, &history);
+            assert_eq!(judged != Judgement::True, counts, "{last_phase}");
+        }
+    }
+
+    #[test]
+    fn a_deleted_pod_does_not_count_if_the_last_list_shows_that_it_had_other_labels() {
+        let history = behind_partition(&[("a", "a", "Running"), ("replica", "replica", "absent")]);
+        let judged = running(1).judge_all(vec![pod("a", "Running", 1)], &history);
+        assert_eq!(judged, Judgement::True);
+    }
+
+    #[test]
+    fn the_pod_of_a_silent_kubelet_may_be_unready() {
+        let pods = vec![pod("a", "Running", 1)];
+        let judged = limit(0, "condition=Ready=False").judge_all(pods, &behind_partition(&[]));
+        assert!(matches!(judged, Judgement::Unknown(_)), "{judged:?}");
     }
 
     #[test]

@@ -330,6 +330,7 @@ fn pods_of_other_daemonsets_do_not_count() {
         address: None,
         started: None,
         first_started: None,
+        restart_policy: Default::default(),
         uid: String::new(),
     });
     Story::healthy().add(11.0, other).holds(&PODS(), 10.0);

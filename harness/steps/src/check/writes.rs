@@ -178,8 +178,11 @@ impl Definition for WritesTo {
         let each = clients.filter_map(|client| {
             let what = format!("write of {client}");
             let all = history.app(client);
-            let running_since = evidence::running_since(client, history, since)?;
-            let last = evidence::last_request(&what, all, SURVEY, history, running_since);
+            let mut from = evidence::running_since(client, history, since)?;
+            if self.state == WritesAre::Acknowledged {
+                from = blocking_write(all, from).map_or(from, |it| it.sent);
+            }
+            let last = evidence::last_request(&what, all, SURVEY, history, from);
             Some(last.map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since)))
         });
         let each: Vec<Judgement> = each.collect();
@@ -206,6 +209,13 @@ impl Definition for WritesTo {
         };
         (judgement, Json::Null)
     }
+}
+
+/// An earlier write that has kept its client waiting well beyond `since`, and has then failed. A client
+/// of an application sends no other write meanwhile.
+fn blocking_write(all: &[Request], since: Moment) -> Option<&Request> {
+    let first = all.get(all.partition_point(|it| it.done < since))?;
+    (first.sent < since && !first.ok && first.done - since >= STOPPED).then_some(first)
 }
 
 /// Whether an audit has found all acknowledged writes.

@@ -30,6 +30,12 @@ interface_of() { # ADDRESS
 # Prints the networks that are routed through an address: routed ADDRESS
 routed() { ip -4 route show | awk -v peer="$1" '$2 == "via" && $3 == peer { print $1 }'; }
 
+# The pings that prove a partition are no effect on the cluster, not even if another fault drops them. They have an unusual size,
+# so that they get rules of their own, which are not counted.
+answers_ping() { "${@:2}" ping -n -q -c 1 -W 1 -s 33 "$1" > /dev/null 2>&1; } # ADDRESS [WRAPPER...]
+for_own_pings() { "$@" -p icmp -m length --length 61; } # COMMAND...
+without_own_pings() { sed '/ length 61/d'; }
+
 # Prints the value of an option of etcd, even if static-pod.sh has moved its manifest: etcd_option MANIFESTS OPTION
 etcd_option() {
   local manifest value

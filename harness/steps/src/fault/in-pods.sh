@@ -34,7 +34,7 @@ add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --c
 remove_rule() { ! exists "$1" || mangle "$1" -D "${@:2}" -m comment --comment "$label"; }
 # Adds the packets that this fault has dropped in a namespace to $dropped.
 count_drops() {
-  dropped=$(mangle "$1" -L -v -x -n | awk -v label="$label" -v sum="$dropped" '$3 == "DROP" && index($0, label) { sum += $1 } END { print sum + 0 }')
+  dropped=$(mangle "$1" -L -v -x -n | without_own_pings | awk -v label="$label" -v sum="$dropped" '$3 == "DROP" && index($0, label) { sum += $1 } END { print sum + 0 }')
 }
 # The counters would end with the pod, so this keeps its namespace until the revert.
 keep_counters() {
@@ -45,13 +45,11 @@ keep_counters() {
   remember count_drops "$kept"
 }
 
-# separate VERDICT PEER...: for the packets between the pod and these peers.
+# separate PEERS RULE...: for the packets between the pod and these peers.
 separate() {
-  local peer
-  for peer in "${@:2}"; do
-    [ "$direction" = in ] || add_rule - "$chain" -s "$address" -d "$peer" -j "$1"
-    [ "$direction" = out ] || add_rule - "$chain" -s "$peer" -d "$address" -j "$1"
-  done
+  [ -n "$1" ] || return 0
+  [ "$direction" = in ] || add_rule - "$chain" -s "$address" -d "$@"
+  [ "$direction" = out ] || add_rule - "$chain" -d "$address" -s "$@"
 }
 # Prints the networks in the routing table that contain an address, the smallest first.
 networks_of() { ip -4 route show to match "$1" | awk 'match($0, "[0-9.]+/[0-9]+") { print substr($0, RSTART, RLENGTH) }' | sort -t / -k 2nr; }
@@ -67,9 +65,8 @@ behind() {
 }
 # These rules are on the machine, because only there is the address of a Service translated.
 partition() {
-  local direction=$1 kind=$2 hooks=(POSTROUTING INPUT) peers spared hook
+  local direction=$1 kind=$2 hooks=(POSTROUTING INPUT) peers networks hook
   IFS=, read -r -a peers <<< "$3"
-  IFS=, read -r -a spared <<< "$4"
   case $kind in
   pods) remember knows_peers "$namespace" "$uid" "$3,$4" ;;
   machines) mapfile -t -O "${#peers[@]}" peers < <(behind "${peers[@]}") ;;
@@ -81,11 +78,11 @@ partition() {
     for hook in "${hooks[@]}"; do add_rule - "$hook" -j "$chain"; done
   fi
   if [ "$kind" = pods ]; then assert_address_is_kept "$3,$4"; else assert_address_is_kept "$4"; fi
-  separate DROP "${peers[@]}"
-  separate RETURN "${spared[@]}"
+  networks=$(IFS=, && echo "${peers[*]}")
+  separate "$networks" -j DROP
+  for_own_pings separate "$networks" -j DROP
+  separate "$4" -j RETURN
   assert_unreachable "$3"
-  # These pings are no effect on the application.
-  mangle - -Z "$chain"
 }
 # A peer that came after the end of the pod is no hole. It may be its successor.
 knows_peers() { # NAMESPACE UID KNOWN
@@ -102,7 +99,7 @@ knows_peers() { # NAMESPACE UID KNOWN
 answering() { # PEERS
   local peer
   for peer in ${1//,/ }; do
-    { ! inside "$namespace" ping -n -q -c 1 -W 1 "$peer" > /dev/null 2>&1 || echo "$peer"; } &
+    { ! answers_ping "$peer" inside "$namespace" || echo "$peer"; } &
   done | paste -s -d ' '
 }
 # The rules know a pod by its address. If the network replaces this pod's address on the way to other pods, it replaces theirs too.
@@ -160,6 +157,8 @@ inject() {
   isolate)
     add_rule "$namespace" PREROUTING ! -i lo -j DROP
     add_rule "$namespace" POSTROUTING ! -o lo -j DROP
+    for_own_pings add_rule "$namespace" PREROUTING ! -i lo -j DROP
+    for_own_pings add_rule "$namespace" POSTROUTING ! -o lo -j DROP
     keep_counters
     echo "$name drops all packets"
     ;;

@@ -43,7 +43,7 @@ pub use inject::{Ended, FaultContext};
 pub use lease::LEASE;
 pub use registry::{FaultActionExt, KEYS};
 pub use rules::{conflict, describe, impossible, inverse, reverts, short_name};
-pub use step::{Fault, decode};
+pub use step::{Fault, SparedFaults, decode};
 pub use tools::LIMIT;
 
 #[cfg(test)]

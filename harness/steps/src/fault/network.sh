@@ -23,7 +23,7 @@ lose() { ipt "$1" -A "quorate-$verb-$1" "${@:2}" -m comment --comment quorate -j
 answering() {
   local peer
   for peer in "$@"; do
-    { ! ping -n -q -c 1 -W 1 "$peer" > /dev/null 2>&1 || echo "$peer"; } &
+    { ! answers_ping "$peer" || echo "$peer"; } &
   done | sort | paste -s -d ' '
 }
 # Sends packets through a chain. The chain must be complete by then.
@@ -53,7 +53,7 @@ remove() {
     ipt "$way" -X "$chain"
   done
 }
-lost() { both_ways -L -v -x -n | awk -v chain="quorate-$1-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "DROP" { sum += $1 } END { print sum + 0 }'; }
+lost() { both_ways -L -v -x -n | without_own_pings | awk -v chain="quorate-$1-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "DROP" { sum += $1 } END { print sum + 0 }'; }
 
 # Multicast and broadcast would reach all machines at once. Now only the bystanders get a copy, which is not tracked.
 cut_multicast() { # BYSTANDER...
@@ -73,7 +73,7 @@ cut_virtual_address() { # ADDRESS PEER...
 }
 
 inject() {
-  local direction=$1 ways='in out' way before after virtual bystanders remark=
+  local direction=$1 ways='in out' way before after virtual bystanders networks side remark=
   shift
   case $direction in in | out) ways=$direction ;; esac
   if [ -n "$(rules "$verb")" ]; then refuse "there are still rules of an earlier $verb"; fi
@@ -82,19 +82,15 @@ inject() {
     IFS=, read -r -a bystanders <<< "${2#-}"
     shift 2
     before=$(answering "$@")
+    networks=$(for peer; do echo "$peer" && routed "$peer"; done | paste -s -d ,)
   fi
   changing
   for way in $ways; do
     ipt "$way" -N "quorate-$verb-$way"
     if [ "$verb" = partition ]; then
-      for peer in "$@"; do
-        for of in "$peer" $(routed "$peer"); do
-          case $way in
-          in) lose in -s "$of" ;;
-          out) lose out -d "$of" ;;
-          esac
-        done
-      done
+      side=$([ "$way" = in ] && echo --source || echo --destination)
+      for_own_pings lose "$way" "$side" "$networks"
+      lose "$way" "$side" "$networks"
       case $way in
       in) [ -z "$virtual" ] || cut_virtual_address "$virtual" "$@" ;;
       out) cut_multicast "${bystanders[@]}" ;;
@@ -116,8 +112,6 @@ inject() {
   if [ "$verb" = partition ]; then
     after=$(answering "$@")
     [ -z "$after" ] || fail "these addresses still answer pings: $after"
-    # These pings are no effect on the cluster.
-    for way in $ways; do ipt "$way" -Z "quorate-$verb-$way"; done
     echo "$count rules on $interface drop packets; pinged $*; answers before: ${before:-none}; answers now: none$remark"
   else
     echo "$count rules on $interface drop packets to TCP and UDP ports $*"

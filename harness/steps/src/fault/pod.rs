@@ -7,7 +7,7 @@ use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
 use quorate_model::{FaultAction, MachineName, Selector, Service};
-use quorate_observe::probe::locate;
+use quorate_observe::probe::{locate, watch};
 use quorate_syntax::{Field, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
@@ -205,11 +205,7 @@ async fn kill(
 
 /// The ids of a pod's running containers, with its sidecars.
 fn running_containers(pod: &Pod) -> Vec<String> {
-    let lists = pod.status.iter();
-    let lists = lists.flat_map(|it| [&it.container_statuses, &it.init_container_statuses]);
-    let running = lists
-        .flatten()
-        .flatten()
+    let running = watch::containers(pod)
         .filter(|it| it.state.as_ref().is_some_and(|it| it.running.is_some()));
     // The script searches for the id, so a short one would match other processes.
     let is_id = |id: &&str| id.len() >= 32 && id.bytes().all(|it| it.is_ascii_hexdigit());
@@ -264,7 +260,7 @@ mod tests {
             "initContainerStatuses": [container(&ended, "waiting"), container(&sidecar, "running")],
         } });
         let pod: Pod = serde_json::from_value(pod).unwrap();
-        assert_eq!(running_containers(&pod), [main, sidecar]);
+        assert_eq!(running_containers(&pod), [sidecar, main]);
     }
 
     #[test]

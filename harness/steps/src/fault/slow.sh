@@ -10,17 +10,13 @@ state=${SLOW_STATE:-/run/quorate/slow}
 interface=$(interface_of "$address")
 
 shaped() { tc qdisc show dev "$interface" | awk '/ root / && ($2 == "tbf" || $2 == "netem")'; }
-# Sends as much as possible to the first peer that answers, for one second. Prints the kilobits sent, the average round-trip time in
-# milliseconds, and the peer.
+# Prints the average round-trip time to the first peer that answers, in milliseconds, and that peer.
 measure() {
-  local peer before after times
+  local peer times
   for peer in "$@"; do
     times=$(ping -n -q -c 3 -i 0.2 -W "$((2 + ${delay/-/0} / 1000))" "$peer" | awk -F / '/^rtt/ { print $5 }' || true)
     [ -n "$times" ] || continue
-    before=$(cat "/sys/class/net/$interface/statistics/tx_bytes")
-    ping -n -q -f -l 60 -s 1400 -w 1 "$peer" > /dev/null 2>&1 || true
-    after=$(cat "/sys/class/net/$interface/statistics/tx_bytes")
-    echo "$(((after - before) * 8 / 1000)) $times $peer"
+    echo "$times $peer"
     return
   done
   fail "cannot measure the network: no machine answers on the private network"
@@ -32,7 +28,7 @@ add)
   shift 5
   if [ -n "$(shaped)" ]; then refuse "$interface already has traffic shaping: $(shaped)"; fi
   before=$(measure "$@")
-  read -r kbits_before time_before _ <<< "$before"
+  read -r time_before _ <<< "$before"
   changing
   # From here on, traffic shaping on this interface is Quorate's.
   mkdir -p "$(dirname "$state")"
@@ -58,15 +54,14 @@ add)
     echo "$(cat "$state"): dropped $dropped packets, and no ping was answered"
     exit
   fi
-  read -r kbits time peer <<< "$after"
-  # Tolerate 50% and half a megabit more, for other traffic and the burst.
-  if [ "$rate" != - ] && [ "$((kbits * 1000))" -gt "$((rate * 3 / 2 + 524288))" ]; then
-    fail "$interface sent $kbits kbit in one second, but the limit is $rate bit"
-  fi
+  read -r time peer <<< "$after"
+  # Measuring the rate would fill the link, and slow down the clients more than the step says.
+  sent=$(tc -statistics qdisc show dev "$interface" | awk '$1 == "Sent" && !seen++ { print $4 }')
+  [ "${sent:-0}" -gt 0 ] || fail "the packets to $peer bypass the traffic shaping of $interface"
   if [ "$delay" != - ] && [ "${time%.*}" -lt "$((delay * 9 / 10))" ]; then
     fail "$peer answered within $time ms, but the delay is $delay ms"
   fi
-  echo "$(cat "$state"): sent $kbits kbit in one second ($kbits_before before); $peer answered within $time ms ($time_before before)"
+  echo "$(cat "$state"): shaped $sent packets; $peer answered within $time ms ($time_before before)"
   ;;
 remove)
   now=$(shaped) was=$(cat "$state" 2> /dev/null || true)

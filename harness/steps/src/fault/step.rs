@@ -3,6 +3,7 @@
 use std::fmt;
 
 use quorate_model::{FaultAction, Target};
+use quorate_syntax::target::earlier_choice;
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, Scope, text};
 
@@ -17,10 +18,22 @@ pub struct Fault {
     pub verb: FaultAction,
     /// On which machines.
     pub on: Target,
+    /// The [`Target::Chosen`] that the step names, if any. In the console and in Rust, `on` has only
+    /// its machines.
+    pub earlier_choice: Option<Target>,
     /// For `restore`: the name of the fault to end, unless it ends all.
     pub only: Option<String>,
-    /// For the end of `while`, and for `revert` in Rust: the fault to end. Others with its name stay.
-    pub undoes: Option<Box<FaultAction>>,
+    /// For `restore`: the faults that stay.
+    pub spared: SparedFaults,
+}
+
+/// The faults that a `restore` leaves alone on its machines.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SparedFaults {
+    /// These, which may be none.
+    These(Vec<FaultAction>),
+    /// All but this one: for the end of `while`, and for `revert` in Rust.
+    AllBut(Box<FaultAction>),
 }
 
 impl Fault {
@@ -30,20 +43,23 @@ impl Fault {
             FaultAction::Start => (FaultAction::Start, None),
             _ => (FaultAction::Restore, Some(short_name(&self.verb))),
         };
-        let undoes = Some(Box::new(self.verb.in_step(step)));
         Some(Self {
             verb,
             on,
+            earlier_choice: None,
             only,
-            undoes,
+            spared: SparedFaults::AllBut(Box::new(self.verb.in_step(step))),
         })
     }
 
-    /// Whether this step leaves an active fault alone, because it undoes another one.
+    /// Whether this step leaves an active fault alone.
     pub fn spares(&self, active: &FaultAction) -> bool {
-        self.undoes.as_ref().is_some_and(|it| {
-            !is_repetition(active, it) || active.injected_by() != it.injected_by()
-        })
+        match &self.spared {
+            SparedFaults::These(faults) => faults.contains(active),
+            SparedFaults::AllBut(ended) => {
+                !is_repetition(active, ended) || active.injected_by() != ended.injected_by()
+            }
+        }
     }
 }
 
@@ -68,10 +84,12 @@ pub fn decode(key: &str, value: &Node, scope: &Scope, problems: &mut Problems) -
     let key = KEYS.iter().find(|known| known.name() == key)?;
     let (verb, on) = key.decode(value, scope, problems)?;
     let only = value.get("only").and_then(|node| text(node, problems));
+    let target = value.get("on").unwrap_or(value).scalar();
     Some(Fault {
         verb,
         on,
+        earlier_choice: target.and_then(|word| earlier_choice(word, scope)),
         only: only.map(str::to_owned),
-        undoes: None,
+        spared: SparedFaults::These(Vec::new()),
     })
 }

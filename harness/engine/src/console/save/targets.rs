@@ -83,7 +83,9 @@ fn with_references(steps: &[Item<'_>], diary: &Diary) -> Vec<Node> {
                     target.value = Value::Scalar(format!("{choice} as {name}"));
                 }
                 known.push((name, machines));
-            } else if let Some((name, _)) = known.iter().rfind(|(_, it)| *it == machines) {
+            } else if !known.contains(&(text.to_owned(), machines.clone()))
+                && let Some((name, _)) = known.iter().rfind(|(_, it)| *it == machines)
+            {
                 target.value = Value::Scalar(name.clone());
             }
         }

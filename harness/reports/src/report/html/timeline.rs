@@ -792,6 +792,7 @@ mod tests {
                     address: None,
                     started: None,
                     first_started: None,
+                    restart_policy: Default::default(),
                     uid: String::new(),
                 }),
             );

@@ -151,7 +151,7 @@ fn pod(pod: &Pod, services: &[Service], is_visible: bool) -> PodSnapshot {
     PodSnapshot {
         name: watch::key(pod),
         uid: pod.uid().unwrap_or_default(),
-        owner: watch::owner(pod).unwrap_or_default(),
+        owner: watch::application(pod).unwrap_or_default(),
         node: probe::machine(&text(&spec["nodeName"])),
         address: text(&status["podIP"]),
         ready: condition("Ready")["status"] == "True",

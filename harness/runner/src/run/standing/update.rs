@@ -1,6 +1,7 @@
 //! Brings the workload and the images of the standing cluster up to date.
 
 use futures::future::try_join_all;
+use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Preconditions;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
@@ -86,6 +87,9 @@ pub(in crate::run) async fn apply(
     )
     .await?;
 
+    for set in objects.iter().filter(|it| it.kind == "StatefulSet") {
+        forget_old_template(&client, set).await.map_err(broken)?;
+    }
     for pod in before
         .outdated_pods(&client, &objects)
         .await
@@ -248,6 +252,22 @@ async fn replace(client: &Client, pod: Pod) -> Result<(), Error> {
             },
         )
         .await?;
+    }
+    Ok(())
+}
+
+/// Makes a StatefulSet create all pods from its latest template, as on a new cluster. Below its
+/// `partition`, it uses the old revision for as long as that exists.
+async fn forget_old_template(client: &Client, set: &Object) -> kube::Result<()> {
+    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), &set.namespace);
+    let found = sets.get_opt(&set.name).await?;
+    let status = found.and_then(|it| it.status).unwrap_or_default();
+    let revisions: Api<ControllerRevision> = Api::namespaced(client.clone(), &set.namespace);
+    if status.current_revision != status.update_revision
+        && let Some(old) = status.current_revision
+        && revisions.get_opt(&old).await?.is_some()
+    {
+        revisions.delete(&old, &DeleteParams::default()).await?;
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ pub(super) async fn provide(installer: &Installer<'_>) -> Result<()> {
         .workloads
         .parts()
         .flat_map(|it| &it.manifest.objects);
-    if !testbed.scenario.may_claim_volumes()
+    if !testbed.scenario.runs_user_code()
         || objects.any(|it| it.kind == "StorageClass" && it.name == STORAGE_CLASS)
     {
         return Ok(());

@@ -144,6 +144,7 @@ impl<'a> Trial<'a> {
     }
 
     /// How many pods each application of a kind wants. `None` stands for DaemonSets.
+    /// The history may learn of a deleted pod before it learns of the scaling, so this asks the API.
     async fn wanted_pods<K>(&self, kind: Option<Replicated>) -> PartResult<Vec<(String, usize)>>
     where
         K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,

@@ -1,6 +1,6 @@
 //! Every fault of power and network against every check of pods, while the API goes on reporting them as running.
 
-use quorate_model::event::{EventKind, Ready, Test, Window};
+use quorate_model::event::{EventKind, Ready, RestartPolicy, Test, Window, names};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
 use quorate_model::history::ObjectReading;
 use quorate_model::{
@@ -50,12 +50,18 @@ fn after(verb: &FaultAction) -> Story {
 
 /// `y` for true, `n` for false, and `?` for unknown.
 fn answer(check: &Check, story: &Story) -> char {
+    answer_after_report(check, story, STARTED)
+}
+
+/// The same if the kubelets last changed the status of their pods at this time.
+fn answer_after_report(check: &Check, story: &Story, reported: f64) -> char {
     let objects = MASTERS.map(|machine| ObjectReading {
         name: format!("pods/sh-cgi-{machine}"),
         uid: machine.into(),
         has: Judgement::True,
         machine: Some(machine.into()),
         started: Some(wall(STARTED)),
+        reported: Some(wall(reported)),
     });
     let test = Test {
         check: check.spec().words,
@@ -200,24 +206,97 @@ fn an_old_count_of_restarts_is_no_evidence() {
     let check = pods_with("jsonpath={.status.containerStatuses[0].restartCount}=0");
     assert_eq!(answer(&check, &after(&FaultAction::Isolate)), '?');
     assert_eq!(answer(&check, &after(&FaultAction::FillEtcd)), 'y');
+    let just_hit = after(&FaultAction::FillEtcd).fault(NOW, NOW, FaultAction::FillEtcd, VICTIM);
+    assert_eq!(answer(&check, &just_hit), '?');
+    assert_eq!(answer_after_report(&check, &just_hit, NOW), 'y');
 }
 
 #[test]
 fn a_pod_that_is_deleted_behind_a_partition_takes_its_crashes_with_it() {
     for (verb, is_hidden) in [
         (FaultAction::Isolate, true),
+        (
+            FaultAction::StopService {
+                service: Service::Containerd,
+            },
+            true,
+        ),
         (FaultAction::Kill, false),
         (FaultAction::FillEtcd, false),
     ] {
         let deleted = after(&verb).pod_as(NOW, POD, Some(VICTIM), STARTED, "absent", false, true);
         // This renewal was stuck on its way.
         let deleted = deleted.lease(NOW + 1.0, VICTIM, NOW - 5.0);
-        let window = Window {
-            from: Moment::START,
-            steps_ended: deleted.0.now,
-            to: deleted.0.now,
+        assert_eq!(hides_a_crash(&deleted), is_hidden, "{verb:?}");
+    }
+}
+
+#[test]
+fn the_pod_of_a_job_can_hide_a_crash_only_if_it_is_restarted() {
+    for (policy, is_hidden) in [
+        (RestartPolicy::OnFailure, true),
+        (RestartPolicy::Never, false),
+    ] {
+        let story = after(&FaultAction::Isolate);
+        let mut pod = story.0.pods[POD].clone();
+        pod.restart_policy = policy;
+        pod.phase = "absent".into();
+        let deleted = story.add(NOW, EventKind::Pod(pod));
+        assert_eq!(hides_a_crash(&deleted), is_hidden, "{policy:?}");
+    }
+}
+
+fn hides_a_crash(story: &Story) -> bool {
+    let window = Window {
+        from: Moment::START,
+        steps_ended: story.0.now,
+        to: story.0.now,
+    };
+    containers::none_is_hidden(&[], &topology(), &story.0, window).is_err()
+}
+
+#[test]
+fn a_kubelet_without_its_runtime_cannot_rule_out_a_crash() {
+    let service = Service::Containerd;
+    for (verb, can) in [
+        (FaultAction::StopService { service }, false),
+        (FaultAction::FillEtcd, true),
+    ] {
+        let watched = EventKind::Watch {
+            of: names::CONTAINERS.into(),
+            connected: true,
+            error: None,
         };
-        let seen = containers::none_is_hidden(&[], &topology(), &deleted.0, window);
-        assert_eq!(seen.is_err(), is_hidden, "{verb:?}");
+        let history = after(&verb).add(NOW, watched).0;
+        let reported =
+            containers::are_reported(&[], &topology(), &history, Moment::from_secs(90.0));
+        assert_eq!(reported.is_ok(), can, "{verb:?}");
+    }
+}
+
+#[test]
+fn a_kubelet_misses_a_deletion_as_soon_as_the_port_of_the_api_is_blocked() {
+    for (port, has_missed) in [(6443, true), (80, false)] {
+        let block = FaultAction::Block {
+            ports: vec![port],
+            direction: Direction::Out,
+        };
+        let story = Story::healthy()
+            .lease(19.0, VICTIM, 19.0)
+            .fault(20.0, 21.0, block, VICTIM);
+        let deleted = Moment::from_secs(21.0);
+        assert_eq!(
+            kubelet::has_missed(VICTIM, deleted, &topology(), &story.0),
+            has_missed
+        );
+    }
+}
+
+#[test]
+fn a_kubelet_that_lacks_only_its_network_plugin_still_sees_its_containers() {
+    for (reason, sees) in [(names::NO_NETWORK_PLUGIN, true), ("KubeletNotReady", false)] {
+        let mut history = Story::healthy().node(NOW, VICTIM, Ready::False).0;
+        history.nodes.get_mut(VICTIM).unwrap().reason = reason.to_owned();
+        assert_eq!(kubelet::sees_containers(VICTIM, &history).is_ok(), sees);
     }
 }

@@ -203,6 +203,7 @@ impl Story {
             address: None,
             started: Some(wall(started)),
             first_started: None,
+            restart_policy: Default::default(),
             uid: String::new(),
         });
         self.add(at, what)
@@ -242,6 +243,7 @@ impl Story {
             at,
             EventKind::Pod(Pod {
                 first_started: None,
+                restart_policy: Default::default(),
                 uid: String::new(),
                 owner,
                 pod,
