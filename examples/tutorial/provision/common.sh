@@ -14,8 +14,7 @@ if ! command -v kubeadm > /dev/null; then
 
   apt-get update
   apt-get install --yes ca-certificates containerd curl
-  containerd config default | sed 's/SystemdCgroup = false/SystemdCgroup = true/' > /etc/containerd/config.toml
-  systemctl restart containerd
+  containerd config default > /etc/containerd/config.toml
 
   repository=https://pkgs.k8s.io/core:/stable:/v1.36/deb/
   curl -fsSL "${repository}Release.key" -o /etc/apt/keyrings/kubernetes.asc
@@ -31,6 +30,10 @@ if [ -e /.dockerenv ]; then
   # A container shares swap and disk with its host.
   options+=' --cgroup-driver=cgroupfs --fail-swap-on=false'
   options+=' --image-gc-high-threshold=100 --eviction-hard=memory.available<50Mi'
+else
+  # containerd must use the same cgroup driver as kubelet.
+  sed -i 's/SystemdCgroup = false/SystemdCgroup = true/' /etc/containerd/config.toml
+  systemctl restart containerd
 fi
 echo "KUBELET_EXTRA_ARGS=$options" > /etc/default/kubelet
 

@@ -3,10 +3,13 @@
 set -euo pipefail
 
 options=() etcd=''
-if [ -e /.dockerenv ]; then
-  # The kernel is the host's, and the image may not have the CoreDNS and the etcd that kubeadm prefers.
-  options=(--ignore-preflight-errors=all --skip-phases=addon/coredns)
-  tag=$(ctr --namespace k8s.io images ls --quiet | sed -n 's#.*/etcd:##p' | head -n 1)
+# The kernel of a container is the host's.
+if [ -e /.dockerenv ]; then options+=(--ignore-preflight-errors=all); fi
+
+# A machine that comes with its images may not have the CoreDNS and the etcd that kubeadm prefers.
+tag=$(ctr --namespace k8s.io images ls --quiet | sed -n 's#.*/etcd:##p' | head -n 1)
+if [ -n "$tag" ]; then
+  options+=(--skip-phases=addon/coredns)
   etcd="etcd: { local: { imageTag: $tag } }"
 fi
 
