@@ -43,11 +43,11 @@ impl<'a> WatchedInvariant<'a> {
 
     /// The breach of its check, if it is a check and has one.
     fn breach_of_check(&self) -> Option<Breach> {
-        let breach = self
+        let (breach, tolerance) = self
             .trackers
             .borrow()
             .iter()
-            .find_map(|it| it.borrow().breach.clone())?;
+            .find_map(|it| Some((it.borrow().breach.clone()?, it.borrow().tolerance)))?;
         Some(match breach {
             Breach::False(Violation { message, began }) => Breach::False(Violation {
                 message: format!(
@@ -57,7 +57,7 @@ impl<'a> WatchedInvariant<'a> {
                 began,
             }),
             Breach::Unseen(doubt) => {
-                let time = format_duration(TOLERANCE * slowness());
+                let time = format_duration(tolerance);
                 let reason = format!("nobody could tell for {time}: {}", doubt.reason);
                 Breach::Unseen(Doubt { reason, ..doubt })
             }

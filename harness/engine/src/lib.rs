@@ -468,7 +468,7 @@ impl<'a> Engine<'a> {
 
     /// Waits until all trackers of a check have seen it true. Fails if one is breached.
     async fn await_answer(&self, check: &Check, all: &[&Tracked]) -> Result<()> {
-        let answered = self.wait(2 * TOLERANCE * slowness(), |_| {
+        let answered = self.wait(2 * self.tolerance(check), |_| {
             match all.iter().find_map(|it| self.check_breach(check, it)) {
                 Some(failure) => Some(Err(failure)),
                 None => all
@@ -489,12 +489,23 @@ impl<'a> Engine<'a> {
     }
 
     /// Tracks a check, by what the observers see from now on.
-    fn look(&self, check: &Check, tracker: fn(Check, Moment) -> Tracker) -> Tracked {
-        let tracked = self
-            .monitor
-            .track(tracker(check.clone(), self.recorder.now()));
+    fn look(&self, check: &Check, tracker: fn(Check, Moment, Duration) -> Tracker) -> Tracked {
+        let tracked = self.monitor.track(tracker(
+            check.clone(),
+            self.recorder.now(),
+            self.tolerance(check),
+        ));
         self.world.refresh();
         tracked
+    }
+
+    /// For how long a check that must hold may be without evidence.
+    fn tolerance(&self, check: &Check) -> Duration {
+        let for_writes = match check.spec().awaits_writes {
+            true => PENDING_REQUESTS_TIMEOUT + self.scenario.time_for_a_new_write(),
+            false => Duration::ZERO,
+        };
+        TOLERANCE.max(for_writes) * slowness()
     }
 
     /// Waits until a check has been true. The span reports what is still missing.
@@ -593,7 +604,7 @@ impl<'a> Engine<'a> {
             Breach::Unseen(doubt) => unseen(
                 &format!(
                     "nobody could tell for {}",
-                    format_duration(TOLERANCE * slowness())
+                    format_duration(tracker.tolerance)
                 ),
                 doubt,
             ),

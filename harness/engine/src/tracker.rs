@@ -1,11 +1,12 @@
 //! Follows one check through time. `expect`, `hold` and `always` differ only in what they wait for.
 
+use std::time::Duration;
+
 use quorate_model::event::rounded;
 use quorate_model::history::History;
-use quorate_model::slowness::slowness;
 use quorate_model::{Doubt, Judgement, Moment, Obstacle, Topology};
 use quorate_steps::check;
-use quorate_steps::check::{Check, TOLERANCE, Violation};
+use quorate_steps::check::{Check, Violation};
 
 /// What has been seen of a check.
 #[derive(Debug, Clone)]
@@ -21,6 +22,8 @@ pub(super) struct Tracker {
     pub(super) first_true: Option<Moment>,
     /// Whether it must hold from the start. Otherwise it must hold once it has been true.
     applies_at_once: bool,
+    /// For how long it may be without evidence.
+    pub(super) tolerance: Duration,
     /// When there was last evidence, or no need for any.
     last_evidence: Moment,
     /// The longest time without evidence since it was first true, in seconds.
@@ -40,15 +43,15 @@ pub(super) enum Breach {
 
 impl Tracker {
     /// Follows a check that must hold from `since` on.
-    pub(super) fn at_once(check: Check, since: Moment) -> Self {
+    pub(super) fn at_once(check: Check, since: Moment, tolerance: Duration) -> Self {
         Self {
             applies_at_once: true,
-            ..Self::once_true(check, since)
+            ..Self::once_true(check, since, tolerance)
         }
     }
 
     /// Follows a check that must hold once it has been true.
-    pub(super) fn once_true(check: Check, since: Moment) -> Self {
+    pub(super) fn once_true(check: Check, since: Moment, tolerance: Duration) -> Self {
         Self {
             check,
             since,
@@ -56,6 +59,7 @@ impl Tracker {
             latest_since: since,
             first_true: None,
             applies_at_once: false,
+            tolerance,
             last_evidence: since,
             unseen: 0.0,
             breach: None,
@@ -89,7 +93,7 @@ impl Tracker {
                 if self.first_true.is_some() {
                     self.unseen = self.unseen.max(unseen);
                 }
-                if unseen >= (TOLERANCE * slowness()).as_secs_f64() {
+                if unseen >= self.tolerance.as_secs_f64() {
                     self.breach = Some(Breach::Unseen(doubt.clone().since(self.last_evidence)));
                 }
             }

@@ -46,6 +46,11 @@ crate::case::cases! {
     Verdicts, Workers: at_most_does_not_count_a_pod_that_its_kubelet_has_stopped;
     Verdicts, Workers: a_pod_that_scaling_has_removed_is_not_missed;
     Verdicts, Workers: the_proof_of_a_slow_link_does_not_fill_it;
+    Verdicts, Workers: a_replica_set_must_replace_its_pod;
+    Verdicts, Workers: at_most_doubts_a_pod_that_was_starting_behind_a_partition;
+    Verdicts, Workers: at_most_counts_the_labels_of_a_deleted_pod_that_still_runs;
+    Verdicts, Workers: a_fault_of_the_users_cannot_hide_a_crash;
+    Verdicts, Workers: a_hold_waits_for_the_timeout_of_a_write;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
 }
@@ -331,4 +336,49 @@ fn a_pod_that_scaling_has_removed_is_not_missed(bench: Bench) {
 
 fn the_proof_of_a_slow_link_does_not_fill_it(bench: Bench) {
     assert_verdict(&bench, "slow-floods-its-own-link", Passed, &[]);
+}
+
+fn a_replica_set_must_replace_its_pod(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "only-pod-is-never-replaced",
+        Failed,
+        &["solo has lost a pod"],
+    );
+}
+
+fn at_most_doubts_a_pod_that_was_starting_behind_a_partition(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "standby-starts-behind-partition",
+        Failed,
+        &["cron-standby"],
+    );
+}
+
+fn at_most_counts_the_labels_of_a_deleted_pod_that_still_runs(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "deleted-primary-by-label",
+        Failed,
+        &["deleted, but still on worker1"],
+    );
+}
+
+fn a_fault_of_the_users_cannot_hide_a_crash(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "crash-while-runtime-hangs",
+        Failed,
+        &["nobody has heard from worker1"],
+    );
+}
+
+fn a_hold_waits_for_the_timeout_of_a_write(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "patient-client-hangs",
+        Failed,
+        &["was not acknowledged"],
+    );
 }

@@ -1019,6 +1019,7 @@ impl World for Script<'_> {
         self.recorder.record(EventKind::Procedure {
             machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
             at_once: procedure.at_once,
+            since: None,
         });
         ended.ok_or(Failure::Interrupted)?;
         if procedure.command == "false" {

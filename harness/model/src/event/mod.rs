@@ -73,6 +73,9 @@ impl Event {
         | EventKind::Restart {
             since: Some(begun), ..
         }
+        | EventKind::Procedure {
+            since: Some(begun), ..
+        }
         | EventKind::Crash(Crash { since: begun, .. })
         | EventKind::Warning { since: begun, .. }) = &self.what
         else {
@@ -672,6 +675,11 @@ pub enum EventKind {
         /// The uids of the pods by their names, as in [`Pod`].
         pods: BTreeMap<String, String>,
     },
+    /// The container runtime of a machine did not answer after its latest fault, which is one of the user's.
+    RuntimeHit {
+        /// The machine.
+        machine: String,
+    },
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {
         /// The machines that it ran on.
@@ -679,6 +687,8 @@ pub enum EventKind {
         /// Whether it ran on all of them at the same time.
         #[serde(default)]
         at_once: bool,
+        /// When it began, by the host's clock.
+        since: Option<Timestamp>,
     },
     /// The manifest of a static pod changed, or a unit was stopped or started. Only watched in
     /// scenarios with procedures.

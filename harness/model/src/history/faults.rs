@@ -18,6 +18,8 @@ pub struct ActiveFault {
     pub machine: String,
     /// The pods that it acts on, if it spares the rest of the machine: their uids by their names.
     pub pods: BTreeMap<String, String>,
+    /// Whether it is a fault of the user's after which the container runtime did not answer.
+    pub hits_runtime: bool,
     /// When it began.
     pub begun: Moment,
     /// When its effect was confirmed.
@@ -218,6 +220,7 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
         verb,
         machine,
         pods: BTreeMap::new(),
+        hits_runtime: false,
         begun: event.began(),
         confirmed: event.at,
         confirmed_wall: event.wall,

@@ -94,6 +94,8 @@ pub struct History {
     pub faults: Vec<ActiveFault>,
     /// When the user's last procedure ended, by the host's clock.
     pub last_procedure: Option<Timestamp>,
+    /// When each of the user's procedures began.
+    pub procedure_starts: Vec<Moment>,
     /// The injection that is under way.
     pub injection: Option<Injection>,
     /// All writes through the balancer, in the order in which they ended.
@@ -535,6 +537,11 @@ impl History {
                     fault.pods.clone_from(pods);
                 }
             }
+            EventKind::RuntimeHit { machine } => {
+                if let Some(fault) = self.faults.iter_mut().rfind(|it| it.machine == *machine) {
+                    fault.hits_runtime = true;
+                }
+            }
             EventKind::StaleRead(read) => self.stale_reads.push(Seen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {
                 self.audits
@@ -550,6 +557,7 @@ impl History {
             }
             EventKind::Procedure { machines, .. } => {
                 self.last_procedure = Some(event.wall);
+                self.procedure_starts.push(event.began());
                 for machine in machines {
                     self.disturbed.entry(machine.clone()).or_default().wall = event.wall;
                 }

@@ -1,7 +1,7 @@
 //! Whether a pod really runs. The API goes on reporting the last status of a pod whose machine is
 //! off, paused or cut off.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use jiff::Timestamp;
@@ -121,43 +121,37 @@ impl History {
 
     /// The pods that the API reported as ready at this time of the run.
     pub fn ready_pods_at(&self, at: Moment) -> impl Iterator<Item = &Pod> {
+        self.pods_at(at).filter(|it| is_ready(it))
+    }
+
+    /// The pods that the API had at this time of the run, each as it was when its readiness last changed.
+    pub fn pods_at(&self, at: Moment) -> impl Iterator<Item = &Pod> {
         let then = self
             .readiness
             .values()
             .filter_map(move |turns| turns.iter().rfind(|(since, _)| *since <= at));
-        then.map(|(_, pod)| pod).filter(|it| is_ready(it))
+        then.map(|(_, pod)| pod).filter(|it| !it.is_gone())
     }
 
-    /// Since when a pod has existed without being ready. `None` if it is ready.
-    pub fn unready_since(&self, pod: &Pod) -> Option<Moment> {
-        let (since, _) = self.readiness.get(&pod.pod)?.last()?;
-        (!is_ready(pod)).then_some(*since)
+    /// Whether a pod that was ready at this time has next turned unready without a restart, as a
+    /// leader does when it steps down.
+    pub fn steps_down(&self, pod: &Pod, at: Moment) -> bool {
+        let mut turns = self.readiness.get(&pod.pod).into_iter().flatten();
+        turns
+            .find(|(since, _)| *since > at)
+            .is_some_and(|(_, next)| {
+                next.is_live() && !next.is_gone() && next.started == pod.started
+            })
     }
 
-    /// How many fewer ready pods an owner had at the end of this time than at its best moment in it.
-    pub fn ready_pods_lost(&self, owner: &str, time: &Range<Moment>) -> usize {
-        let ready = |at| {
-            self.ready_pods_at(at)
-                .filter(|it| it.owner == owner)
-                .count()
-        };
-        let turns = self.readiness.values().flatten();
-        let gains =
-            turns.filter(|(at, pod)| pod.owner == owner && is_ready(pod) && time.contains(at));
-        let most = gains
-            .map(|(at, _)| ready(*at))
-            .fold(ready(time.start), usize::max);
-        most.saturating_sub(ready(time.end))
-    }
-
-    /// For each owner, the pod that last stopped being ready, if that was during the steps.
-    pub fn last_ready_pods(&self) -> impl Iterator<Item = &Pod> {
+    /// The pods that stopped being ready during the steps, in that order.
+    pub fn pods_that_turned_unready(&self) -> impl Iterator<Item = &Pod> {
         let since = self.clock.first_step().unwrap_or(Moment::NEVER);
         let turns = self.readiness.values().flat_map(|it| it.windows(2));
         let losses = turns.filter(|it| is_ready(&it[0].1) && it[1].0 >= since);
         let mut losses = Vec::from_iter(losses.map(|it| &it[1]));
         losses.sort_by(|one, other| one.0.total_cmp(&other.0));
-        BTreeMap::from_iter(losses.into_iter().map(|(_, pod)| (&pod.owner, pod))).into_values()
+        losses.into_iter().map(|(_, pod)| pod)
     }
 
     /// The pods that were deleted, except those that were meant to end.

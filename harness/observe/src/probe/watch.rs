@@ -325,17 +325,18 @@ fn other_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     let holder = holder.filter(|holder| !deleted && !holder.is_empty());
     (!is_component && !elects_nobody).then(|| EventKind::Lease {
         lease: name,
-        holder: holder.map(|it| without_uuid(it, '_').to_owned()),
+        holder: holder.map(|it| without_uuid(it).to_owned()),
     })
 }
 
-/// The identity of a Lease's holder without the UUID after `separator`. A program that restarts in
-/// the same pod gets another UUID, but its Lease has not moved.
-pub fn without_uuid(identity: &str, separator: char) -> &str {
+/// The identity of a Lease's holder without the UUID that client-go adds. A program that restarts on
+/// the same host gets another UUID, but its Lease has not moved.
+fn without_uuid(identity: &str) -> &str {
     let is_uuid = |id: &str| id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
-    let mut ends = identity.match_indices(separator).map(|(at, _)| at);
-    let end = ends.find(|at| is_uuid(&identity[at + 1..]));
-    end.map_or(identity, |end| &identity[..end])
+    identity
+        .rsplit_once('_')
+        .filter(|(_, id)| is_uuid(id))
+        .map_or(identity, |(host, _)| host)
 }
 
 fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<EventKind> {

@@ -140,6 +140,7 @@ mod tests {
             EventKind::Procedure {
                 machines: Vec::new(),
                 at_once: false,
+                since: None,
             },
         );
         let events = log.finish();
@@ -185,7 +186,14 @@ mod tests {
                 log.add(at, restart);
             }
             let machines = Vec::new();
-            log.add(20.0, EventKind::Procedure { machines, at_once });
+            log.add(
+                20.0,
+                EventKind::Procedure {
+                    machines,
+                    at_once,
+                    since: None,
+                },
+            );
             let events = log.finish();
             let restarts = restarts(
                 &events,

@@ -82,7 +82,7 @@ pub(super) async fn runtimes(
         fleet, scenario, ..
     }: &Testbed,
 ) -> Result<()> {
-    let script = ("runtime.sh", include_str!("runtime.sh"));
+    let script = ("runtime.sh", quorate_steps::fault::CHECK_RUNTIME);
     let each = scenario
         .topology
         .nodes()

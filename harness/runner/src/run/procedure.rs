@@ -4,6 +4,7 @@ use std::io::Write;
 use std::path::Path;
 
 use futures::future::join_all;
+use jiff::Timestamp;
 use quorate_engine::failure::{Failure, Result, broken};
 use quorate_machines::access::Recipient;
 use quorate_machines::process::{Command, ProcessError};
@@ -50,12 +51,14 @@ pub(super) async fn run(
     };
     // A procedure may switch machines.
     testbed.active.touch(all.iter(), true);
+    let since = Some(Timestamp::now());
     let ended = work.await;
     testbed.active.touch(all.iter(), false);
     let machines = on.unwrap_or(&all).iter().map(ToString::to_string).collect();
     testbed.recorder.record(EventKind::Procedure {
         machines,
         at_once: procedure.at_once,
+        since,
     });
     // The reason quotes the output, which may have a Secret that the command has just created.
     if let Err(Failure::Failed(_) | Failure::Broken(_)) = ended {

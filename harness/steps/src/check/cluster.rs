@@ -1,15 +1,14 @@
 //! Whether the cluster does its job on all machines that have no fault. The observers see a part of
 //! that, and `trial` tries the rest.
 
+mod applications;
 mod canary;
 mod trial;
 
-use std::collections::BTreeMap;
-
 use async_trait::async_trait;
+use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES, PODS};
-use quorate_model::event::{Pod, Ready};
-use quorate_model::history::{ActiveFault, History, Periods, between};
+use quorate_model::history::{History, between};
 use quorate_model::{
     Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
 };
@@ -29,8 +28,6 @@ use crate::constructors;
 const WORDS: &str = "the cluster working";
 /// A report of a kubelet that is dated this many seconds after a fault was certainly sent after it.
 const LATE_REPORT: f64 = 20.0;
-/// How many applications a message names.
-const MOST_APPLICATIONS: usize = 3;
 
 static WORKING: Words<ClusterWorking> = Words {
     what: "`working`",
@@ -88,8 +85,9 @@ impl Definition for ClusterWorking {
             failed.map(|it| format!("a request to the API failed: {}", it.why())),
         );
         let requests = first_false([api, tried]);
+        let pods = applications::judge(&survivors(topology, history), topology, history);
         // A trial may fail for a moment, and that must not hide a pod that has been failing all along.
-        let applications = Judgement::all([requests, pods_stay_ready(topology, history)]);
+        let applications = Judgement::all([requests, pods]);
         Ok(first_false([
             machines_work(topology, history),
             applications,
@@ -107,11 +105,8 @@ impl Definition for ClusterWorking {
             return (machines, json!({}));
         }
         let lost = topology.nodes().filter(|it| is_lost(it, topology, history));
-        let in_doubt = applications(topology, history)
-            .into_iter()
-            .filter(|(_, it)| it.may_lack_a_pod())
-            .map(|(owner, it)| (owner, it.pods.len() + it.excused));
-        Trial::new(context, survivors, lost.collect(), in_doubt.collect())
+        let in_doubt = applications::may_lack_pods(&survivors, topology, history);
+        Trial::new(context, survivors, lost.collect(), in_doubt)
             .run()
             .await
     }
@@ -233,131 +228,6 @@ fn api_servers_work(topology: &Topology, history: &History) -> Judgement {
     Judgement::all(each)
 }
 
-/// The applications on the survivors have kept their ready pods.
-fn pods_stay_ready(topology: &Topology, history: &History) -> Judgement {
-    let applications = applications(topology, history);
-    let each = applications
-        .iter()
-        .map(|(owner, it)| it.judge(owner, faulty_since(history).is_some()));
-    Judgement::all(
-        each.filter(|it| *it != Judgement::True)
-            .take(MOST_APPLICATIONS),
-    )
-}
-
-/// When the oldest fault began that is still active.
-fn faulty_since(history: &History) -> Option<Moment> {
-    let active = history.injected().find(|it| it.over.is_none());
-    let new = history.new_fault().map(|it| it.begun);
-    active.map(|it| it.begun).or(new)
-}
-
-/// All applications, by their owners. There are none before the first step.
-fn applications<'a>(
-    topology: &Topology,
-    history: &'a History,
-) -> BTreeMap<&'a str, Application<'a>> {
-    let first_fault = history.injected().map(|it| it.begun).next();
-    let Some(before) = faulty_since(history)
-        .or(first_fault)
-        .or(history.clock.first_step())
-    else {
-        return BTreeMap::new();
-    };
-    let survivors = survivors(topology, history);
-    let counts = |pod: &Pod| {
-        let is_survivor = |node: &String| survivors.iter().any(|it| it.name.as_str() == node);
-        !history.is_hit(&pod.pod) && pod.node.as_ref().is_none_or(is_survivor)
-    };
-    let mut applications: BTreeMap<&str, Application<'_>> = BTreeMap::new();
-    for pod in history.pods.values().filter(|it| it.is_live()) {
-        let application = applications.entry(&pod.owner).or_default();
-        application.has_ready_pod |= pod.ready;
-        application.pods.extend(counts(pod).then_some(pod));
-    }
-    for pod in history.pods.values().filter(|it| !counts(it)) {
-        applications.entry(&pod.owner).or_default().excused += 1;
-    }
-    // An application may have grown between two faults.
-    let faulty: Periods = history.injected().map(ActiveFault::period).collect();
-    let later = faulty.iter().map(|it| it.start).filter(|at| *at > before);
-    for at in later.chain([before]) {
-        let mut ready: BTreeMap<&str, usize> = BTreeMap::new();
-        for pod in history.ready_pods_at(at).filter(|it| counts(it)) {
-            *ready.entry(&pod.owner).or_default() += 1;
-        }
-        for (owner, count) in ready {
-            let application = applications.entry(owner).or_default();
-            application.ready_before = application.ready_before.max(count);
-        }
-    }
-    // A new fault does not forgive the pods that an earlier one has left unready.
-    let earlier = history.clock.first_step().unwrap_or(before)..before;
-    for (owner, application) in &mut applications {
-        let pods = application.pods.iter();
-        let stuck = pods.filter(|it| history.unready_since(it).is_some_and(|at| at <= before));
-        let lost_earlier = match stuck.count() {
-            0 => 0,
-            stuck => stuck.min(history.ready_pods_lost(owner, &earlier)),
-        };
-        let wanted = history.replicas.get(*owner).copied().unwrap_or(usize::MAX);
-        application.required = wanted.min(application.ready_before + lost_earlier);
-    }
-    for pod in history.last_ready_pods() {
-        applications
-            .entry(&pod.owner)
-            .or_default()
-            .has_lost_last_pod = counts(pod);
-    }
-    applications
-}
-
-/// The pods of one owner. Those that have a fault, or whose machine has one, do not count.
-#[derive(Default)]
-struct Application<'a> {
-    /// The pods that count.
-    pods: Vec<&'a Pod>,
-    /// How many pods do not count.
-    excused: usize,
-    /// How many were ready before the faults, or else before the steps.
-    ready_before: usize,
-    /// How many must be ready now. That is never more than it wants.
-    required: usize,
-    /// Whether any pod is ready, even one that does not count.
-    has_ready_pod: bool,
-    /// Whether the pod that last stopped being ready counts.
-    has_lost_last_pod: bool,
-}
-
-impl Application<'_> {
-    /// Whether it has fewer ready pods than before. They need not be the same ones: in some
-    /// applications, only the leader is ready.
-    fn has_shrunk(&self) -> bool {
-        self.pods.iter().filter(|it| it.ready).count() < self.required
-    }
-
-    /// Whether it has lost a pod, and none is starting. Only a [`Trial`] can tell whether it still
-    /// wants that pod.
-    fn may_lack_a_pod(&self) -> bool {
-        (self.has_shrunk() || self.has_lost_last_pod) && self.pods.iter().all(|it| it.ready)
-    }
-
-    fn judge(&self, owner: &str, during_fault: bool) -> Judgement {
-        let is_down = !self.has_ready_pod && self.has_lost_last_pod;
-        if let Some(Pod { pod, node, .. }) = self.pods.iter().find(|it| !it.ready)
-            && (is_down || self.has_shrunk())
-        {
-            let node = node.as_deref().unwrap_or("no node");
-            return Judgement::False(format!(
-                "{owner} has lost a ready pod: {pod} on {node} is not ready"
-            ));
-        }
-        // Without a fault, the scenario may have removed it on purpose.
-        let has_vanished = during_fault && self.ready_before > 0 && !self.has_ready_pod;
-        Judgement::unless(has_vanished.then(|| format!("{owner} has no ready pod left")))
-    }
-}
-
 impl constructors::Check {
     /// The cluster does its job on all machines that have no fault: their nodes and pods stay ready,
     /// the API answers every request, and they all reach a new pod by the name of its Service.
@@ -371,8 +241,7 @@ impl constructors::Check {
 #[cfg(test)]
 mod tests {
     use quorate_model::event::{EventKind, Readyz, Test};
-    use quorate_model::history::StepClock;
-    use quorate_model::{Direction, Peers, Selector};
+    use quorate_model::{Direction, Peers};
 
     use super::*;
     use crate::check::tests::story::{Story, name, topology};
@@ -477,165 +346,6 @@ mod tests {
                 "{judgement:?}"
             );
         }
-    }
-
-    #[test]
-    fn an_application_must_keep_as_many_ready_pods_on_the_survivors() {
-        let pod = |story: Story, at, name, node, ready| {
-            story.pod_as(at, name, Some(node), 1.0, "Running", ready, false)
-        };
-        let story = pod(
-            pod(Story::default(), 5.0, "a", "master2", true),
-            5.0,
-            "b",
-            "master1",
-            true,
-        );
-        let story = pod(
-            story.fault(20.0, 21.0, FaultAction::Kill, "master1"),
-            60.0,
-            "b",
-            "master1",
-            false,
-        );
-        let lost = pod(story.clone(), 61.0, "a", "master2", false);
-        let deleted = story
-            .clone()
-            .deleted_pod("sh-cgi", 61.0, "a", "master2")
-            .deleted_pod("sh-cgi", 61.0, "b", "master1");
-        let taken_over = pod(lost.clone(), 62.0, "c", "master3", true);
-        for (story, holds) in [
-            (story, true),
-            (lost, false),
-            (deleted, false),
-            (taken_over, true),
-        ] {
-            assert_eq!(
-                pods_stay_ready(&topology(), &story.0) == Judgement::True,
-                holds
-            );
-        }
-    }
-
-    #[test]
-    fn an_application_must_keep_its_pods_from_the_first_step_on() {
-        let mut story = Story::default().pod(5.0, "a", Some("master2"), 1.0);
-        story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
-        let lost = story.pod_as(15.0, "a", Some("master2"), 1.0, "Running", false, false);
-        assert_ne!(pods_stay_ready(&topology(), &lost.0), Judgement::True);
-        // A later fault forgives that only if it hits the same machine.
-        for (machine, holds) in [("master1", false), ("master2", true)] {
-            let later = lost.clone().fault(20.0, 21.0, FaultAction::Kill, machine);
-            assert_eq!(
-                pods_stay_ready(&topology(), &later.0) == Judgement::True,
-                holds
-            );
-        }
-    }
-
-    /// `a` runs on master2 and `b` on master3. The steps begin at 10 s.
-    fn two_ready_pods() -> Story {
-        let story = Story::default().pod(5.0, "a", Some("master2"), 1.0);
-        let mut story = story.pod(5.0, "b", Some("master3"), 1.0);
-        story.0.clock = StepClock::starting_at(Some(Moment::from_secs(10.0)));
-        story
-    }
-
-    #[test]
-    fn scaling_changes_how_many_pods_must_be_ready() {
-        let scale = |story: Story, at, replicas| {
-            let owner = "sh-cgi".to_owned();
-            story.add(at, EventKind::Scale { owner, replicas })
-        };
-        let reboot = |story: Story, at| story.fault(at, at + 0.5, FaultAction::Reboot, "master1");
-        let grown = scale(reboot(two_ready_pods(), 11.0), 12.0, 3);
-        let shrunk = scale(two_ready_pods(), 12.0, 1).deleted_pod("sh-cgi", 13.0, "a", "master2");
-        for (story, holds) in [
-            (reboot(grown.clone(), 14.0), true),
-            (
-                reboot(grown.pod(13.0, "c", Some("master2"), 1.0), 14.0),
-                false,
-            ),
-            (shrunk.clone(), true),
-            (scale(shrunk, 14.0, 2), false),
-        ] {
-            let story = story.pod_as(15.0, "c", Some("master2"), 1.0, "Running", false, false);
-            let judgement = pods_stay_ready(&topology(), &story.0);
-            assert_eq!(judgement == Judgement::True, holds, "{judgement:?}");
-        }
-    }
-
-    #[test]
-    fn a_later_fault_does_not_forgive_the_loss_of_one_of_several_pods() {
-        let lost =
-            two_ready_pods().pod_as(15.0, "a", Some("master2"), 1.0, "Running", false, false);
-        for (machine, holds) in [("master1", false), ("master2", true)] {
-            let later = lost.clone().fault(20.0, 21.0, FaultAction::Kill, machine);
-            let judgement = pods_stay_ready(&topology(), &later.0);
-            assert_eq!(judgement == Judgement::True, holds, "{machine}");
-        }
-    }
-
-    #[test]
-    fn a_fault_in_a_pod_excuses_its_successor_only_until_that_has_been_ready() {
-        let pause = FaultAction::InPods {
-            pods: Selector {
-                labels: "app=db".to_owned(),
-                namespace: None,
-            },
-            fault: FaultAction::Pause.into(),
-            injected_by: None,
-        };
-        let hit = EventKind::PodsHit {
-            machine: "master2".to_owned(),
-            pods: [("a".to_owned(), String::new())].into(),
-        };
-        let story = two_ready_pods()
-            .fault(20.0, 21.0, pause, "master2")
-            .add(21.0, hit);
-        for (turns, holds) in [
-            (&[("a", "", false)][..], true),
-            (&[("a", "new", false)], true),
-            (&[("a", "new", false), ("a", "new", true)], true),
-            (
-                &[("a", "new", false), ("a", "new", true), ("a", "new", false)],
-                false,
-            ),
-            (
-                &[("a", "new", false), ("a", "new", true), ("b", "", false)],
-                false,
-            ),
-        ] {
-            let mut story = story.clone();
-            for (at, (name, uid, ready)) in (30..).zip(turns) {
-                let mut pod = story.0.pods[*name].clone();
-                pod.uid = (*uid).to_owned();
-                pod.ready = *ready;
-                story = story.add(f64::from(at), EventKind::Pod(pod));
-            }
-            let judgement = pods_stay_ready(&topology(), &story.0);
-            assert_eq!(judgement == Judgement::True, holds, "{turns:?}");
-        }
-    }
-
-    #[test]
-    fn a_pod_that_was_removed_before_a_fault_is_not_lost() {
-        let story = two_ready_pods()
-            .deleted_pod("sh-cgi", 15.0, "a", "master2")
-            .fault(20.0, 21.0, FaultAction::Kill, "master1")
-            .pod_as(25.0, "c", Some("master2"), 1.0, "Pending", false, false);
-        assert_eq!(pods_stay_ready(&topology(), &story.0), Judgement::True);
-    }
-
-    #[test]
-    fn an_application_without_any_ready_pod_does_not_work_even_if_nothing_is_starting() {
-        let story = Story::default()
-            .pod(5.0, "a", Some("master1"), 1.0)
-            .pod(5.0, "b", Some("master2"), 1.0)
-            .fault(20.0, 21.0, FaultAction::Kill, "master1")
-            .pod_as(60.0, "a", Some("master1"), 1.0, "Running", false, false)
-            .deleted_pod("sh-cgi", 61.0, "b", "master2");
-        assert_ne!(pods_stay_ready(&topology(), &story.0), Judgement::True);
     }
 
     #[test]

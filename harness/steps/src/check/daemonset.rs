@@ -79,11 +79,24 @@ impl Definition for DaemonSet {
             .placed(*pods)
             .map(|machine| machine.name.as_str())
             .collect();
-        let mine: Vec<(&String, &Pod)> = history
+        let mut mine: Vec<(&String, &Pod)> = history
             .pods
             .iter()
             .filter(|(_, pod)| pod.owner == *name && !pod.has_ended())
             .collect();
+        let has_ready_pod = |machine: &&str| {
+            mine.iter()
+                .any(|(_, pod)| pod.ready && pod.node.as_deref() == Some(machine))
+        };
+        if machines.iter().all(has_ready_pod) {
+            // With `maxSurge`, new pods are scheduled and started beside the old ones.
+            let is_elsewhere = |pod: &Pod| {
+                pod.node
+                    .as_deref()
+                    .is_some_and(|it| !machines.contains(&it))
+            };
+            mine.retain(|(_, pod)| pod.ready || is_elsewhere(pod));
+        }
         let on = |machine: &str| {
             mine.iter()
                 .filter(|(_, pod)| pod.node.as_deref() == Some(machine))

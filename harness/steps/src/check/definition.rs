@@ -84,6 +84,8 @@ pub struct CheckSpec<'a> {
     pub is_outdated_by_faults: bool,
     /// Whether that test must begin with the first step, because what it finds then may count later.
     pub needs_past: bool,
+    /// Whether its evidence is writes to an application, which may hang until their timeout.
+    pub awaits_writes: bool,
     /// The clients that must be started for it.
     pub apps: &'a [App],
 }

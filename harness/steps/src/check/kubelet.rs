@@ -296,5 +296,5 @@ pub(super) fn was_blind_at(machine: &str, at: Moment, history: &History) -> bool
 }
 
 fn stops_runtime(fault: &ActiveFault) -> bool {
-    fault.verb.spec().disables == [Service::Containerd]
+    fault.hits_runtime || fault.verb.spec().disables == [Service::Containerd]
 }

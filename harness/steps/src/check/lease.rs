@@ -6,7 +6,6 @@ use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
 use quorate_model::history::{History, LastFault};
 use quorate_model::text::quoted;
 use quorate_model::{Doubt, Judgement, Moment, Obstacle, Service, Topology};
-use quorate_observe::probe::watch::without_uuid;
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::{Node, Problems, name};
@@ -129,12 +128,19 @@ impl Definition for HolderChanged {
     }
 }
 
-/// `NAME-UUID` stands for one holder only if `NAME` is a pod. Otherwise, all may share that name.
+/// A program that restarts in its pod may get another identity, but that begins with the name of the pod.
 fn is_same_holder(one: &str, other: &str, history: &History) -> bool {
-    let name = without_uuid(one, '-');
-    let mut pods = history.pods.keys();
-    one == other
-        || name == without_uuid(other, '-') && pods.any(|it| it.rsplit('/').next() == Some(name))
+    let pod_of = |identity: &str| {
+        let pods = history.pods.values().chain(history.deleted_pods());
+        pods.filter_map(|it| it.pod.rsplit('/').next())
+            .filter(|name| {
+                identity
+                    .strip_prefix(name)
+                    .is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
+            })
+            .max_by_key(|name| name.len())
+    };
+    one == other || pod_of(one).is_some_and(|pod| pod_of(other) == Some(pod))
 }
 
 /// The lease of a component has moved to another machine since the latest fault.
@@ -207,14 +213,18 @@ mod tests {
     use crate::constructors::tests::assert_documented;
 
     #[test]
-    fn another_uuid_is_another_holder_unless_it_follows_the_name_of_a_pod() {
-        let story = Story::default().pod(1.0, "ops/db-0", None, 1.0);
-        for (name, is_same) in [("db-0", true), ("controller", false)] {
-            let identity = |digit| format!("{name}-0123456{digit}-89ab-cdef-0123-456789abcdef");
-            assert_eq!(
-                is_same_holder(&identity(1), &identity(2), &story.0),
-                is_same
-            );
+    fn identities_that_begin_with_the_same_pod_are_one_holder() {
+        let pods = ["ops/db", "ops/db-1", "ops/db-10"];
+        let story = pods.iter().fold(Story::default(), |story, pod| {
+            story.pod(1.0, pod, None, 1.0)
+        });
+        for (one, other, is_same) in [
+            ("db-1-0123-4567", "db-1-89ab-cdef", true),
+            ("db-1_01234567", "db-1_89abcdef", true),
+            ("db-1", "db-10", false),
+            ("controller-0123", "controller-4567", false),
+        ] {
+            assert_eq!(is_same_holder(one, other, &story.0), is_same, "{one}");
         }
     }
 

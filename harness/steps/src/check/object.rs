@@ -281,7 +281,9 @@ impl ObjectHas {
             .is_some_and(|it| it.uid == pod.uid);
         let deletion = history.deletions.iter().find(|it| it.pod.uid == pod.uid);
         let has_stopped = deletion.is_some_and(|it| it.had_stopped);
-        if self.wanted.claims_life() != Some(true) || exists || has_stopped {
+        let never_ran = pod.started.is_none();
+        let is_dead = history.liveness(machine, pod.started) == Liveness::Dead;
+        if !self.counts_deleted_pods() || exists || has_stopped || is_dead || never_ran {
             return None;
         }
         let deleted = deletion.map_or(unlisted, |it| it.at.min(unlisted));
@@ -295,6 +297,11 @@ impl ObjectHas {
             has,
             format!("{} (deleted, but still on {machine})", pod.name),
         ))
+    }
+
+    /// A deleted pod that still runs counts, unless the check looks for pods that are unwell.
+    fn counts_deleted_pods(&self) -> bool {
+        self.wanted.claims_life() != Some(false)
     }
 
     /// The name of a pod in the history.
@@ -325,7 +332,7 @@ impl ObjectHas {
             .deletions
             .iter()
             .filter(|it| !readings.was_reading_at(it.at))
-            .filter(|it| !it.had_stopped && self.wanted.claims_life() == Some(true));
+            .filter(|it| !it.had_stopped && self.counts_deleted_pods());
         let each = deleted.filter_map(|PodDeletion { at, pod, .. }| {
             let machine = pod.node.as_ref()?;
             let is_related = read.iter().any(|(name, _)| {
@@ -364,13 +371,22 @@ impl ObjectHas {
         };
         let claims_life = self.wanted.claims_life();
         let liveness = history.pod_liveness(&self.in_history(object), machine, *started);
+        // Its kubelet has begun to start it, and needs no API to finish that.
+        let is_starting = started.is_some()
+            && history
+                .pod_named(&self.in_history(object))
+                .is_some_and(|it| it.phase == "Pending");
+        let may_have_started = is_starting
+            && *has != Judgement::True
+            && self.at_most.is_some()
+            && kubelet::has_missed(machine, history.now, topology, history);
         match (claims_life, liveness) {
             (Some(true), Liveness::Dead) => {
                 Judgement::False(format!("{name} has died with {machine}"))
             }
             (Some(false), Liveness::Dead | Liveness::Frozen) => Judgement::True,
             // A pod that is frozen or cut off can go on at any moment.
-            (Some(true), _) if self.at_most.is_some() => has.clone(),
+            (Some(true), _) if self.at_most.is_some() && !may_have_started => has.clone(),
             (Some(true), Liveness::Frozen) => {
                 Judgement::False(format!("{name} is frozen on {machine}"))
             }
@@ -379,7 +395,7 @@ impl ObjectHas {
                 let is_fresh =
                     kubelet::is_after_last_step(object.reported, machine, topology, history);
                 let needs_kubelet = |obstacle| match claims_life {
-                    Some(true) => *has == Judgement::True,
+                    Some(true) => *has == Judgement::True || may_have_started,
                     Some(false) => self.at_most.is_some() && *has != Judgement::True,
                     None => {
                         self.wanted.is_about_containers()

@@ -830,6 +830,7 @@ fn a_procedure_may_have_silenced_kubelets() {
             EventKind::Procedure {
                 machines: vec!["master3".into()],
                 at_once: false,
+                since: None,
             },
         )
         .listed(12.0);

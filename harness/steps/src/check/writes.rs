@@ -155,6 +155,7 @@ impl Definition for WritesTo {
         CheckSpec {
             on: self.on.as_ref(),
             roles: NODES,
+            awaits_writes: true,
             ..spec
         }
     }

@@ -139,7 +139,22 @@ impl FaultContext<'_> {
                 pods,
             });
         }
+        if matches!(verb, FaultAction::Own(_)) && !self.runtime_answers(machine).await {
+            let machine = machine.to_string();
+            self.recorder.record(EventKind::RuntimeHit { machine });
+        }
         problem
+    }
+
+    /// Asks the container runtime of a machine. kubelet takes minutes to report one that hangs.
+    async fn runtime_answers(&self, machine: &MachineName) -> bool {
+        let Ok(ssh) = self.fleet.ssh(machine) else {
+            return false;
+        };
+        let script = ssh
+            .script(super::CHECK_RUNTIME, &[])
+            .deadline(self.fleet.timeout(super::LIMIT));
+        script.run_async(self.cancel).await.is_ok()
     }
 
     /// Ends the faults on these machines, or `only` the one with this name. Those that are `spared`

@@ -207,6 +207,7 @@ fn a_fault_that_has_ended_is_the_cause_only_on_the_machine_of_the_failure() {
         EventKind::Procedure {
             machines: vec!["master2".to_owned()],
             at_once: false,
+            since: None,
         },
     );
     assert_eq!(cause(&failed(changed, MEMBER)), None);

@@ -6,12 +6,12 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use futures::future::join_all;
-use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::{Api, ListParams, Resource};
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
-use quorate_model::{Destination, Doubt, Judgement, Machine, MachineName, Obstacle, Replicated};
+use quorate_model::{Destination, Doubt, Judgement, Machine, MachineName, Obstacle};
 use quorate_observe::Relay;
 use quorate_observe::probe::{ANSWER_TIMEOUT, NAMESPACE, failures, watch};
 use serde::Serialize;
@@ -128,12 +128,13 @@ impl<'a> Trial<'a> {
         if self.in_doubt.is_empty() {
             return Ok(());
         }
-        let (deployments, stateful_sets, daemon_sets) = tokio::try_join!(
-            self.wanted_pods::<Deployment>(Some(Replicated::Deployment)),
-            self.wanted_pods::<StatefulSet>(Some(Replicated::StatefulSet)),
-            self.wanted_pods::<DaemonSet>(None),
+        let (deployments, replica_sets, stateful_sets, daemon_sets) = tokio::try_join!(
+            self.wanted_pods::<Deployment>(),
+            self.wanted_pods::<ReplicaSet>(),
+            self.wanted_pods::<StatefulSet>(),
+            self.wanted_pods::<DaemonSet>(),
         )?;
-        for (owner, wanted) in [deployments, stateful_sets, daemon_sets].concat() {
+        for (owner, wanted) in [deployments, replica_sets, stateful_sets, daemon_sets].concat() {
             if self.in_doubt.get(&*owner).is_some_and(|has| *has < wanted) {
                 return Err(Judgement::False(format!(
                     "{owner} has lost a pod that has not been replaced"
@@ -143,9 +144,9 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// How many pods each application of a kind wants. `None` stands for DaemonSets.
+    /// How many pods each application of a kind wants.
     /// The history may learn of a deleted pod before it learns of the scaling, so this asks the API.
-    async fn wanted_pods<K>(&self, kind: Option<Replicated>) -> PartResult<Vec<(String, usize)>>
+    async fn wanted_pods<K>(&self) -> PartResult<Vec<(String, usize)>>
     where
         K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
     {
@@ -155,9 +156,9 @@ impl<'a> Trial<'a> {
         let each = found.iter().filter_map(|it| {
             let name = watch::key(it);
             let object = json!(it);
-            let (owner, wanted) = match kind {
-                Some(kind) => (kind.owner(&name), &object["spec"]["replicas"]),
-                None => (name, &object["status"]["desiredNumberScheduled"]),
+            let (owner, wanted) = match K::kind(&()).to_lowercase().as_str() {
+                "daemonset" => (name, &object["status"]["desiredNumberScheduled"]),
+                kind => (format!("{kind}/{name}"), &object["spec"]["replicas"]),
             };
             Some((owner, wanted.as_u64()?.try_into().ok()?))
         });

@@ -300,3 +300,17 @@ fn a_kubelet_that_lacks_only_its_network_plugin_still_sees_its_containers() {
         assert_eq!(kubelet::sees_containers(VICTIM, &history).is_ok(), sees);
     }
 }
+
+#[test]
+fn a_daemonset_may_start_a_new_pod_beside_the_old_one() {
+    for (node, ready, expected) in [
+        (None, false, 'y'),
+        (Some(VICTIM), false, 'y'),
+        (Some(VICTIM), true, 'n'),
+        (Some("worker1"), false, 'n'),
+    ] {
+        let story =
+            after(&FaultAction::FillEtcd).pod_as(NOW, "new", node, NOW, "Running", ready, false);
+        assert_eq!(answer(&PODS(), &story), expected);
+    }
+}
