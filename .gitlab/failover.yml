@@ -54,6 +54,7 @@ failover on virtual machines:
   tags: [kvm]
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"
-  timeout: 3h
+  timeout: 6h
   variables:
     QUORATE_PROVIDER: libvirt
+    QUORATE_SCENARIOS: --suite

@@ -20,6 +20,7 @@ env:
   # The folder or address of a release of Quorate, or a checkout to build.
   QUORATE_FROM: "."
   QUORATE_SCENARIOS: kill-master2
+  NIGHTLY_SCENARIOS: --suite
   # Options of `quorate run` at night, such as `--baseline baselines`.
   NIGHTLY_OPTIONS: ""
 
@@ -37,11 +38,11 @@ jobs:
           from: ${{ env.QUORATE_FROM }}
           scenarios: ${{ env.QUORATE_SCENARIOS }}
 
-  # Three masters need 7 GiB of memory. Runners of private repositories may have too little.
+  # Three masters need 7 GiB of memory, and the suite 9 GiB. Runners of private repositories may have too little.
   virtual-machines:
     if: github.event_name == 'workflow_dispatch' || (github.event_name == 'schedule' && !github.event.repository.fork)
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v6
         with:
@@ -49,6 +50,6 @@ jobs:
       - uses: ./
         with:
           from: ${{ env.QUORATE_FROM }}
-          scenarios: ${{ env.QUORATE_SCENARIOS }}
+          scenarios: ${{ env.NIGHTLY_SCENARIOS }}
           options: ${{ env.NIGHTLY_OPTIONS }}
           provider: libvirt

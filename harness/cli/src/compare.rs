@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use quorate_model::event::Verdict;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::compare::judge;
 use quorate_reports::report::regression;
@@ -71,6 +72,8 @@ pub(crate) fn run(args: &Args) -> Exit {
     })?;
     Ok(if comparison.regressed() {
         ExitCode::from(REGRESSED)
+    } else if comparison.mismatch().is_some() {
+        ExitCode::from(Verdict::Broken.exit_code())
     } else {
         printed
     })

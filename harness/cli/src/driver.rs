@@ -85,8 +85,18 @@ impl Args {
         }
     }
 
-    /// Cleans up before a series is resumed. Until then, machines of the user's may be off.
+    /// Cleans up after earlier commands. Their reports must not pass for those of this one, and until a
+    /// series is resumed, machines of the user's may be off.
     pub(super) async fn clean_up(&self) -> Result<(), Box<dyn Error>> {
+        for file in self
+            .summary
+            .iter()
+            .chain(&self.junit)
+            .filter(|it| it.is_file())
+        {
+            std::fs::write(file, "")
+                .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+        }
         if self.resume {
             // The cluster of a killed run may belong to a run of an earlier command.
             series::clean_up(|it| !it.is_test()).await?;

@@ -133,6 +133,7 @@ fn pipeline(system: System, from: &str) -> Vec<File> {
     };
     let recipe = recipe
         .replace("kill-master2", "failover/scenarios/*.yaml")
+        .replace("--suite", "failover/scenarios/*.yaml")
         .replace("FROM: \".\"", &format!("FROM: {}", quoted(from)));
     let mut files = vec![
         file(system.recipe(), &recipe),

@@ -36,10 +36,10 @@ pub(crate) struct Args {
     /// Prepare for this provider: docker, libvirt or virtualbox
     ///
     /// For virtualbox, this installs all but VirtualBox itself, and says where to get that.
-    #[arg(long, value_name = "NAME", default_value = "docker", value_parser = provider)]
+    #[arg(long, env = "QUORATE_PROVIDER", value_name = "NAME", default_value = "docker", value_parser = provider)]
     provider: SetupProvider,
     /// Stop the Docker daemon if this command has started it, and install nothing
-    #[arg(long, conflicts_with = "provider")]
+    #[arg(long)]
     stop: bool,
     #[command(subcommand)]
     extra: Option<Extra>,

@@ -70,6 +70,13 @@ pub struct FigureResult {
     pub judgement: Conclusion,
 }
 
+impl FigureResult {
+    /// The name of a figure such as `step-3.fault-to-not-ready`, without its step.
+    fn without_step(&self) -> Option<&str> {
+        Some(self.figure.strip_prefix("step-")?.split_once('.')?.1)
+    }
+}
+
 /// The distribution of some values.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -135,6 +142,29 @@ pub enum Conclusion {
 }
 
 impl Comparison {
+    /// Why the baseline says nothing about these runs, with a fix.
+    pub fn mismatch(&self) -> Option<&'static str> {
+        if self.findings.iter().all(|it| it.change.is_none()) {
+            return Some("the baseline has none of the figures of these runs: save it again");
+        }
+        let is_in_all = |values: Option<Spread>, side: &Side| {
+            values.is_some_and(|it| it.count == side.runs.len())
+        };
+        let mut old = self
+            .findings
+            .iter()
+            .filter(|it| it.after.is_none() && is_in_all(it.before, &self.before));
+        let new = self
+            .findings
+            .iter()
+            .filter(|it| it.before.is_none() && is_in_all(it.after, &self.after));
+        let new = Vec::from_iter(new.filter_map(FigureResult::without_step));
+        let has_moved = old.any(|it| it.without_step().is_some_and(|name| new.contains(&name)));
+        // In a few runs, chance decides which step hits a leader.
+        (has_moved && self.needed.is_none())
+            .then_some("the steps of the scenario have changed since the baseline: save it again")
+    }
+
     /// Whether any figure regressed.
     pub fn regressed(&self) -> bool {
         self.findings

@@ -291,3 +291,22 @@ fn the_logs_of_all_machines_are_searched_by_program_and_level() {
         );
     }
 }
+
+#[test]
+fn a_night_that_cannot_start_does_not_leave_the_reports_of_the_last_one() {
+    let state = State::new();
+    let summary = state.0.path().join("summary.md");
+    std::fs::write(&summary, "PASSED").unwrap();
+    state.output(
+        &[
+            "run",
+            "single",
+            "--baseline",
+            "missing.yaml",
+            "--summary",
+            "summary.md",
+        ],
+        2,
+    );
+    assert_eq!(std::fs::read_to_string(summary).unwrap(), "");
+}

@@ -99,7 +99,8 @@ fn the_workflow_runs_the_users_scenarios_with_the_copy_of_the_action() {
     let workflow = yaml(repository.path(), ".github/workflows/failover.yml");
     assert_eq!(
         workflow["env"],
-        json!({ "NIGHTLY_OPTIONS": "", "QUORATE_FROM": from, "QUORATE_SCENARIOS": "failover/scenarios/*.yaml" })
+        json!({ "NIGHTLY_OPTIONS": "", "NIGHTLY_SCENARIOS": "failover/scenarios/*.yaml",
+            "QUORATE_FROM": from, "QUORATE_SCENARIOS": "failover/scenarios/*.yaml" })
     );
     for job in workflow["jobs"].as_object().unwrap().values() {
         assert_eq!(job["steps"][1]["uses"], "./.quorate");

@@ -139,7 +139,12 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
         (is_image || path == Path::new(MANIFEST)).then_some(path)
     };
     download::unpack(archive, context, wanted).await?;
-    let (_, used) = contents(to, version)?;
+    let (_, used) = contents(to, version).map_err(|error| {
+        ArtifactError::new(
+            format!("{name} {error}"),
+            "choose another version of Calico, or another source",
+        )
+    })?;
     let finish = || {
         for entry in std::fs::read_dir(to.join(IMAGES))? {
             let path = entry?.path();

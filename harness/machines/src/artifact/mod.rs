@@ -201,7 +201,8 @@ async fn obtain_calico(
     obtain(release, or_default(&sources.calico, &default), context).await
 }
 
-/// Downloads Calico unless this host has it. Returns false if no source has it.
+/// Downloads Calico unless this host has it. Returns false if the default sources do not have it, and
+/// fails if those that the user has named do not.
 pub async fn try_to_get_calico(release: &CalicoRelease, sources: &Sources) -> Result<bool> {
     let context = Context::new(
         Cache::of_user()?.create()?,
@@ -209,7 +210,7 @@ pub async fn try_to_get_calico(release: &CalicoRelease, sources: &Sources) -> Re
         &CancellationToken::new(),
     );
     match obtain_calico(release, sources, &context).await {
-        Err(ArtifactError::Unavailable(_)) => Ok(false),
+        Err(ArtifactError::Unavailable(_)) if sources.calico.is_empty() => Ok(false),
         // The run tries again, and is broken if that fails too.
         Err(ArtifactError::Temporary(_)) => Ok(true),
         result => result.map(|_| true),

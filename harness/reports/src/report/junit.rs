@@ -14,11 +14,37 @@ use super::{Summary, regression};
 
 /// Writes runs. Each comes with its folder.
 pub fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {
+    write_series(runs, &[], 0, to)
+}
+
+/// The same, with the scenarios that were `skipped`, and the number of runs that never began.
+pub fn write_series(
+    runs: &[(&Summary, &Path)],
+    skipped: &[String],
+    missing: usize,
+    to: impl Write,
+) -> Result<(), SerializeError> {
     let mut report = Report::new("quorate");
     report.add_test_suites(
         runs.iter()
             .map(|(summary, evidence)| suite(summary, evidence)),
     );
+    let mut rest = TestSuite::new("not run");
+    rest.add_test_cases(
+        skipped
+            .iter()
+            .map(|it| TestCase::new(it.as_str(), TestCaseStatus::skipped())),
+    );
+    if missing > 0 {
+        let status = TestCaseStatus::non_success(NonSuccessKind::Error);
+        rest.add_test_case(TestCase::new(
+            format!("{missing} of the runs never began"),
+            status,
+        ));
+    }
+    if !rest.test_cases.is_empty() {
+        report.add_test_suite(rest);
+    }
     report.serialize(to)
 }
 
@@ -62,8 +88,9 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     }
     for comparison in &summary.comparisons {
         let mut status = TestCaseStatus::success();
-        if comparison.regressed() {
-            status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        let failure = comparison.regressed().then_some(NonSuccessKind::Failure);
+        if let Some(kind) = failure.or(comparison.mismatch().map(|_| NonSuccessKind::Error)) {
+            status = TestCaseStatus::non_success(kind);
             status.set_message(regression::verdict(comparison).join("; "));
             status.set_description(regression::lines(comparison).join("\n"));
         }
@@ -100,6 +127,27 @@ fn failure(summary: &Summary, evidence: &Path) -> TestCaseStatus {
 mod tests {
     use super::*;
     use crate::report::testing;
+
+    #[test]
+    fn what_has_not_run_is_listed() {
+        let mut text = Vec::new();
+        write_series(
+            &[],
+            &["original-recipe: no Calico".to_owned()],
+            2,
+            &mut text,
+        )
+        .unwrap();
+        let text = String::from_utf8(text).unwrap();
+        for part in [
+            "original-recipe: no Calico",
+            "<skipped",
+            "2 of the runs",
+            "errors=\"1\"",
+        ] {
+            assert!(text.contains(part), "{text}");
+        }
+    }
 
     #[test]
     fn the_junit_of_every_verdict_stays_as_it_is() {

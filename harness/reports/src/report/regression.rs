@@ -40,13 +40,22 @@ pub fn markdown(comparison: &Comparison) -> String {
 
 /// The result: every regression, or why there is none.
 pub fn verdict(comparison: &Comparison) -> Vec<String> {
-    let regressions: Vec<String> = comparison.findings.iter().filter_map(regression).collect();
+    let mut problems = Vec::from_iter(comparison.findings.iter().filter_map(regression));
+    problems.extend(comparison.mismatch().map(|it| format!("BROKEN  {it}")));
+    let unclear = comparison
+        .findings
+        .iter()
+        .filter(|it| it.judgement == Conclusion::Unclear);
+    let unclear = Vec::from_iter(unclear.map(|it| it.figure.as_str())).join(", ");
     match comparison.needed {
+        None if !problems.is_empty() => problems,
         Some(needed) => vec![format!(
             "not enough runs to tell: at least {needed} new runs are needed"
         )],
-        None if regressions.is_empty() => vec!["no regression".to_owned()],
-        None => regressions,
+        None if unclear.is_empty() => vec!["no regression".to_owned()],
+        None => vec![format!(
+            "no clear regression, but these look worse: {unclear}"
+        )],
     }
 }
 
@@ -148,7 +157,10 @@ mod tests {
             "REGRESSED  bring-up: 60.0 s instead of 40.0 s (a change of 10.0 s is allowed)";
         assert_eq!(verdict(&comparison), [regressed]);
         comparison.findings[0].judgement = Conclusion::Unclear;
-        assert_eq!(verdict(&comparison), ["no regression"]);
+        assert_eq!(
+            verdict(&comparison),
+            ["no clear regression, but these look worse: bring-up"]
+        );
         comparison.needed = Some(3);
         assert_eq!(
             verdict(&comparison),

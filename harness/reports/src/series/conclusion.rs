@@ -33,6 +33,7 @@ impl Conclusion {
     pub fn of(done: &[Done], comparisons: &[Comparison]) -> Self {
         let runs = done.iter().rev().map(|it| &it.run);
         let worst = runs.max_by_key(|run| run.summary.counts_as().exit_code());
+        let mismatches = Vec::from_iter(comparisons.iter().filter_map(Comparison::mismatch));
         match worst {
             Some(run) if run.summary.counts_as() != Verdict::Passed => Self::NotPassed {
                 verdict: run.summary.counts_as(),
@@ -40,6 +41,11 @@ impl Conclusion {
                 folder: run.folder.clone(),
             },
             _ if comparisons.iter().any(Comparison::regressed) => Self::Regressed,
+            Some(run) if !mismatches.is_empty() => Self::NotPassed {
+                verdict: Verdict::Broken,
+                reason: mismatches.join("; "),
+                folder: run.folder.clone(),
+            },
             _ => Self::Passed,
         }
     }

@@ -19,7 +19,9 @@ use quorate_model::{output, record};
 use quorate_reports::report::html::PAGE;
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_reports::report::{Summary, html, json, junit, markdown, regression};
-use quorate_reports::series::{Conclusion, Done, Finished, Ledger, Page, Partition, Plan, Task};
+use quorate_reports::series::{
+    Conclusion, Done, Finished, Goal, Ledger, Page, Partition, Plan, Task,
+};
 use store::Store;
 pub use store::{all, newest_runs, tidy};
 use tokio_util::sync::CancellationToken;
@@ -210,7 +212,17 @@ impl Series {
                 .done
                 .iter()
                 .map(|it| (&it.run.summary, &*it.run.folder));
-            junit::write(&runs.collect::<Vec<_>>(), std::fs::File::create(path)?)?;
+            let plan = &self.ledger.plan;
+            let missing = match &plan.goal {
+                Goal::List(all) => all.len().saturating_sub(self.done.len()),
+                _ => 0,
+            };
+            junit::write_series(
+                &runs.collect::<Vec<_>>(),
+                &plan.skipped,
+                missing,
+                std::fs::File::create(path)?,
+            )?;
         }
         self.print(mode, page.as_ref(), &comparisons)?;
         Ok(Conclusion::of(&self.done, &comparisons))

@@ -212,10 +212,14 @@ async fn damaged_folders_in_the_cache_are_replaced() {
 async fn a_release_must_have_all_images_of_its_manifest() {
     let (_temp, cache) = cache();
     let source = SoftwareSource::Mirror(site(&["cni"]).0.serve().0);
-    let reason = refusal(source, &wanted(None), &cache).await;
-    assert_eq!(
-        reason,
-        "lacks the image quay.io/calico/node:v3.32.1 in images/"
+    // A suite would skip a Calico that is only unavailable.
+    let Err(ArtifactError::Failed(reason)) = obtain_from(&[source], &wanted(None), &cache).await
+    else {
+        panic!("this must be an error");
+    };
+    assert!(
+        reason.contains("calico/node:v3.32.1 in images/"),
+        "{reason}"
     );
 }
 

@@ -225,3 +225,18 @@ fn another_scenario_is_an_error_and_different_settings_are_listed() {
             .starts_with("cannot compare scenario other with scenario kill")
     );
 }
+
+#[test]
+fn a_baseline_does_not_fit_if_the_steps_have_moved_or_no_figure_is_shared() {
+    let rows = vec![vec![1.0, 2.0]; 5];
+    let before = of_rows(&["bring-up", "step-2.fault-to-not-ready"], &rows, 1);
+    for (ids, fits) in [
+        (["bring-up", "step-2.fault-to-not-ready"], true),
+        (["bring-up", "step-3.fault-to-new-leader"], true),
+        (["bring-up", "step-3.fault-to-not-ready"], false),
+        (["a", "b"], false),
+    ] {
+        let found = compare(&before, None, &of_rows(&ids, &rows, 2)).unwrap();
+        assert_eq!(found.mismatch().is_none(), fits, "{ids:?}");
+    }
+}
