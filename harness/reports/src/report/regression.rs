@@ -48,7 +48,7 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
         .filter(|it| it.judgement == Conclusion::Unclear);
     let unclear = Vec::from_iter(unclear.map(|it| it.figure.as_str())).join(", ");
     match comparison.needed {
-        None if !problems.is_empty() => problems,
+        _ if !problems.is_empty() => problems,
         Some(needed) => vec![format!(
             "not enough runs to tell: at least {needed} new runs are needed"
         )],
