@@ -371,12 +371,12 @@ impl ObjectHas {
         };
         let claims_life = self.wanted.claims_life();
         let liveness = history.pod_liveness(&self.in_history(object), machine, *started);
-        // Its kubelet has begun to start it, and needs no API to finish that.
-        let is_starting = started.is_some()
+        // Once a kubelet has a pod, it needs no API to start it or to find it ready.
+        let can_change = started.is_some()
             && history
                 .pod_named(&self.in_history(object))
-                .is_some_and(|it| it.phase == "Pending");
-        let may_have_started = is_starting
+                .is_some_and(|it| !it.has_ended());
+        let may_have_it_unseen = can_change
             && *has != Judgement::True
             && self.at_most.is_some()
             && kubelet::has_missed(machine, history.now, topology, history);
@@ -386,7 +386,7 @@ impl ObjectHas {
             }
             (Some(false), Liveness::Dead | Liveness::Frozen) => Judgement::True,
             // A pod that is frozen or cut off can go on at any moment.
-            (Some(true), _) if self.at_most.is_some() && !may_have_started => has.clone(),
+            (Some(true), _) if self.at_most.is_some() && !may_have_it_unseen => has.clone(),
             (Some(true), Liveness::Frozen) => {
                 Judgement::False(format!("{name} is frozen on {machine}"))
             }
@@ -395,7 +395,7 @@ impl ObjectHas {
                 let is_fresh =
                     kubelet::is_after_last_step(object.reported, machine, topology, history);
                 let needs_kubelet = |obstacle| match claims_life {
-                    Some(true) => *has == Judgement::True || may_have_started,
+                    Some(true) => *has == Judgement::True || may_have_it_unseen,
                     Some(false) => self.at_most.is_some() && *has != Judgement::True,
                     None => {
                         self.wanted.is_about_containers()
@@ -573,6 +573,15 @@ pub(super) mod tests {
         let pods = vec![pod("a", "Running", 1)];
         let judged = limit(0, "condition=Ready=False").judge_all(pods, &behind_partition(&[]));
         assert!(matches!(judged, Judgement::Unknown(_)), "{judged:?}");
+    }
+
+    #[test]
+    fn the_pod_of_a_silent_kubelet_may_be_ready_unless_it_has_ended() {
+        for (phase, is_known) in [("Pending", false), ("Running", false), ("Failed", true)] {
+            let history = behind_partition(&[("a", "a", phase)]);
+            let judged = limit(0, "condition=Ready").judge_all(vec![pod("a", phase, 1)], &history);
+            assert_eq!(judged == Judgement::True, is_known, "{phase}: {judged:?}");
+        }
     }
 
     #[test]
