@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use duct::{Expression, cmd};
 use ipnet::Ipv4Net;
-use quorate_machines::artifact::{Form, SoftwareRequest, node_image};
+use quorate_machines::artifact::{ImageFormat, SoftwareRequest, node_image};
 use quorate_machines::machine::network::Reservation;
 use quorate_machines::machine::providers;
-use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::site::{MachineSite, VmBox};
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::record::Recorder;
 use quorate_scenarios::{Bench, block_on, fixture, free_network, host, planted, timing, workspace};
@@ -25,16 +25,16 @@ use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
     Ci, OwnLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
-    Attached, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
-    Attached, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
-    Attached, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
-    Attached, OwnLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
-    Attached, OwnLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
-    Attached, OwnLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
-    Attached, OwnLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
-    Attached, OwnLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
-    Attached, OwnLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
-    Attached, OwnLarge: services_are_found_where_other_distributions_have_them;
+    AttachedMachines, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
+    AttachedMachines, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
+    AttachedMachines, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
+    AttachedMachines, OwnLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
+    AttachedMachines, OwnLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
+    AttachedMachines, OwnLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
+    AttachedMachines, OwnLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
+    AttachedMachines, OwnLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
+    AttachedMachines, OwnLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
+    AttachedMachines, OwnLarge: services_are_found_where_other_distributions_have_them;
 }
 
 /// The cluster of the tutorial, in a folder of its own.
@@ -51,7 +51,7 @@ impl Tutorial {
         let recorder = Recorder::unwritten();
         let cancel = CancellationToken::new();
         let request = SoftwareRequest::default();
-        let image = block_on(node_image(Form::Image, &request, &recorder, &cancel))
+        let image = block_on(node_image(ImageFormat::Image, &request, &recorder, &cancel))
             .unwrap()
             .reference;
         let (network, reservation) = free_network();
@@ -171,14 +171,14 @@ struct Cleanup {
     alive: Option<PipeWriter>,
     /// kubelet changes settings of this host's kernel. Quorate restores them when the network of its
     /// last run is gone, so the tutorial counts as a run with an empty network.
-    site: Site,
+    site: MachineSite,
     _reservation: Reservation,
 }
 
 impl Cleanup {
     fn new(folder: &Path, network: Ipv4Net) -> Self {
         let (empty_network, _reservation) = free_network();
-        let site = Site {
+        let site = MachineSite {
             run: format!("tutorial-{}", std::process::id()),
             folder: folder.to_owned(),
             log: folder.join("cleanup.log"),

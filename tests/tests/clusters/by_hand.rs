@@ -9,7 +9,8 @@ use quorate_scenarios::{Bench, fixture, host, label};
 use rustix::process::{Signal, kill_process};
 
 crate::case::cases! {
-    Ci, OwnSmall, Images, Tmux: a_cluster_stays_until_down_whatever_happens_to_its_consoles;
+    Ci, OwnSmall, Images, Tmux: a_cluster_stays_until_down_even_if_its_console_is_killed;
+    Lifecycle, OwnSmall, Images, Tmux: work_goes_on_after_a_failed_step_a_closed_console_and_a_reboot;
     Lifecycle, OwnSmall: pods_get_their_new_configuration_even_after_an_up_that_failed;
 }
 
@@ -18,23 +19,23 @@ const LATER: &str = "registry.invalid/shop/later:1";
 const PROMPT: &str = "Tab completes";
 const FAULT: &str = "stop-service: { service: haproxy, on: balancer }";
 
-fn a_cluster_stays_until_down_whatever_happens_to_its_consoles(bench: Bench) {
+fn a_cluster_stays_until_down_even_if_its_console_is_killed(bench: Bench) {
     let registry = Registry::start();
-    registry.push_busybox("shop/later:1");
-    let desk = Desk(bench.env(MIRROR, registry.url()));
-    for name in ["shop.yaml", "pods.yaml"] {
-        std::fs::copy(fixture("by-hand").join(name), desk.file(name)).unwrap();
-    }
-    // Only in a repository may a scenario name files outside of its folder.
-    std::fs::create_dir(desk.file(".git")).unwrap();
-    busybox(desk.0.folder(), IMAGE, "old");
-    desk.0.up(&desk.file("shop.yaml"));
-
+    let desk = Desk::with_shop(bench, &registry);
     desk.up_applies_changes();
     desk.a_session_becomes_a_test();
+    desk.console_with_fault().kill_console();
+    eventually(|| desk.is_whole());
+    desk.images_can_be_pulled_and_runs_notice_the_new_pod();
+    desk.0.down();
+}
+
+fn work_goes_on_after_a_failed_step_a_closed_console_and_a_reboot(bench: Bench) {
+    let registry = Registry::start();
+    let desk = Desk::with_shop(bench, &registry);
     desk.a_failed_run_goes_on_after_a_correction();
     desk.faults_end_with_the_console();
-    desk.images_can_be_pulled_and_runs_notice_the_new_pod();
+    desk.use_image_of_registry();
     desk.up_starts_the_machines_after_a_reboot();
     desk.0.down();
 }
@@ -67,6 +68,20 @@ fn pods_get_their_new_configuration_even_after_an_up_that_failed(bench: Bench) {
 struct Desk(Bench);
 
 impl Desk {
+    /// Brings up a cluster with the shop.
+    fn with_shop(bench: Bench, registry: &Registry) -> Self {
+        registry.push_busybox("shop/later:1");
+        let desk = Self(bench.env(MIRROR, registry.url()));
+        for name in ["shop.yaml", "pods.yaml"] {
+            std::fs::copy(fixture("by-hand").join(name), desk.file(name)).unwrap();
+        }
+        // Only in a repository may a scenario name files outside of its folder.
+        std::fs::create_dir(desk.file(".git")).unwrap();
+        busybox(desk.0.folder(), IMAGE, "old");
+        desk.0.up(&desk.file("shop.yaml"));
+        desk
+    }
+
     fn file(&self, name: &str) -> PathBuf {
         self.0.folder().join(name)
     }
@@ -204,21 +219,22 @@ impl Desk {
             .shows("went on by hand");
     }
 
+    fn console_with_fault(&self) -> Terminal {
+        let terminal = Terminal::open(&self.0);
+        terminal.enter("quorate console").shows(PROMPT);
+        terminal.enter(FAULT).shows("✓ step 1").shows(PROMPT);
+        assert!(self.is_whole().is_err());
+        terminal
+    }
+
     fn faults_end_with_the_console(&self) {
-        let with_fault = || {
-            let terminal = Terminal::open(&self.0);
-            terminal.enter("quorate console").shows(PROMPT);
-            terminal.enter(FAULT).shows("✓ step 1").shows(PROMPT);
-            assert!(self.is_whole().is_err());
-            terminal
-        };
-        with_fault()
+        self.console_with_fault()
             .press("C-c")
             .shows("exit code 0")
             .assert_restored();
         self.is_whole().unwrap();
 
-        drop(with_fault());
+        drop(self.console_with_fault());
         eventually(|| self.is_whole());
         let hung_up = self.0.runs().pop().unwrap();
         eventually(|| {
@@ -228,9 +244,6 @@ impl Desk {
                 .map(drop)
                 .map_err(|it| it.to_string())
         });
-
-        with_fault().kill_console();
-        eventually(|| self.is_whole());
     }
 
     fn is_whole(&self) -> Result<(), String> {
@@ -244,9 +257,13 @@ impl Desk {
             .ok_or(format!("{output:?}"))
     }
 
-    fn images_can_be_pulled_and_runs_notice_the_new_pod(&self) {
+    fn use_image_of_registry(&self) {
         self.kubectl(&format!("set image deployment/shop shop={LATER}"));
         self.kubectl("rollout status deployment/shop --timeout 2m");
+    }
+
+    fn images_can_be_pulled_and_runs_notice_the_new_pod(&self) {
+        self.use_image_of_registry();
         self.0.succeed(&[
             "ssh",
             "balancer",

@@ -11,7 +11,7 @@ crate::case::cases! {
     Ci, OneMaster, Images, Redis: a_power_cut_loses_only_unsynced_writes;
     Ci, Workers, Images, Redis: clients_find_two_primaries_and_duplicates;
     Ci, Workers, Images, Redis: faults_in_pods_hit_only_those_pods;
-    Ci, Workers, Images, Redis: a_replaced_peer_breaks_a_partition;
+    Verdicts, Workers, Images, Redis: a_replaced_peer_breaks_a_partition;
     Ci, Workers, Images, Redis: each_kind_of_client_survives_its_node_and_one_lost_write_is_found;
     Verdicts, Workers: at_most_counts_a_dead_pod_as_stuck_but_not_as_running;
     Verdicts, Workers, Images, Redis: a_partition_from_a_machine_covers_its_new_pods;

@@ -13,8 +13,8 @@ use rustix::process::Signal;
 crate::case::cases! {
     Ci, OneMaster: sigint_ends_a_step_at_once;
     Quick, OwnSmall: sigint_while_machines_start_leaves_nothing;
-    Quick, OwnSmall: sigterm_while_kubeadm_runs_leaves_nothing;
-    Ci, OwnSmall: after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded;
+    Ci, OwnSmall: sigterm_while_kubeadm_runs_leaves_nothing;
+    Lifecycle, OwnSmall: after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded;
     Quick, OwnSmall: clean_removes_what_a_killed_run_left_and_nothing_else;
 }
 

@@ -5,14 +5,13 @@ use quorate_scenarios::{Bench, fixture, host};
 
 crate::case::cases! {
     Ci, OneMaster: a_container_that_crashes_without_a_fault_is_named;
-    Quick, OneMaster: a_leader_is_named_if_none_is_expected;
-    Quick, OneMaster: a_process_that_does_not_exist_cannot_be_killed;
-    Quick, OneMaster: a_command_that_fails_is_quoted;
+    Ci, OneMaster: a_process_that_does_not_exist_cannot_be_killed;
+    Ci, OneMaster: a_command_that_fails_is_quoted;
     Quick, OneMaster: a_fault_that_ends_too_early_breaks_the_run;
-    Quick, OneMaster: a_stopped_balancer_refuses_requests;
-    Quick, OneMaster: a_watch_that_is_cut_for_too_long_fails_the_run;
+    Verdicts, OneMaster: a_stopped_balancer_refuses_requests;
+    Ci, OneMaster: a_watch_that_is_cut_for_too_long_fails_the_run;
     Quick, OneMaster: a_lost_write_fails_the_run;
-    Quick, OneMaster: commands_report_what_they_restart_and_must_fail_if_they_say_so;
+    Ci, OneMaster: commands_report_what_they_restart_and_must_fail_if_they_say_so;
 }
 
 fn a_container_that_crashes_without_a_fault_is_named(bench: Bench) {
@@ -20,13 +19,6 @@ fn a_container_that_crashes_without_a_fault_is_named(bench: Bench) {
         .run(&fixture("container-crashes.yaml"), &[])
         .assert(Failed)
         .assert_reason(&["on master1 exited with 137"]);
-}
-
-fn a_leader_is_named_if_none_is_expected(bench: Bench) {
-    bench
-        .run(&fixture("leader-in-spite-of-all.yaml"), &[])
-        .assert(Failed)
-        .assert_reason(&["step 1", "the etcd member on master1 leads"]);
 }
 
 fn a_process_that_does_not_exist_cannot_be_killed(bench: Bench) {

@@ -55,7 +55,7 @@ fn a_series_goes_on_after_it_was_killed(bench: Bench) {
     ]);
     assert_eq!(results(&page), expected, "{}", resumed.details());
     let why = page["rows"][0]["why"].as_str().unwrap();
-    assert!(why.contains("on master1 leads"), "{why}");
+    assert!(why.contains("the etcd member on master1 leads"), "{why}");
 }
 
 fn variants_get_their_own_settings(bench: Bench) {
