@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use libtest_mimic::{Arguments, Failed};
 use quorate_machines::machine::power::Switch;
 use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::site::{MachineSite, VmBox};
 use quorate_machines::machine::{MachineError, providers};
 use quorate_model::State;
 use quorate_scenarios::needs::Need;
@@ -39,14 +39,14 @@ fn main() {
 /// Dropping it removes it.
 struct Vm {
     name: String,
-    site: Site,
+    site: MachineSite,
     _folder: TempDir,
 }
 
 impl Vm {
     fn create() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let site = Site {
+        let site = MachineSite {
             run: format!("vboxmanage-{}", std::process::id()),
             folder: folder.path().to_owned(),
             log: folder.path().join("log"),

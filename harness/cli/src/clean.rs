@@ -9,7 +9,7 @@ use quorate_model::problem::Problem;
 use quorate_runner::run::retention;
 use quorate_runner::run::retention::Retention;
 use quorate_runner::run::standing::Standing;
-use quorate_runner::run::store::{Folder, Owner, StoreError};
+use quorate_runner::run::store::{Owner, RunFolder, StoreError};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Exit, fail};
@@ -40,7 +40,7 @@ pub(crate) struct Args {
 
 /// Continues after errors of single runs and files, and reports them in the exit code.
 pub(crate) async fn run(args: Args) -> Exit {
-    let folders = Folder::all()?;
+    let folders = RunFolder::all()?;
     if let Some(unknown) = args
         .runs
         .iter()
@@ -93,7 +93,7 @@ pub(crate) async fn run(args: Args) -> Exit {
 /// Removes the machines of a run if it has any and the arguments select it. Returns whether it did.
 async fn remove_machines(
     args: &Args,
-    folder: &Folder,
+    folder: &RunFolder,
     out: &mut impl Write,
 ) -> Result<bool, StoreError> {
     let named = args.runs.iter().any(|run| run == folder.run());

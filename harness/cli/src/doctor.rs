@@ -9,7 +9,7 @@ use quorate_machines::artifact::SoftwareRequest;
 use quorate_machines::machine::doctor;
 use quorate_machines::machine::finding::Finding;
 use quorate_machines::machine::host::Host;
-use quorate_runner::run::store::{Folder, Owner};
+use quorate_runner::run::store::{Owner, RunFolder};
 use tokio_util::sync::CancellationToken;
 
 use crate::Exit;
@@ -76,10 +76,10 @@ pub(crate) async fn run(args: Args) -> Exit {
 
 /// Machines of killed runs still use memory and networks.
 fn killed_runs() -> Option<Finding> {
-    let folders = Folder::all().ok()?;
+    let folders = RunFolder::all().ok()?;
     let killed = folders
         .iter()
         .filter(|folder| matches!(folder.owner(), Ok(Owner::Orphaned) | Err(_)));
-    let killed: Vec<&str> = killed.map(Folder::run).collect();
+    let killed: Vec<&str> = killed.map(RunFolder::run).collect();
     (!killed.is_empty()).then(|| Finding::earlier_runs(&killed))
 }

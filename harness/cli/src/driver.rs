@@ -15,7 +15,7 @@ use quorate_model::output;
 use quorate_model::record::Recorder;
 use quorate_reports::report::terminal::Mode;
 use quorate_reports::series::{Goal, Partition, Plan, Task};
-use quorate_runner::run::store::Folder;
+use quorate_runner::run::store::RunFolder;
 use quorate_runner::run::{Options, Session};
 use quorate_runner::series;
 use quorate_runner::series::Series;
@@ -145,7 +145,7 @@ impl Args {
 
 /// Reverts the faults of a console that was killed. If that fails, the command can still go on.
 pub(super) async fn clean_up_after_consoles() {
-    if let Err(error) = series::clean_up(Folder::is_by_hand).await {
+    if let Err(error) = series::clean_up(RunFolder::is_by_hand).await {
         let _ = writeln!(output::stderr(), "warning: {error}");
     }
 }

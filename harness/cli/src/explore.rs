@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_cluster::topology::LoadOptions;
-use quorate_engine::scenario::{Action, Loaded, Scenario, Template};
+use quorate_engine::scenario::{Action, LoadedScenario, Scenario, Template};
 use quorate_engine::{plan, scenario};
 use quorate_model::output;
 use quorate_model::problem::Problem;
@@ -111,7 +111,7 @@ pub(crate) async fn run(args: Args) -> Exit {
 
 /// The scenario that has the invariants.
 fn base(file: Option<&Path>, load: &LoadOptions) -> Result<Scenario, Box<dyn Error>> {
-    let Loaded { scenario, warnings } = match file {
+    let LoadedScenario { scenario, warnings } = match file {
         Some(file) => plan::load(file, load)?,
         None => {
             let folder = Path::new("<shipped>");

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 
 use quorate_machines::artifact;
-use quorate_machines::artifact::{Calico, Form, NodeImage, Programs, SoftwareRequest};
+use quorate_machines::artifact::{Calico, ImageFormat, NodeImage, Programs, SoftwareRequest};
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::site::VmBox;
 use quorate_machines::machine::{providers, vagrant};
@@ -113,7 +113,7 @@ async fn fetch(
 ) -> Result<NodeImage, Box<dyn Error>> {
     let form = provider.form(vm_box.is_some());
     let image = artifact::node_image(form, request, recorder, cancel).await?;
-    if form != Form::Image {
+    if form != ImageFormat::Image {
         let span = recorder.span(Phase::Prepare, "add the Vagrant box");
         vagrant::ensure_box(&VmBox::new(vm_box, &image), provider.name(), cancel).await?;
         span.end(Verdict::Passed, None);

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use quorate_engine::scenario::Shipped;
+use quorate_engine::scenario::ShippedScenario;
 use quorate_model::output;
 use quorate_model::problem::Problem;
 
@@ -107,7 +107,7 @@ fn next_steps(args: &Args, only_adds_rust: bool) -> String {
 }
 
 fn scenarios() -> Vec<File> {
-    let first = Shipped::all().filter(|scenario| scenario.name == FIRST);
+    let first = ShippedScenario::all().filter(|scenario| scenario.name == FIRST);
     let first = first.map(|scenario| {
         // The user describes the cluster in `topologies/replica.yaml`. The spaces keep the
         // comments aligned.

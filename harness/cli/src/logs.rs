@@ -9,7 +9,7 @@ use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_reports::report::Summary;
-use quorate_reports::report::logs::{Around, read, read_all, window};
+use quorate_reports::report::logs::{LogFocus, read, read_all, window};
 use quorate_syntax::duration::parse_duration;
 
 use crate::{Exit, which};
@@ -34,7 +34,7 @@ pub(crate) struct Args {
     /// Moment to show: a step number from `quorate report`, or a time since the first step began,
     /// such as 81.2s [default: where the failure probably began]
     #[arg(long, value_name = "STEP", allow_hyphen_values = true)]
-    around: Option<Around>,
+    around: Option<LogFocus>,
     /// Show this much time before and after it [default: 2s, or 10s with a filter]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     margin: Option<Duration>,
@@ -46,7 +46,7 @@ pub(crate) fn run(args: &Args) -> Exit {
     let clock = StepClock::of(&log.events);
     let failure = || {
         Summary::of(&log.events).failure.map(|failure| {
-            Around::At(clock.seconds(if args.machine.is_some() {
+            LogFocus::At(clock.seconds(if args.machine.is_some() {
                 failure.logs_from
             } else {
                 failure.at

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use jiff::Timestamp;
 use quorate_machines::machine::providers;
 use quorate_model::{output, text};
-use quorate_runner::run::store::{Folder, Owner};
+use quorate_runner::run::store::{Owner, RunFolder};
 
 use crate::Exit;
 
@@ -15,7 +15,7 @@ pub(crate) async fn list() -> Exit {
     let mut out = output::stdout();
     let mut empty = true;
     let mut code = ExitCode::SUCCESS;
-    for folder in Folder::all()? {
+    for folder in RunFolder::all()? {
         let owner = folder.owner();
         if matches!(owner, Ok(Owner::Nothing)) {
             continue;

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use quorate_engine::plan::outline::Outline;
-use quorate_engine::scenario::{Action, Scenario, Shipped, Step};
+use quorate_engine::scenario::{Action, Scenario, ShippedScenario, Step};
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::{network, providers};
 use quorate_model::event::Verdict;
@@ -94,7 +94,7 @@ fn duration(work: &Work) -> String {
 
 fn measured_minutes(scenario: &Scenario) -> Option<u32> {
     Some(
-        Shipped::all()
+        ShippedScenario::all()
             .find(|it| it.text() == scenario.text)?
             .minutes,
     )

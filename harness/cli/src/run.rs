@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_cluster::topology::{LoadOptions, Override};
 use quorate_engine::plan;
-use quorate_engine::scenario::{Scenario, Shipped, StepSource};
+use quorate_engine::scenario::{Scenario, ShippedScenario, StepSource};
 use quorate_machines::artifact;
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
@@ -139,9 +139,9 @@ impl Args {
     /// Fills in what `--suite` and `--to` stand for.
     fn complete(&mut self) -> Result<(), Problem> {
         if self.suite {
-            self.scenarios = Shipped::all()
+            self.scenarios = ShippedScenario::all()
                 .filter(|scenario| scenario.in_suite)
-                .map(Shipped::path)
+                .map(ShippedScenario::path)
                 .collect();
         }
         if self.scenarios.is_empty() {
@@ -393,7 +393,7 @@ fn load_all<'a>(
 pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
     let (loaded, mut problems) = prepare(file, options);
     if let (None, Some(cluster)) = (&loaded, &options.cluster)
-        && Shipped::all()
+        && ShippedScenario::all()
             .any(|scenario| [scenario.path().as_path(), Path::new(scenario.name)].contains(&file))
     {
         problems
@@ -423,7 +423,7 @@ async fn fitting(
     let mut fitting = Vec::new();
     let mut skipped = Vec::new();
     if args.suite {
-        for first in Shipped::all().filter(|it| it.in_suite) {
+        for first in ShippedScenario::all().filter(|it| it.in_suite) {
             for scenario in [first].into_iter().chain(first.stand_in()) {
                 let Some(reason) = obstacle(args, &scenario.path(), options).await? else {
                     fitting.push(scenario.path());

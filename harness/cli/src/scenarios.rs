@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use quorate_engine::scenario::{SCENARIOS, Shipped};
+use quorate_engine::scenario::{SCENARIOS, ShippedScenario};
 use quorate_model::output;
 use quorate_syntax::Problems;
 
@@ -22,7 +22,7 @@ pub(crate) fn run(args: &Args) -> Exit {
         return list();
     };
     let mut problems = Problems::default();
-    match Shipped::named(name, &mut problems) {
+    match ShippedScenario::named(name, &mut problems) {
         Some(scenario) => crate::print_text(scenario.text()),
         None => Err(problems.into()),
     }
@@ -32,7 +32,7 @@ fn list() -> Exit {
     let mut out = output::stdout();
     for (title, scenarios) in &SCENARIOS {
         writeln!(out, "{title}")?;
-        for Shipped {
+        for ShippedScenario {
             name,
             question,
             minutes,

@@ -5,7 +5,7 @@ use quorate_cluster::topology::attached::CLUSTER;
 use quorate_cluster::topology::schema as topology_schema;
 use quorate_engine::plan::outline::Outline;
 use quorate_engine::scenario::SCENARIO;
-use quorate_machines::machine::doctor::Examination;
+use quorate_machines::machine::doctor::HostFindings;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use quorate_reports::report::json::Report;
@@ -38,7 +38,7 @@ impl SchemaKind {
             Self::Report => derived::<Report<Summary>>(),
             Self::Baseline => derived::<Baseline>(),
             Self::Series => derived::<quorate_reports::series::Page>(),
-            Self::Doctor => derived::<Examination>(),
+            Self::Doctor => derived::<HostFindings>(),
             Self::Plan => derived::<Outline>(),
         };
         schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");

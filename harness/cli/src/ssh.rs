@@ -2,7 +2,7 @@
 
 use quorate_machines::process::Command;
 use quorate_model::problem::Problem;
-use quorate_runner::run::store::{Folder, Owner};
+use quorate_runner::run::store::{Owner, RunFolder};
 
 use crate::Exit;
 
@@ -25,13 +25,14 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let is_meant = |folder: &Folder| match &args.run {
+    let is_meant = |folder: &RunFolder| match &args.run {
         Some(run) => run == folder.run(),
         None => !folder.logins().is_empty(),
     };
     // `quorate runs --machines` reports runs that cannot be read.
-    let has_machines = |folder: &Folder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
-    let mut folders = Folder::all()?.into_iter().rev();
+    let has_machines =
+        |folder: &RunFolder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
+    let mut folders = RunFolder::all()?.into_iter().rev();
     let folder = folders
         .find(|folder| is_meant(folder) && has_machines(folder))
         .ok_or_else(|| {

@@ -11,7 +11,7 @@ use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
-use quorate_runner::run::store::{Folder, StoreError};
+use quorate_runner::run::store::{RunFolder, StoreError};
 
 /// Finds the folder of a run, or of the newest run of a scenario.
 pub(super) fn find(run: &str) -> Result<PathBuf, Box<dyn Error>> {
@@ -26,17 +26,17 @@ pub(super) fn find(run: &str) -> Result<PathBuf, Box<dyn Error>> {
         }
     }
     let folders = all()?;
-    let ids: Vec<&str> = folders.iter().map(Folder::run).collect();
+    let ids: Vec<&str> = folders.iter().map(RunFolder::run).collect();
     let is_of_scenario =
-        |folder: &Folder| folder.scenario().is_some_and(|scenario| scenario == run);
+        |folder: &RunFolder| folder.scenario().is_some_and(|scenario| scenario == run);
     let found =
         choose(&ids, run).or_else(|error| folders.iter().position(is_of_scenario).ok_or(error))?;
     Ok(folders[found].path().to_owned())
 }
 
 /// All runs with an event log, newest first.
-pub(super) fn all() -> Result<Vec<Folder>, StoreError> {
-    Ok(Folder::all()?
+pub(super) fn all() -> Result<Vec<RunFolder>, StoreError> {
+    Ok(RunFolder::all()?
         .into_iter()
         .rev()
         .filter(|folder| has_log(folder.path()))

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use quorate_engine::scenario::load_topology;
 use quorate_machines::access::Access;
 use quorate_machines::artifact::{Kubernetes, NodeImage, Programs, Software};
-use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::site::{MachineSite, VmBox};
 use quorate_machines::machine::{Fleet, providers};
 use quorate_model::record::Recorder;
 use quorate_model::{API_PORT, Topology};
@@ -37,7 +37,7 @@ pub(super) fn with_settings(name: &str, version: &str) -> Provisioner {
 pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     let topology = topology(name);
     let recorder = Recorder::unwritten();
-    let site = Site {
+    let site = MachineSite {
         run: "20260102-030405-abcd".into(),
         folder: "/the-run".into(),
         log: "/the-run/logs/vagrant.log".into(),

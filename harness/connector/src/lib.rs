@@ -140,7 +140,7 @@ struct Tls {
 }
 
 /// An HTTP/1.1 connection. It closes when dropped.
-pub struct Connection {
+pub struct HttpConnection {
     sender: SendRequest<Full<Bytes>>,
     authority: String,
     certificate: Vec<u8>,
@@ -240,7 +240,7 @@ impl Connector {
     ///
     /// # Errors
     /// If there is no connection within three seconds, or the TLS handshake fails.
-    pub async fn connect(&self) -> Result<Connection, RequestError> {
+    pub async fn connect(&self) -> Result<HttpConnection, RequestError> {
         let Some(tls) = &self.tls else {
             return self.over(self.stream().await?, Vec::new()).await;
         };
@@ -260,11 +260,11 @@ impl Connector {
         &self,
         stream: impl Stream + 'static,
         certificate: Vec<u8>,
-    ) -> Result<Connection, RequestError> {
+    ) -> Result<HttpConnection, RequestError> {
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         // Errors are also returned to the caller that waits for a response.
         let task = tokio::spawn(async move { _ = connection.await });
-        Ok(Connection {
+        Ok(HttpConnection {
             sender,
             authority: self.authority(),
             certificate,
@@ -373,7 +373,7 @@ impl Connector {
     }
 }
 
-impl Connection {
+impl HttpConnection {
     /// The server's certificate.
     pub fn certificate(&self) -> &[u8] {
         &self.certificate
@@ -408,7 +408,11 @@ impl Connection {
     ///
     /// # Errors
     /// If there is no response.
-    pub async fn ask(&mut self, path: &str, headers: &HeaderMap) -> Result<Head, RequestError> {
+    pub async fn ask(
+        &mut self,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Result<ResponseHead, RequestError> {
         self.begin(Request::get(path), headers, Bytes::new()).await
     }
 
@@ -433,20 +437,20 @@ impl Connection {
         request: Builder,
         headers: &HeaderMap,
         body: Bytes,
-    ) -> Result<Head, RequestError> {
+    ) -> Result<ResponseHead, RequestError> {
         let mut request = request
             .header(HOST, &self.authority)
             .header(ACCEPT, "application/json, */*")
             .body(Full::new(body))?;
         request.headers_mut().extend(headers.clone());
-        Ok(Head(self.sender.send_request(request).await?))
+        Ok(ResponseHead(self.sender.send_request(request).await?))
     }
 }
 
 /// A response whose body has not been read yet.
-pub struct Head(Response<hyper::body::Incoming>);
+pub struct ResponseHead(Response<hyper::body::Incoming>);
 
-impl Head {
+impl ResponseHead {
     /// Reads the body.
     ///
     /// # Errors
@@ -492,7 +496,7 @@ impl ReusedConnection {
     }
 }
 
-impl Drop for Connection {
+impl Drop for HttpConnection {
     fn drop(&mut self) {
         self.task.abort();
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::Moment;
 use quorate_model::history::{History, Refusal};
-use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot, Tie};
+use quorate_model::snapshot::{NodeConstraint, PodSnapshot, ServiceSnapshot};
 
 use crate::case::{Case, is_dns};
 use crate::finding::{REMOVE_CAUSE, application, list};
@@ -241,11 +241,11 @@ fn obstacle(
     let delay = not_replaced(case, owner, pod);
     let (why, change) = match &pod.tie {
         None => return delay,
-        Some(Tie::Claim(claim)) => (
+        Some(NodeConstraint::Claim(claim)) => (
             format!("the volume of its claim {claim} exists only there"),
             "give it a volume that other nodes can mount",
         ),
-        Some(Tie::Field(field)) => (
+        Some(NodeConstraint::Field(field)) => (
             format!("its `{field}` names that node"),
             "let it run on other nodes",
         ),

@@ -13,7 +13,7 @@ use quorate_steps::check::{Always, Limit, TOLERANCE, Violation};
 use crate::Engine;
 use crate::failure::{Failure, Result, end};
 use crate::monitor::Tracked;
-use crate::tracker::{Breach, Tracker};
+use crate::tracker::{Breach, CheckTracker};
 
 /// An invariant under watch.
 pub(super) struct WatchedInvariant<'a> {
@@ -96,9 +96,9 @@ impl Engine<'_> {
         {
             // A known failure that is there before the first step has not been reproduced.
             let tracker = if always.starts_up() || always.known_failure.is_some() {
-                Tracker::once_true
+                CheckTracker::once_true
             } else {
-                Tracker::at_once
+                CheckTracker::at_once
             };
             trackers.replace(Vec::from_iter(
                 always.invariant.check().map(|it| self.look(it, tracker)),

@@ -43,7 +43,7 @@ use invariants::WatchedInvariant;
 pub use monitor::Monitor;
 use monitor::Tracked;
 use quorate_diagnosis::Diagnosis;
-use quorate_model::event::{EventKind, Marked, NO_LINE, Phase, names};
+use quorate_model::event::{EventKind, KnownFailureScope, NO_LINE, Phase, names};
 use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
@@ -52,14 +52,14 @@ use quorate_model::{
     App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Service, Target,
 };
 use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
-use quorate_steps::fault::{Ended, Fault};
+use quorate_steps::fault::{Fault, RevertedFaults};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{check, fault};
-pub use request::{Line, OwnStep, Taken, TestRequest};
-pub use server::Server;
+pub use request::{Line, OwnStep, PassedStep, TestRequest};
+pub use server::StepServer;
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
-use tracker::{Breach, Tracker};
+use tracker::{Breach, CheckTracker};
 pub use world::{Inspection, World};
 
 use crate::console::Console;
@@ -144,19 +144,23 @@ pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
             line: step.line(),
             expects: step.expects(),
         });
-        record_known_failure(Marked::Step(index), step.known_failure.as_deref(), recorder);
+        record_known_failure(
+            KnownFailureScope::Step(index),
+            step.known_failure.as_deref(),
+            recorder,
+        );
     }
     for always in &scenario.always {
         recorder.record(EventKind::InvariantPlanned {
             invariant: always.to_string(),
             line: always.line,
         });
-        let of = Marked::Invariant(always.to_string());
+        let of = KnownFailureScope::Invariant(always.to_string());
         record_known_failure(of, always.known_failure.as_deref(), recorder);
     }
 }
 
-fn record_known_failure(of: Marked, link: Option<&str>, recorder: &Recorder) {
+fn record_known_failure(of: KnownFailureScope, link: Option<&str>, recorder: &Recorder) {
     if let Some(link) = link.map(str::to_owned) {
         recorder.record(EventKind::KnownFailure { of, link });
     }
@@ -318,7 +322,7 @@ impl<'a> Engine<'a> {
             line,
             expects,
         });
-        record_known_failure(Marked::Step(index), known_failure, self.recorder);
+        record_known_failure(KnownFailureScope::Step(index), known_failure, self.recorder);
         Heading {
             index,
             line,
@@ -414,14 +418,14 @@ impl<'a> Engine<'a> {
 
     /// Waits until a check is true.
     async fn expect(&self, check: &Check, within: Duration, span: &Span) -> Result<()> {
-        let tracked = self.look(check, Tracker::once_true);
+        let tracked = self.look(check, CheckTracker::once_true);
         self.test_during(&[check], self.await_true(check, &tracked, within, span))
             .await
     }
 
     /// Fails unless a check is true from its first answer on, for some time.
     async fn hold(&self, step: usize, check: &Check, time: Duration, span: &Span) -> Result<()> {
-        let tracked = self.look(check, Tracker::at_once);
+        let tracked = self.look(check, CheckTracker::at_once);
         let held = async {
             let settling = self.settling.read().await;
             span.progress("waiting for the first evidence");
@@ -432,7 +436,7 @@ impl<'a> Engine<'a> {
                 .await?
                 .map_or(Ok(()), Err)?;
             // Nobody may have looked for a while, so new evidence must confirm it.
-            let confirmation = self.look(check, Tracker::at_once);
+            let confirmation = self.look(check, CheckTracker::at_once);
             let CheckSpec { apps, needs, .. } = check.spec();
             self.await_requests(apps, needs == Some(Service::Haproxy))
                 .await?;
@@ -489,7 +493,7 @@ impl<'a> Engine<'a> {
     }
 
     /// Tracks a check, by what the observers see from now on.
-    fn look(&self, check: &Check, tracker: fn(Check, Moment, Duration) -> Tracker) -> Tracked {
+    fn look(&self, check: &Check, tracker: fn(Check, Moment, Duration) -> CheckTracker) -> Tracked {
         let tracked = self.monitor.track(tracker(
             check.clone(),
             self.recorder.now(),
@@ -575,7 +579,7 @@ impl<'a> Engine<'a> {
     }
 
     /// The failure of a check that was not seen to be true in time.
-    fn unmet(&self, check: &Check, tracker: &Tracker) -> Failure {
+    fn unmet(&self, check: &Check, tracker: &CheckTracker) -> Failure {
         let since = self.monitor.judged().clock.show(tracker.latest_since);
         match &tracker.latest {
             Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::TooEarly => {
@@ -612,7 +616,7 @@ impl<'a> Engine<'a> {
         Some(failure.with_details(self.details(check, &tracker)))
     }
 
-    fn details(&self, check: &Check, tracker: &Tracker) -> Option<String> {
+    fn details(&self, check: &Check, tracker: &CheckTracker) -> Option<String> {
         check::details(
             check,
             &self.scenario.topology,
@@ -699,7 +703,7 @@ impl<'a> Engine<'a> {
 
     /// Fails if machines still had a fault. They have none afterwards.
     async fn expect_repaired(&self, on: &[MachineName]) -> Result<()> {
-        let Ended {
+        let RevertedFaults {
             reverted, failed, ..
         } = self.world.revert(on).await;
         match (failed.as_slice(), reverted.as_slice()) {

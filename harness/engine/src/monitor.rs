@@ -13,7 +13,7 @@ use quorate_model::slowness::slowness;
 use quorate_model::{Moment, Topology};
 use tokio::sync::{Notify, mpsc};
 
-use crate::tracker::Tracker;
+use crate::tracker::CheckTracker;
 
 /// How often everything is judged if there are no events. Evidence gets old without any.
 const TICK: Duration = Duration::from_millis(250);
@@ -21,7 +21,7 @@ const TICK: Duration = Duration::from_millis(250);
 const STALL: Duration = Duration::from_secs(1);
 
 /// A tracker that the monitor keeps up to date until it is dropped.
-pub(super) type Tracked = Rc<RefCell<Tracker>>;
+pub(super) type Tracked = Rc<RefCell<CheckTracker>>;
 
 /// The history of the cluster, and what it means for the checks.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub struct Monitor {
     recorder: Recorder,
     events: RefCell<mpsc::UnboundedReceiver<Event>>,
     history: RefCell<History>,
-    trackers: RefCell<Vec<Weak<RefCell<Tracker>>>>,
+    trackers: RefCell<Vec<Weak<RefCell<CheckTracker>>>>,
     /// When the history was last brought up to date, while [`Monitor::follow`] runs.
     updated: Cell<Option<Moment>>,
     changed: Notify,
@@ -82,7 +82,7 @@ impl Monitor {
     }
 
     /// Keeps a tracker up to date.
-    pub(super) fn track(&self, mut tracker: Tracker) -> Tracked {
+    pub(super) fn track(&self, mut tracker: CheckTracker) -> Tracked {
         tracker.update(&self.topology, &self.history());
         let tracked = Rc::new(RefCell::new(tracker));
         self.trackers.borrow_mut().push(Rc::downgrade(&tracked));

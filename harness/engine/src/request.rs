@@ -16,7 +16,7 @@ pub enum TestRequest {
         /// The step.
         step: Written,
         /// Gets the step once it has passed.
-        reply: oneshot::Sender<Taken>,
+        reply: oneshot::Sender<PassedStep>,
     },
     /// Reverts the fault of an earlier step.
     Revert {
@@ -25,14 +25,14 @@ pub enum TestRequest {
         /// The code that asks for it.
         at: &'static Location<'static>,
         /// Gets the step once it has passed.
-        reply: oneshot::Sender<Taken>,
+        reply: oneshot::Sender<PassedStep>,
     },
     /// Follows a step that consists of the test's own code.
     Own {
         /// The step.
         step: OwnStep,
         /// Gets the step once it has passed.
-        reply: oneshot::Sender<Taken>,
+        reply: oneshot::Sender<PassedStep>,
     },
     /// The test has succeeded, and takes no more steps.
     Pass,
@@ -64,7 +64,7 @@ pub struct OwnStep {
 
 /// A step that has passed.
 #[derive(Debug)]
-pub struct Taken {
+pub struct PassedStep {
     /// Its index, from 0.
     pub index: usize,
     /// The machines that it has acted on, if it is a fault.

@@ -22,7 +22,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use crate::failure::{Failure, Result, broken};
-use crate::request::{Line, OwnStep, Taken, TestRequest};
+use crate::request::{Line, OwnStep, PassedStep, TestRequest};
 use crate::scenario::{Action, Step, Written, next_step, place};
 use crate::{Engine, Heading, plan};
 
@@ -30,7 +30,7 @@ use crate::{Engine, Heading, plan};
 const OWN_CODE: &str = "the test's own code";
 
 /// Serves the requests of a Rust test.
-pub struct Server<'a> {
+pub struct StepServer<'a> {
     engine: &'a Engine<'a>,
     /// What the next step can refer to.
     scope: RefCell<Scope>,
@@ -47,7 +47,7 @@ pub struct Server<'a> {
     has_failed_itself: Cell<bool>,
 }
 
-impl<'a> Server<'a> {
+impl<'a> StepServer<'a> {
     /// A server that takes the steps of a test with this engine.
     pub fn new(engine: &'a Engine<'a>) -> Self {
         Self {
@@ -152,7 +152,7 @@ impl<'a> Server<'a> {
         )
     }
 
-    async fn take(&self, written: &Written) -> Result<Taken> {
+    async fn take(&self, written: &Written) -> Result<PassedStep> {
         let read = next_step(
             &written.node(),
             &mut self.scope.borrow_mut(),
@@ -168,7 +168,7 @@ impl<'a> Server<'a> {
     }
 
     /// Takes a step, unless it could not be the next one in a scenario file.
-    async fn run(&self, step: &Step, at: &Location<'_>) -> Result<Taken> {
+    async fn run(&self, step: &Step, at: &Location<'_>) -> Result<PassedStep> {
         let heading = self.plan(
             &step.to_string(),
             step.expects(),
@@ -182,14 +182,14 @@ impl<'a> Server<'a> {
             self.engine.step(heading.index, step, span).await
         };
         let machines = self.engine.as_step(&heading, work).await?;
-        Ok(Taken {
+        Ok(PassedStep {
             index: heading.index,
             machines,
         })
     }
 
     /// Takes a fault or a procedure. Once it has begun, it is not stopped halfway.
-    async fn change(&self, mut step: Step, at: &Location<'_>) -> Result<Taken> {
+    async fn change(&self, mut step: Step, at: &Location<'_>) -> Result<PassedStep> {
         let turn = async {
             let turn = self.changing.lock().await;
             self.engine.await_holds().await;
@@ -208,7 +208,7 @@ impl<'a> Server<'a> {
         Ok(taken)
     }
 
-    async fn revert(&self, of: usize, at: &Location<'_>) -> Result<Taken> {
+    async fn revert(&self, of: usize, at: &Location<'_>) -> Result<PassedStep> {
         let injected = self
             .changes
             .borrow()
@@ -218,7 +218,7 @@ impl<'a> Server<'a> {
         let inverse = injected.and_then(|fault| fault.revert_on(of, fault.on.clone()));
         let Some(inverse) = inverse else {
             // Such a fault was over as soon as it had happened.
-            return Ok(Taken {
+            return Ok(PassedStep {
                 index: of,
                 machines: Vec::new(),
             });
@@ -232,7 +232,7 @@ impl<'a> Server<'a> {
     }
 
     /// Waits for a step that consists of the test's own code.
-    async fn follow(&self, mut step: OwnStep) -> Result<Taken> {
+    async fn follow(&self, mut step: OwnStep) -> Result<PassedStep> {
         let engine = self.engine;
         let expects = format!("{} within {}", step.title, format_duration(step.within));
         let heading = self.plan(
@@ -270,7 +270,7 @@ impl<'a> Server<'a> {
             }
         };
         engine.as_step(&heading, work).await?;
-        Ok(Taken {
+        Ok(PassedStep {
             index: heading.index,
             machines: Vec::new(),
         })

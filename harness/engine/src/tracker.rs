@@ -10,7 +10,7 @@ use quorate_steps::check::{Check, Violation};
 
 /// What has been seen of a check.
 #[derive(Debug, Clone)]
-pub(super) struct Tracker {
+pub(super) struct CheckTracker {
     check: Check,
     /// Only what was seen from then on counts.
     pub(super) since: Moment,
@@ -41,7 +41,7 @@ pub(super) enum Breach {
     Unseen(Doubt),
 }
 
-impl Tracker {
+impl CheckTracker {
     /// Follows a check that must hold from `since` on.
     pub(super) fn at_once(check: Check, since: Moment, tolerance: Duration) -> Self {
         Self {

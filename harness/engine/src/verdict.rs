@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use crate::Engine;
 use crate::failure::{Failure, Result, end, unseen};
 use crate::invariants::WatchedInvariant;
-use crate::tracker::{Breach, Tracker};
+use crate::tracker::{Breach, CheckTracker};
 
 /// How long the end of a run waits for evidence, besides the time that its limits allow. The
 /// slowest client sends enough requests in 40 s.
@@ -35,14 +35,14 @@ const APPLICATION_AUDIT_TIMEOUT: Duration = Duration::from_secs(300);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// The state of a run when it has stopped waiting for evidence.
-pub(super) struct Closing {
+pub(super) struct FinalState {
     /// How the steps have ended.
     pub(super) ended: Result<()>,
     window: Window,
     /// For each invariant, the evidence that was still missing.
     missing: Vec<Option<Doubt>>,
     /// For each invariant that is a check, what had been seen of it.
-    trackers: Vec<Option<Tracker>>,
+    trackers: Vec<Option<CheckTracker>>,
     span: Span,
 }
 
@@ -62,7 +62,7 @@ enum Rank {
 
 impl Engine<'_> {
     /// Waits until each invariant is breached or has its last evidence.
-    pub(super) async fn close(&self, mut ended: Result<()>) -> Closing {
+    pub(super) async fn close(&self, mut ended: Result<()>) -> FinalState {
         let phase = if ended.is_ok() {
             Phase::Scenario
         } else {
@@ -74,7 +74,7 @@ impl Engine<'_> {
             let mut trackers = watched.trackers.borrow_mut();
             let has_been_true = trackers.iter().any(|it| it.borrow().first_true.is_some());
             let check = watched.always.invariant.check().filter(|_| has_been_true);
-            trackers.extend(check.map(|it| self.look(it, Tracker::at_once)));
+            trackers.extend(check.map(|it| self.look(it, CheckTracker::at_once)));
         }
         self.world.refresh();
         let had_failed = self.has_unexpected_failure(&ended);
@@ -106,7 +106,7 @@ impl Engine<'_> {
         self.recorder.record(EventKind::Measured(window));
         self.is_closed.set(true);
         let all = self.invariants.iter();
-        Closing {
+        FinalState {
             ended,
             window,
             missing: all
@@ -181,7 +181,7 @@ impl Engine<'_> {
     }
 
     /// Reads the writes back, records the result of each invariant, and returns that of the run.
-    pub(super) async fn judge(&self, mut closing: Closing) -> Result<()> {
+    pub(super) async fn judge(&self, mut closing: FinalState) -> Result<()> {
         let has_passed_so_far = closing.ended.is_ok();
         let unread = self.read_back(&closing).await.unwrap_or_else(|failure| {
             closing.ended = closing.ended.clone().and(Err(failure));
@@ -227,7 +227,7 @@ impl Engine<'_> {
     }
 
     /// Reads back all writes. After a failure, that needs the faults to be reverted first.
-    async fn read_back(&self, Closing { ended, span, .. }: &Closing) -> Result<Unread<'_>> {
+    async fn read_back(&self, FinalState { ended, span, .. }: &FinalState) -> Result<Unread<'_>> {
         let invariants = self.scenario.always.iter().map(|it| &it.invariant);
         let needs_api = invariants
             .filter(|it| it.is_about_each_write())
@@ -321,7 +321,7 @@ impl Engine<'_> {
     fn result(
         &self,
         index: usize,
-        closing: &Closing,
+        closing: &FinalState,
         unread: &Unread<'_>,
     ) -> (InvariantResult, Option<Failure>) {
         let watched = &self.invariants[index];
@@ -382,7 +382,7 @@ fn has_verdict(ended: &Result<()>) -> bool {
 /// What was left out of a check, and for how long nobody could tell.
 fn coverage_of_check(
     watched: &WatchedInvariant<'_>,
-    tracker: &Tracker,
+    tracker: &CheckTracker,
     window: Window,
 ) -> InvariantResult {
     let seconds = rounded(tracker.first_true.unwrap_or(window.to) - window.from);

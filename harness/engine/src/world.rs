@@ -7,7 +7,7 @@ use quorate_model::{App, Doubt, FaultAction, MachineName, Selector};
 use quorate_observe::client::ClientSpec;
 use quorate_observe::probe::locate::{Holder, RunningPod};
 use quorate_steps::check::{Check, Tested};
-use quorate_steps::fault::Ended;
+use quorate_steps::fault::RevertedFaults;
 use quorate_steps::procedure::Procedure;
 use tokio_util::sync::CancellationToken;
 
@@ -46,7 +46,7 @@ pub trait World {
     ) -> Result<()>;
 
     /// Reverts all faults on these machines, and says which of them had already ended.
-    async fn revert(&self, on: &[MachineName]) -> Ended;
+    async fn revert(&self, on: &[MachineName]) -> RevertedFaults;
 
     /// Records the state of the cluster for a diagnosis.
     async fn record_snapshot(&self);

@@ -27,12 +27,12 @@ pub struct Attachment {
     /// The folder with the user's Vagrantfile.
     pub vagrant: PathBuf,
     /// How to log in to each machine, and how to switch it.
-    pub handles: IndexMap<MachineName, Handle>,
+    pub handles: IndexMap<MachineName, MachineAccess>,
 }
 
 /// How to log in to a machine, and how to switch it.
 #[derive(Debug, Clone)]
-pub struct Handle {
+pub struct MachineAccess {
     /// How to log in to the machine.
     pub login: Login,
     /// The user's own commands. Without them, Quorate can only switch the machines of Vagrant.

@@ -19,18 +19,18 @@ static DIVERSION: Mutex<Option<Diversion>> = Mutex::new(None);
 pub struct Stderr(anstream::Stderr);
 
 /// Removes secrets, control characters and escape sequences from everything that is written, except colors.
-pub struct Safe<W>(pub W);
+pub struct SanitizingWriter<W>(pub W);
 
 /// Standard output, with colors if the terminal supports them.
-#[expect(clippy::disallowed_methods, reason = "wrapped in `Safe`")]
-pub fn stdout() -> Safe<anstream::Stdout> {
-    Safe(anstream::stdout())
+#[expect(clippy::disallowed_methods, reason = "wrapped in `SanitizingWriter`")]
+pub fn stdout() -> SanitizingWriter<anstream::Stdout> {
+    SanitizingWriter(anstream::stdout())
 }
 
 /// Standard error, with colors if the terminal supports them.
-#[expect(clippy::disallowed_methods, reason = "wrapped in `Safe`")]
-pub fn stderr() -> Safe<Stderr> {
-    Safe(Stderr(anstream::stderr()))
+#[expect(clippy::disallowed_methods, reason = "wrapped in `SanitizingWriter`")]
+pub fn stderr() -> SanitizingWriter<Stderr> {
+    SanitizingWriter(Stderr(anstream::stderr()))
 }
 
 /// Diverts standard error while the console has the screen. `None` ends that.
@@ -61,7 +61,7 @@ pub fn without_number(error: &str) -> String {
     parts.map_or(error.to_owned(), |parts| parts.concat())
 }
 
-impl<W: Write> Write for Safe<W> {
+impl<W: Write> Write for SanitizingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
         let text = secret::mask_output(&String::from_utf8_lossy(bytes));
         self.0.write_all(safe(&text).as_bytes())?;
@@ -137,7 +137,7 @@ mod tests {
             ("PASSED\rFAILED\u{1b}", "PASSED FAILED?"),
         ] {
             let mut written = Vec::new();
-            write!(Safe(&mut written), "{text}").unwrap();
+            write!(SanitizingWriter(&mut written), "{text}").unwrap();
             assert_eq!(String::from_utf8(written).unwrap(), shown);
         }
     }

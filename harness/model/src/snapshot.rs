@@ -59,7 +59,7 @@ pub struct MachineSnapshot {
     /// How many packets each rule of its firewall has dropped. The rules are written as for `iptables`.
     pub firewall: BTreeMap<String, u64>,
     /// The connections that got no answer.
-    pub calls: Vec<Call>,
+    pub calls: Vec<UnansweredConnection>,
     /// Where it sends the traffic of Services: each address with its `NAMESPACE/NAME`.
     pub service_targets: Vec<(String, String)>,
     /// The status of each server of its HAProxy, such as `UP` or `no check`, by `ADDRESS:PORT`.
@@ -100,7 +100,7 @@ pub struct UnitSnapshot {
 /// A connection that gets no answer.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
-pub struct Call {
+pub struct UnansweredConnection {
     /// The name of its process.
     pub program: String,
     /// The UID of the pod of that process. Empty if it has none.
@@ -146,7 +146,7 @@ pub struct PodSnapshot {
     /// Its `nodeSelector`, `affinity` and `topologySpreadConstraints` as JSON, if it has any.
     pub placement: Option<String>,
     /// What ties it to its node, if anything.
-    pub tie: Option<Tie>,
+    pub tie: Option<NodeConstraint>,
     /// The Services that select it.
     pub services: Vec<String>,
 }
@@ -154,7 +154,7 @@ pub struct PodSnapshot {
 /// Why a pod can run on only one node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Tie {
+pub enum NodeConstraint {
     /// The volume of its claim with this name exists only there.
     Claim(String),
     /// This field of its spec names that node.

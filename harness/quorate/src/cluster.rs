@@ -9,7 +9,7 @@ use std::time::Duration;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use quorate_engine::scenario::Written;
-use quorate_engine::{OwnStep, Taken, TestRequest};
+use quorate_engine::{OwnStep, PassedStep, TestRequest};
 use quorate_model::event::Verdict;
 use quorate_model::slowness::slowness;
 use quorate_runner::run::Ready;
@@ -137,7 +137,7 @@ impl Cluster {
         let taken = self.take(Written::here(fault));
         let cluster = self.clone();
         async move {
-            let Taken { index, machines } = taken.await?;
+            let PassedStep { index, machines } = taken.await?;
             let machines = machines.iter().map(ToString::to_string).collect();
             Ok(Injected {
                 cluster,
@@ -350,7 +350,7 @@ impl Cluster {
         }
     }
 
-    fn take(&self, step: Written) -> impl Future<Output = Result<Taken>> + Send + use<> {
+    fn take(&self, step: Written) -> impl Future<Output = Result<PassedStep>> + Send + use<> {
         let step = match &self.known_failure {
             Some(link) => step.known_failure(link),
             None => step,
@@ -359,9 +359,9 @@ impl Cluster {
     }
 
     /// Sends a request when the future is first polled, and waits until its step has passed.
-    fn ask<R>(&self, request: R) -> impl Future<Output = Result<Taken>> + Send + use<R>
+    fn ask<R>(&self, request: R) -> impl Future<Output = Result<PassedStep>> + Send + use<R>
     where
-        R: FnOnce(oneshot::Sender<Taken>) -> TestRequest + Send,
+        R: FnOnce(oneshot::Sender<PassedStep>) -> TestRequest + Send,
     {
         let requests = self.requests.clone();
         async move {
@@ -387,7 +387,7 @@ impl std::fmt::Debug for Cluster {
     }
 }
 
-async fn passed(step: impl Future<Output = Result<Taken>>) -> Result {
+async fn passed(step: impl Future<Output = Result<PassedStep>>) -> Result {
     step.await.map(drop)
 }
 

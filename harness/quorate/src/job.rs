@@ -7,13 +7,13 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::thread::JoinHandle;
 
-use quorate_engine::scenario::{Loaded, Scenario};
+use quorate_engine::scenario::{LoadedScenario, Scenario};
 use quorate_model::event::Verdict;
 use quorate_model::{output, paths};
 use quorate_reports::report::html::PAGE;
 use quorate_reports::report::terminal::Mode;
 use quorate_reports::series::{Conclusion, Goal, Plan};
-use quorate_runner::run::store::{Folder, Owner};
+use quorate_runner::run::store::{Owner, RunFolder};
 use quorate_runner::run::{Ending, Link, Session};
 use quorate_runner::series;
 use quorate_runner::series::{Baselines, Series};
@@ -57,7 +57,7 @@ impl Job {
     /// Fails if the test is invalid, before anything is touched.
     pub(crate) fn new(
         name: &str,
-        loaded: Result<Loaded, Problems>,
+        loaded: Result<LoadedScenario, Problems>,
         environment: Environment,
     ) -> Result<Self> {
         let invalid = |problems: Problems| {
@@ -66,7 +66,7 @@ impl Job {
                 problems.render(Rendering::Plain)
             ))
         };
-        let Loaded { scenario, warnings } = loaded.map_err(invalid)?;
+        let LoadedScenario { scenario, warnings } = loaded.map_err(invalid)?;
         if !warnings.is_empty() {
             say(&warnings.render(Rendering::Plain));
         }
@@ -82,7 +82,7 @@ impl Job {
     }
 
     /// Starts its thread.
-    pub(crate) fn start(self) -> Result<Running> {
+    pub(crate) fn start(self) -> Result<TestThread> {
         if IN_TEST.try_with(|()| ()).is_ok() {
             return Err(Error::broken(
                 "a test cannot run within another one, because tests take turns",
@@ -105,7 +105,7 @@ impl Job {
             .name("quorate".to_owned())
             .stack_size(STACK)
             .spawn(work);
-        Ok(Running {
+        Ok(TestThread {
             cancel,
             ended,
             thread: Some(thread.map_err(Error::broken)?),
@@ -127,7 +127,7 @@ impl Job {
         {
             say(&format!("warning: {}", error.reason()));
         }
-        if let Err(error) = series::clean_up(Folder::is_by_hand).await {
+        if let Err(error) = series::clean_up(RunFolder::is_by_hand).await {
             say(&format!("warning: {error}"));
         }
         if self.ending() == Ending::Remove {
@@ -228,7 +228,7 @@ impl Job {
 /// Removes what earlier tests with this owner have left: machines, faults and objects.
 async fn clean_up(owner: Owner, message: &str) -> Result {
     let mut result = Ok(());
-    for folder in Folder::all().map_err(Error::broken)? {
+    for folder in RunFolder::all().map_err(Error::broken)? {
         if folder.is_test() && folder.owner().is_ok_and(|it| it == owner) {
             say(&format!("{message} (run {})", folder.run()));
             let notes = folder.remove_orphan().await.map_err(Error::broken);
@@ -244,13 +244,13 @@ fn say(line: &str) {
 
 /// The thread of a test. Dropping this interrupts the test, and blocks until it has cleaned up.
 #[derive(Debug)]
-pub(crate) struct Running {
+pub(crate) struct TestThread {
     cancel: CancellationToken,
     ended: oneshot::Receiver<Result>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Running {
+impl TestThread {
     /// Waits for the result of the test.
     pub(crate) async fn end(mut self) -> Result {
         let ended = (&mut self.ended).await;
@@ -258,7 +258,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for TestThread {
     fn drop(&mut self) {
         self.cancel.cancel();
         if let Some(thread) = self.thread.take() {

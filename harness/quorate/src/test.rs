@@ -4,7 +4,7 @@ use std::panic::Location;
 use std::path::PathBuf;
 
 use quorate_engine::TestRequest;
-use quorate_engine::scenario::{Declaration, Written, WrittenClients};
+use quorate_engine::scenario::{TestDeclaration, Written, WrittenClients};
 use quorate_runner::run::{Link, Ready};
 use quorate_steps::constructors::{Clients, Fault, Invariant, Load, Procedure, kind};
 use tokio::sync::{mpsc, oneshot};
@@ -23,7 +23,7 @@ use crate::{job, panic};
 /// The [front page](crate) has an example.
 #[track_caller]
 pub fn test(topology: &str) -> Test {
-    let declaration = Declaration {
+    let declaration = TestDeclaration {
         topology: Written::here(topology),
         workload: Vec::new(),
         images: Vec::new(),
@@ -61,7 +61,7 @@ pub fn test(topology: &str) -> Test {
 #[derive(Debug, Clone)]
 #[must_use = "a test does nothing until you await `run`"]
 pub struct Test {
-    declaration: Declaration,
+    declaration: TestDeclaration,
     load: Option<Load>,
     cluster_file: Option<PathBuf>,
     is_fresh: bool,

@@ -2,7 +2,7 @@
 
 use quorate_engine::plan::walk::Walk;
 use quorate_engine::scenario::{Scenario, Step};
-use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::attached::AttachedMachines;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::provider::Provider;
 use quorate_model::problem::{Error, Problem};
@@ -41,7 +41,7 @@ pub async fn unsupported(
     let attached = scenario
         .topology
         .attachment()
-        .map(Attached::new)
+        .map(AttachedMachines::new)
         .transpose()?;
     let mut problems = Problems::default();
     let mut reported = Vec::new();

@@ -11,7 +11,7 @@ use quorate_model::source::Place;
 use quorate_model::text::{format_duration, quoted};
 use quorate_model::{DEFAULT_NAMESPACE, ImageName, Object, WorkloadPart, WorkloadSource};
 use quorate_observe::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
-use quorate_syntax::command::Runs;
+use quorate_syntax::command::CommandLocation;
 use quorate_syntax::table::{Fields, TableUnion};
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, at_most, command, did_you_mean, duration, name, number,
@@ -247,7 +247,7 @@ fn decode_kind(
             let kind = match key {
                 "image" => Kind::Image,
                 _ => Kind::Command(
-                    command::decode(node, Runs::OnHost, &VARIABLES, scope, problems)?,
+                    command::decode(node, CommandLocation::OnHost, &VARIABLES, scope, problems)?,
                     node.place.source.folder().to_owned(),
                 ),
             };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_model::text::format_duration;
 use quorate_model::{KubernetesVersion, Target};
-use quorate_syntax::command::{HOST, Runs};
+use quorate_syntax::command::{CommandLocation, HOST};
 use quorate_syntax::table::Fields;
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, TableUnion, Words, boolean, boolean_schema, command,
@@ -150,7 +150,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
     let within = fields.read("within", problems, duration::decode);
     let machines = fields.get("on").filter(|node| node.scalar() != Some(HOST));
     let on = machines.and_then(|node| target::decode(node, scope, problems));
-    let runs = machines.map_or(Runs::OnHost, |_| Runs::OnMachines);
+    let runs = machines.map_or(CommandLocation::OnHost, |_| CommandLocation::OnMachines);
     let command = fields.read("command", problems, |node, problems| {
         command::decode(node, runs, &[], scope, problems)
     });

@@ -9,7 +9,7 @@ use quorate_model::{
 };
 use serde_json::{Value as Json, json};
 
-use crate::command::Runs;
+use crate::command::CommandLocation;
 use crate::scope::Scope;
 use crate::{
     Field, Node, Problems, Table, Value, command, listed, name, selector, text, text_schema,
@@ -205,7 +205,7 @@ fn decode_of(
                     place: place.clone(),
                     value: Value::Scalar(text.to_owned()),
                 };
-                command::decode(&node, Runs::OnHost, &[], scope, problems)
+                command::decode(&node, CommandLocation::OnHost, &[], scope, problems)
                     .map(ChoiceArgument::Command)
             }
             None => selector::parse(about, place, problems).map(ChoiceArgument::Pods),

@@ -9,7 +9,7 @@ use quorate_machines::machine::clock::Clock;
 use quorate_model::record::Recorder;
 use quorate_model::{FaultAction, Layout};
 use quorate_steps::fault::FaultContext;
-use quorate_steps::fault::active::Active;
+use quorate_steps::fault::active::FaultTracker;
 
 use super::findings::{Finding, Findings, Point};
 use super::rig::{Rig, message};
@@ -37,7 +37,7 @@ pub(super) async fn check(rig: &Rig, findings: &mut Findings) {
 
 async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let recorder = Recorder::unwritten();
-    let active = Active::default();
+    let active = FaultTracker::default();
     let layout = Layout::KUBEADM;
     let access = Access::new(rig.site.folder.clone(), 6443);
     let faults = FaultContext {

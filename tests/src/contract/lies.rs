@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use quorate_machines::artifact::Form;
+use quorate_machines::artifact::ImageFormat;
 use quorate_machines::machine::MachineError;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::finding::Finding;
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::power::{Link, MachineState, Power, PowerCutBarrier, Switch};
 use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::site::Site;
+use quorate_machines::machine::site::MachineSite;
 use quorate_machines::machine::vagrant::Vagrant;
 use quorate_machines::process::Command;
 use quorate_model::problem::Problem;
@@ -320,13 +320,13 @@ impl Provider for Liar {
         self.honest.storage().await
     }
 
-    fn form(&self, own_box: bool) -> Form {
+    fn form(&self, own_box: bool) -> ImageFormat {
         self.honest.form(own_box)
     }
 
     async fn prepare(
         &self,
-        site: &Site,
+        site: &MachineSite,
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError> {
         self.honest.prepare(site, cancel).await
@@ -335,7 +335,7 @@ impl Provider for Liar {
     async fn ssh_config(
         &self,
         vagrant: &Vagrant,
-        site: &Site,
+        site: &MachineSite,
         machine: &Machine,
     ) -> Result<String, MachineError> {
         let config = self.honest.ssh_config(vagrant, site, machine).await?;

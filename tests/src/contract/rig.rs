@@ -11,7 +11,7 @@ use quorate_machines::artifact::{SoftwareRequest, node_image};
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
 use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::site::{MachineSite, VmBox};
 use quorate_machines::machine::ssh::Ssh;
 use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
 use quorate_machines::machine::{Fleet, MachineError};
@@ -19,7 +19,7 @@ use quorate_machines::process::{Command, ProcessError};
 use quorate_model::event::REMOVAL_LOG;
 use quorate_model::record::Recorder;
 use quorate_model::{MachineName, State, Topology};
-use quorate_runner::run::store::{Alive, Entry, Folder};
+use quorate_runner::run::store::{Entry, RunFolder, RunLock};
 use quorate_syntax::Rendering;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -40,13 +40,13 @@ pub(super) struct Rig {
     /// The real provider.
     pub(super) real_provider: Box<dyn Provider>,
     /// Their files and names.
-    pub(super) site: Site,
+    pub(super) site: MachineSite,
     /// Stops everything.
     pub(super) cancel: CancellationToken,
     topology: Topology,
     /// If the test is killed, `quorate runs --machines` and `quorate clean` find the machines by this run.
-    run: Folder,
-    _alive: Alive,
+    run: RunFolder,
+    _alive: RunLock,
     _reservation: Option<Reservation>,
     _sockets: TempDir,
 }
@@ -59,7 +59,7 @@ impl Rig {
         cancel: &CancellationToken,
     ) -> Result<Self, String> {
         let real_provider = named(provider);
-        let (run, alive) = Folder::create().map_err(message)?;
+        let (run, alive) = RunFolder::create().map_err(message)?;
         run.enter(&Entry::Machines {
             provider: provider.to_owned(),
         })
@@ -78,7 +78,7 @@ impl Rig {
         let image = node_image(form, &request, &recorder, cancel)
             .await
             .map_err(message)?;
-        let site = Site {
+        let site = MachineSite {
             run: run.run().to_owned(),
             folder: folder.to_owned(),
             log: folder.join("logs/vagrant.log"),

@@ -6,7 +6,7 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::providers;
-use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::site::{MachineSite, VmBox};
 use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
 use quorate_model::Topology;
 use quorate_scenarios::workspace;
@@ -40,13 +40,13 @@ fn combinations() -> Vec<(Topology, Box<dyn Provider>)> {
     all
 }
 
-fn site(topology: &Topology, provider: &str, folder: &Path) -> Site {
+fn site(topology: &Topology, provider: &str, folder: &Path) -> MachineSite {
     let name = if provider == "docker" {
         "quorate/node:not-built"
     } else {
         "quorate-node"
     };
-    Site {
+    MachineSite {
         run: "20260102-030405-abcd".into(),
         folder: folder.to_owned(),
         log: folder.join("vagrant.log"),

@@ -9,7 +9,7 @@ use std::process::Output;
 
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_machines::machine::doctor::{Examination, examine};
+use quorate_machines::machine::doctor::{HostFindings, examine};
 use quorate_machines::machine::finding::{Finding, Status};
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::providers;
@@ -146,7 +146,7 @@ impl Fake {
         Host::at(self.0.path(), self.path())
     }
 
-    async fn examine(&self, provider: Option<&str>) -> Examination {
+    async fn examine(&self, provider: Option<&str>) -> HostFindings {
         examine(&self.host(), provider, &topology()).await.unwrap()
     }
 

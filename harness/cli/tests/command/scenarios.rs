@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 
-use quorate_engine::scenario::Shipped;
+use quorate_engine::scenario::ShippedScenario;
 use tempfile::TempDir;
 
 use crate::common;
@@ -95,10 +95,10 @@ fn scenarios_are_planned_by_name_like_their_copies() {
 
 /// Validates a file for each scenario, and returns the names of the scenarios whose files are not
 /// valid.
-fn invalid(folder: &TempDir, text: fn(&Shipped) -> String) -> Vec<&'static str> {
-    let file = |scenario: &Shipped| format!("{}.yaml", scenario.name);
-    let files: Vec<_> = Shipped::all().map(file).collect();
-    for (scenario, file) in Shipped::all().zip(&files) {
+fn invalid(folder: &TempDir, text: fn(&ShippedScenario) -> String) -> Vec<&'static str> {
+    let file = |scenario: &ShippedScenario| format!("{}.yaml", scenario.name);
+    let files: Vec<_> = ShippedScenario::all().map(file).collect();
+    for (scenario, file) in ShippedScenario::all().zip(&files) {
         fs::write(folder.path().join(file), text(scenario)).unwrap();
     }
     let args: Vec<_> = ["validate"]
@@ -106,12 +106,12 @@ fn invalid(folder: &TempDir, text: fn(&Shipped) -> String) -> Vec<&'static str> 
         .chain(files.iter().map(String::as_str))
         .collect();
     let valid = String::from_utf8(quorate(folder, &args).stdout).unwrap();
-    let is_invalid = |scenario: &&Shipped| {
+    let is_invalid = |scenario: &&ShippedScenario| {
         !valid
             .lines()
             .any(|line| line == format!("{}: ok", file(scenario)))
     };
-    let mut names: Vec<_> = Shipped::all()
+    let mut names: Vec<_> = ShippedScenario::all()
         .filter(is_invalid)
         .map(|scenario| scenario.name)
         .collect();
@@ -133,7 +133,7 @@ fn every_scenario_can_be_copied() {
 fn scenarios_without_names_of_machines_work_on_other_clusters() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("other.yaml"), OTHER_CLUSTER).unwrap();
-    let moved = |scenario: &Shipped| {
+    let moved = |scenario: &ShippedScenario| {
         let topology = scenario
             .text()
             .lines()

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::future::{join, join_all};
-use protocol::{Answer, Request, Wanted};
+use protocol::{Answer, RegistryResource, Request};
 use quorate_machines::artifact::images::Images;
 use quorate_machines::machine::ssh::Ssh;
 use quorate_model::ImageName;
@@ -172,17 +172,19 @@ impl Server {
         }
     }
 
-    async fn answer(&self, wanted: &Wanted) -> std::io::Result<Answer> {
+    async fn answer(&self, wanted: &RegistryResource) -> std::io::Result<Answer> {
         let digest = match wanted {
-            Wanted::Unknown => return Ok(Answer::not_found()),
-            Wanted::Blob(digest) => digest.clone(),
-            Wanted::Manifest(name) => match self.pull(name).await {
+            RegistryResource::Unknown => return Ok(Answer::not_found()),
+            RegistryResource::Blob(digest) => digest.clone(),
+            RegistryResource::Manifest(name) => match self.pull(name).await {
                 Ok(digest) => digest,
                 Err(problem) => return Ok(Answer::failed(&problem)),
             },
         };
         match self.images.file(&digest) {
-            Some(file) if matches!(wanted, Wanted::Blob(_)) => Answer::blob(&file, &digest),
+            Some(file) if matches!(wanted, RegistryResource::Blob(_)) => {
+                Answer::blob(&file, &digest)
+            }
             Some(file) => Answer::manifest(&file, &digest),
             None => {
                 let problem = format!("{digest} of an image was deleted from the cache");

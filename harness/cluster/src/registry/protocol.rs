@@ -18,7 +18,7 @@ const REQUEST: u64 = 16 << 10;
 const STALL: Duration = Duration::from_secs(120);
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum RegistryResource {
     Manifest(ImageName),
     /// A layer or a configuration, by its digest.
     Blob(String),
@@ -27,7 +27,7 @@ pub(super) enum Wanted {
 
 #[derive(Debug)]
 pub(super) struct Request {
-    pub(super) wanted: Wanted,
+    pub(super) wanted: RegistryResource,
     pub(super) wants_body: bool,
 }
 
@@ -46,7 +46,7 @@ impl Request {
                 let reads = matches!(request.method, Some("GET" | "HEAD"));
                 let target = request.path.filter(|_| reads);
                 return Ok(Self {
-                    wanted: target.and_then(wanted).unwrap_or(Wanted::Unknown),
+                    wanted: target.and_then(wanted).unwrap_or(RegistryResource::Unknown),
                     wants_body: request.method == Some("GET"),
                 });
             }
@@ -57,17 +57,17 @@ impl Request {
 
 /// Reads a target such as `/v2/a/b/manifests/1?ns=ghcr.io`. containerd adds `ns` to say which
 /// registry it means.
-fn wanted(target: &str) -> Option<Wanted> {
+fn wanted(target: &str) -> Option<RegistryResource> {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let (path, reference) = path.strip_prefix("/v2/")?.rsplit_once('/')?;
     match path.rsplit_once('/')? {
-        (_, "blobs") => Some(Wanted::Blob(reference.to_owned())),
+        (_, "blobs") => Some(RegistryResource::Blob(reference.to_owned())),
         (repository, "manifests") => {
             let registry = query.split('&').find_map(|it| it.strip_prefix("ns="))?;
             let registry = registry.replace("%3A", ":");
             let separator = if reference.contains(':') { '@' } else { ':' };
             ImageName::parse(&format!("{registry}/{repository}{separator}{reference}"))
-                .map(Wanted::Manifest)
+                .map(RegistryResource::Manifest)
         }
         _ => None,
     }
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn a_target_names_the_image_with_its_registry() {
         let digest = format!("sha256:{}", "0a".repeat(32));
-        let manifest = |name: &str| ImageName::parse(name).map(Wanted::Manifest);
+        let manifest = |name: &str| ImageName::parse(name).map(RegistryResource::Manifest);
         for (target, expected) in [
             ("/v2/a/b/manifests/1?ns=ghcr.io", manifest("ghcr.io/a/b:1")),
             ("/v2/b/manifests/1?ns=r%3A5000", manifest("r:5000/b:1")),
@@ -160,7 +160,7 @@ mod tests {
             ),
             (
                 &format!("/v2/a/blobs/{digest}?ns=ghcr.io"),
-                Some(Wanted::Blob(digest.clone())),
+                Some(RegistryResource::Blob(digest.clone())),
             ),
             ("/v2/a/manifests/1", None),
             ("/v2/../manifests/1?ns=ghcr.io", None),

@@ -6,7 +6,8 @@ use std::path::Path;
 use indexmap::IndexMap;
 use quorate_model::source::Source;
 use quorate_model::{
-    API_PORT, Attachment, Handle, Layout, Login, MachineName, Origin, PowerCommands, Role, Topology,
+    API_PORT, Attachment, Layout, Login, MachineAccess, MachineName, Origin, PowerCommands, Role,
+    Topology,
 };
 use quorate_syntax::{
     Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed, name,
@@ -202,7 +203,10 @@ fn decode_layout(node: &Node, problems: &mut Problems) -> Option<&'static Layout
     })
 }
 
-fn decode_handles(node: &Node, problems: &mut Problems) -> Option<IndexMap<MachineName, Handle>> {
+fn decode_handles(
+    node: &Node,
+    problems: &mut Problems,
+) -> Option<IndexMap<MachineName, MachineAccess>> {
     let entries = node.entries()?.iter();
     Some(
         entries
@@ -222,7 +226,7 @@ fn decode_handle(
         key, value: node, ..
     }: &MapEntry,
     problems: &mut Problems,
-) -> Option<Handle> {
+) -> Option<MachineAccess> {
     let login = match (node.get("vagrant"), node.get("ssh")) {
         (Some(name), None) => Login::Vagrant(text(name, problems)?.to_owned()),
         (None, Some(destination)) => Login::Ssh(text(destination, problems)?.to_owned()),
@@ -234,7 +238,7 @@ fn decode_handle(
             return None;
         }
     };
-    Some(Handle {
+    Some(MachineAccess {
         login,
         power: node
             .get("power")

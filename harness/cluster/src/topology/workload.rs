@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_model::source::{MAX_MANIFEST_BYTES, Place, Source};
 use quorate_model::{Chart, DEFAULT_WORKLOAD, Manifest, Workload, WorkloadPart, WorkloadSource};
-use quorate_syntax::command::Runs;
+use quorate_syntax::command::CommandLocation;
 use quorate_syntax::file::existing;
 use quorate_syntax::table::Fields;
 use quorate_syntax::{
@@ -228,7 +228,13 @@ impl Reader<'_> {
             "apply" => self.locate(value, namespace.as_deref(), problems)?,
             "chart" => WorkloadSource::Chart(decode_chart(&fields, problems)?),
             _ => WorkloadSource::Command {
-                command: command::decode(value, Runs::OnHost, &[], self.scope, problems)?,
+                command: command::decode(
+                    value,
+                    CommandLocation::OnHost,
+                    &[],
+                    self.scope,
+                    problems,
+                )?,
                 folder: Path::new(".").join(value.place.source.folder()),
             },
         };

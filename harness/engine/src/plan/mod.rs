@@ -17,7 +17,7 @@ use quorate_syntax::Problems;
 use walk::Walk;
 
 use crate::scenario;
-use crate::scenario::{Action, Loaded, Scenario, Step};
+use crate::scenario::{Action, LoadedScenario, Scenario, Step};
 
 /// Everything that is wrong with the steps of a scenario. If they can work, this warns about checks
 /// that will fail.
@@ -50,7 +50,7 @@ pub fn check(scenario: &Scenario) -> Problems {
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load(file: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
+pub fn load(file: &Path, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
     checked(scenario::load(file, options)?)
 }
 
@@ -58,7 +58,7 @@ pub fn load(file: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
 ///
 /// # Errors
 /// All errors and warnings about it.
-pub fn checked(mut loaded: Loaded) -> Result<Loaded, Problems> {
+pub fn checked(mut loaded: LoadedScenario) -> Result<LoadedScenario, Problems> {
     loaded.warnings.extend(check(&loaded.scenario));
     if loaded.warnings.has_errors() {
         Err(loaded.warnings)

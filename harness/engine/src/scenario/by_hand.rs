@@ -11,7 +11,7 @@ use quorate_steps::clients;
 use quorate_syntax::{Node, Problems, Scope, Value, finish, yaml};
 
 use super::file::decode_scenario;
-use super::{Loaded, Scenario, Shipped, StepSource, shipped};
+use super::{LoadedScenario, Scenario, ShippedScenario, StepSource, shipped};
 
 /// The scenario around a topology. Its step stands for those that will be typed.
 const BARE: &str = "\
@@ -27,15 +27,15 @@ steps: [hold: 1s]
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load_for_console(subject: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
+pub fn load_for_console(subject: &Path, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
     let (scenario, warnings) = finish(|problems| decode(subject, options, problems))?;
-    Ok(Loaded { scenario, warnings })
+    Ok(LoadedScenario { scenario, warnings })
 }
 
 fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Option<Scenario> {
     let name = subject.display().to_string();
     if name.contains(['/', '.'])
-        || Shipped::all().any(|it| it.name == name) && !topology::library::has(&name)
+        || ShippedScenario::all().any(|it| it.name == name) && !topology::library::has(&name)
     {
         let node = foreign::parse(&shipped::read(subject, problems)?, problems)?;
         if attached::is_cluster(&node) {

@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::file::decode_scenario;
-use super::{Loaded, StepSource};
+use super::{LoadedScenario, StepSource};
 
 /// A part of a scenario, and the code that has written it.
 #[derive(Debug, Clone)]
@@ -28,7 +28,7 @@ pub struct Written {
 
 /// What a test says before its first step.
 #[derive(Debug, Clone)]
-pub struct Declaration {
+pub struct TestDeclaration {
     /// The name or the path of its topology.
     pub topology: Written,
     /// The paths of the parts of its workload.
@@ -67,12 +67,12 @@ impl WrittenClients {
     }
 }
 
-impl Declaration {
+impl TestDeclaration {
     /// Reads it as the scenario of the test with this name.
     ///
     /// # Errors
     /// All errors and warnings about the test and its topology.
-    pub fn load(&self, name: &str, options: &LoadOptions) -> Result<Loaded, Problems> {
+    pub fn load(&self, name: &str, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
         let node = self.node();
         let decode =
             |problems: &mut Problems| decode_scenario(&node, StepSource::Test, options, problems);
@@ -83,7 +83,7 @@ impl Declaration {
                 spec.kind = Kind::Rust(factory.clone());
             }
         }
-        Ok(Loaded { scenario, warnings })
+        Ok(LoadedScenario { scenario, warnings })
     }
 
     /// What a scenario file would contain.

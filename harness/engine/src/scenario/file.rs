@@ -92,7 +92,7 @@ static PER_MASTER: Words<()> = Words {
 
 /// A scenario with the warnings about it.
 #[derive(Debug, Clone)]
-pub struct Loaded {
+pub struct LoadedScenario {
     /// What the file says.
     pub scenario: Scenario,
     /// Problems that do not keep it from running.
@@ -103,9 +103,9 @@ pub struct Loaded {
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load(path: &Path, options: &LoadOptions) -> Result<Loaded, Problems> {
+pub fn load(path: &Path, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
     match validate(path, options)? {
-        (Some(scenario), warnings) => Ok(Loaded { scenario, warnings }),
+        (Some(scenario), warnings) => Ok(LoadedScenario { scenario, warnings }),
         (None, mut problems) => {
             problems
                 .file_error(path, "this is a topology, not a scenario")
@@ -125,7 +125,7 @@ pub fn load_text(
     path: &Path,
     folder: &Path,
     options: &LoadOptions,
-) -> Result<Loaded, Problems> {
+) -> Result<LoadedScenario, Problems> {
     let source = Source::new(path, text).in_folder(folder);
     let (scenario, warnings) = finish(|problems| {
         decode_scenario(
@@ -135,7 +135,7 @@ pub fn load_text(
             problems,
         )
     })?;
-    Ok(Loaded { scenario, warnings })
+    Ok(LoadedScenario { scenario, warnings })
 }
 
 /// Reads the topology of a file, which may also be a scenario, or the default topology.

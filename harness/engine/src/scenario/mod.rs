@@ -19,8 +19,8 @@ use std::time::Duration;
 pub use by_hand::load_for_console;
 pub(crate) use by_hand::{added_clients, parse_line};
 pub(crate) use code::place;
-pub use code::{Declaration, Written, WrittenClients};
-pub use file::{Loaded, SCENARIO, load, load_text, load_topology, validate};
+pub use code::{TestDeclaration, Written, WrittenClients};
+pub use file::{LoadedScenario, SCENARIO, load, load_text, load_topology, validate};
 use quorate_cluster::topology::LoadOptions;
 use quorate_machines::machine::capability::Capability;
 use quorate_model::event::names::OTHER_LEASES;
@@ -28,13 +28,13 @@ use quorate_model::problem::Problem;
 use quorate_model::source::Place;
 use quorate_model::{App, ChoiceRule, FaultAction, Origin, OwnFault, Target, Topology, Workload};
 use quorate_observe::client::ClientSpec;
-use quorate_observe::probe::Subjects;
+use quorate_observe::probe::ObserverTargets;
 use quorate_steps::check::{Always, Check, Invariant, Requirement};
 use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
 use quorate_syntax::{Node, Scope};
-pub use shipped::{SCENARIOS, Shipped};
+pub use shipped::{SCENARIOS, ShippedScenario};
 pub(crate) use step::next as next_step;
 pub use template::Template;
 
@@ -275,8 +275,8 @@ impl Scenario {
     }
 
     /// What the observers must look at.
-    pub fn subjects(&self) -> Subjects<'_> {
-        Subjects {
+    pub fn subjects(&self) -> ObserverTargets<'_> {
+        ObserverTargets {
             topology: &self.topology,
             apps: self.limited_apps().collect(),
             all_namespaces: self.needs_all_namespaces(),

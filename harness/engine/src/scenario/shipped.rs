@@ -10,7 +10,7 @@ use quorate_syntax::{Diagnostic, Problems, did_you_mean};
 
 /// A scenario that ships with Quorate.
 #[derive(Debug)]
-pub struct Shipped {
+pub struct ShippedScenario {
     /// The name by which commands find it.
     pub name: &'static str,
     /// What a run answers.
@@ -27,7 +27,7 @@ pub struct Shipped {
 /// `harness/engine/scenarios` links to `scenarios/`, so the files are part of the package too.
 macro_rules! scenario {
     ($minutes:literal, $name:literal, $question:literal) => {
-        Shipped {
+        ShippedScenario {
             name: $name,
             question: $question,
             minutes: $minutes,
@@ -39,7 +39,7 @@ macro_rules! scenario {
 }
 
 /// All scenarios, in groups with titles. The suite has one for each common failure.
-pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
+pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
     (
         "A machine dies",
         &[
@@ -249,7 +249,7 @@ pub static SCENARIOS: [(&str, &[Shipped]); 5] = [
     ),
 ];
 
-impl Shipped {
+impl ShippedScenario {
     const fn in_suite(self) -> Self {
         Self {
             in_suite: true,
@@ -301,7 +301,7 @@ impl Shipped {
 
 /// How the user names a file: a scenario that ships with Quorate by its name, others by their path.
 pub(super) fn as_written(path: &Path) -> PathBuf {
-    let shipped = Shipped::all().find(|scenario| scenario.path() == path);
+    let shipped = ShippedScenario::all().find(|scenario| scenario.path() == path);
     shipped.map_or_else(|| path.to_owned(), |scenario| scenario.name.into())
 }
 
@@ -311,11 +311,11 @@ pub(super) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> 
     let name = path
         .to_str()
         .filter(|name| !name.contains('/') && path.extension().is_none());
-    let shipped =
-        Shipped::all().find(|scenario| scenario.path() == path || Some(scenario.name) == name);
+    let shipped = ShippedScenario::all()
+        .find(|scenario| scenario.path() == path || Some(scenario.name) == name);
     let Some(name) = name else {
         return shipped
-            .map(Shipped::source)
+            .map(ShippedScenario::source)
             .or_else(|| quorate_syntax::file::read(path, problems));
     };
     // The user may mean one of these. It does not matter if it is a copy.
@@ -351,8 +351,8 @@ pub(super) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> 
 }
 
 fn unknown<'a>(name: &str, problems: &'a mut Problems) -> &'a mut Diagnostic {
-    let fix =
-        did_you_mean(name, Shipped::all().map(|scenario| scenario.name)).unwrap_or_else(|| {
+    let fix = did_you_mean(name, ShippedScenario::all().map(|scenario| scenario.name))
+        .unwrap_or_else(|| {
             "`quorate scenarios` lists all names; for a file, write its path".to_owned()
         });
     problems

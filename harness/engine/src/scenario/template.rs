@@ -52,7 +52,7 @@ impl Template {
 
     /// Whether it ships with Quorate, so that it refers to no files.
     pub fn is_shipped(&self) -> bool {
-        shipped::Shipped::all().any(|it| Path::new(it.name) == self.path)
+        shipped::ShippedScenario::all().any(|it| Path::new(it.name) == self.path)
             || self.path.starts_with("<shipped>")
     }
 

@@ -10,7 +10,7 @@ use quorate_steps::fault::{Changes, FaultActionExt};
 use quorate_syntax::{duration, name, share, size, target};
 use serde_json::Value as Json;
 
-use super::{SCENARIOS, Shipped};
+use super::{SCENARIOS, ShippedScenario};
 
 /// The pages with tables of keys, each with the headings that tables on other pages link to.
 const PAGES: [(&str, &[&str]); 8] = [
@@ -216,13 +216,13 @@ fn scenarios(group: &str) -> String {
         .iter()
         .find(|(title, _)| *title == group)
         .expect(group);
-    let row = |Shipped {
+    let row = |ShippedScenario {
                    name,
                    question,
                    minutes,
                    in_suite,
                    ..
-               }: &Shipped| {
+               }: &ShippedScenario| {
         let suite = if *in_suite { "yes" } else { "" };
         format!("| {question} | [`{name}`](../../scenarios/{name}.yaml) | {minutes} | {suite} |\n")
     };

@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use world::{Script, Timeline};
 
 use crate::failure::{Failure, last_event};
-use crate::scenario::{Loaded, Scenario, load};
+use crate::scenario::{LoadedScenario, Scenario, load};
 use crate::{Engine, Monitor, record_plan};
 
 /// Reads a scenario without `name`. Without `topology`, it gets `cluster.yaml`.
@@ -36,7 +36,7 @@ fn scenario(text: &str) -> Result<Scenario, String> {
 }
 
 /// The same with its warnings.
-fn loaded(text: &str) -> Result<Loaded, String> {
+fn loaded(text: &str) -> Result<LoadedScenario, String> {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     let topology = if text.contains("topology:") {

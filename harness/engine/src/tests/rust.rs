@@ -15,8 +15,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::events_of;
 use super::world::Timeline;
 use super::world::Trouble::{ApiDown, Interrupt, NotReady, Stall};
-use crate::scenario::{Declaration, Written};
-use crate::{Line, OwnStep, Server, Taken, TestRequest};
+use crate::scenario::{TestDeclaration, Written};
+use crate::{Line, OwnStep, PassedStep, StepServer, TestRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -26,18 +26,18 @@ struct Code(mpsc::UnboundedSender<TestRequest>);
 impl Code {
     async fn ask(
         &self,
-        request: impl FnOnce(oneshot::Sender<Taken>) -> TestRequest,
-    ) -> Option<Taken> {
+        request: impl FnOnce(oneshot::Sender<PassedStep>) -> TestRequest,
+    ) -> Option<PassedStep> {
         let (reply, taken) = oneshot::channel();
         self.0.send(request(reply)).ok()?;
         taken.await.ok()
     }
 
-    async fn take(&self, step: Written) -> Option<Taken> {
+    async fn take(&self, step: Written) -> Option<PassedStep> {
         self.ask(|reply| TestRequest::Take { step, reply }).await
     }
 
-    async fn revert(&self, fault: &Taken) -> Option<Taken> {
+    async fn revert(&self, fault: &PassedStep) -> Option<PassedStep> {
         let at = Location::caller();
         self.ask(|reply| TestRequest::Revert {
             of: fault.index,
@@ -48,7 +48,7 @@ impl Code {
     }
 
     /// A step of the test's own with a limit of one minute. It ends after `time` with `result`.
-    async fn own(&self, time: Duration, result: Option<Result<(), String>>) -> Option<Taken> {
+    async fn own(&self, time: Duration, result: Option<Result<(), String>>) -> Option<PassedStep> {
         let (end, ended) = oneshot::channel();
         let (report, progress) = watch::channel(String::new());
         report.send_replace("no widget yet".to_owned());
@@ -77,8 +77,8 @@ fn line(number: u32) -> Line {
     }
 }
 
-fn declaration() -> Declaration {
-    Declaration {
+fn declaration() -> TestDeclaration {
+    TestDeclaration {
         topology: Written::here("stacked-3"),
         always: vec![Written::here(Requests::api().outage_below(MINUTE / 4))],
         workload: Vec::new(),
@@ -109,7 +109,7 @@ fn assert_verdict<T>(
             code(&test).await;
             let _ = test.0.send(TestRequest::Pass);
         };
-        let server = Server::new(engine);
+        let server = StepServer::new(engine);
         join(server.serve(received), test).await.0
     });
     let summary = Summary::of(&events);
@@ -289,7 +289,7 @@ fn a_failure_between_the_steps_gets_a_step_with_its_line() {
 
 #[test]
 fn an_invalid_test_is_refused_with_its_line_of_code() {
-    let invalid = Declaration {
+    let invalid = TestDeclaration {
         topology: Written::here("stacked-33"),
         ..declaration()
     };
@@ -352,7 +352,7 @@ fn a_held_check_does_not_pass_by_looking_at_another_machine() {
 #[test]
 fn always_and_finally_can_use_a_name_that_an_announced_step_gives() {
     let collect = Procedure::command("true").on("victim");
-    let with_finally = Declaration {
+    let with_finally = TestDeclaration {
         finally: vec![Written::here(collect)],
         announced: vec![Written::here(Fault::kill(
             Target::OneMaster.named("victim"),

@@ -21,7 +21,7 @@ use quorate_model::{
 use quorate_observe::probe::locate::{Holder, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::active::ActiveFaults;
-use quorate_steps::fault::{Ended, FaultActionExt};
+use quorate_steps::fault::{FaultActionExt, RevertedFaults};
 use quorate_steps::procedure::Procedure;
 use serde_json::Value as Json;
 use tokio::time::sleep;
@@ -975,7 +975,7 @@ impl World for Script<'_> {
         Ok(())
     }
 
-    async fn revert(&self, on: &[MachineName]) -> Ended {
+    async fn revert(&self, on: &[MachineName]) -> RevertedFaults {
         let faults = self.faults.borrow().clone();
         let reverted = on
             .iter()
@@ -983,9 +983,9 @@ impl World for Script<'_> {
             .map(|verb| verb.as_str().to_owned())
             .collect();
         let _ = self.restore(0, on, None, &[]).await;
-        Ended {
+        RevertedFaults {
             reverted,
-            ..Ended::default()
+            ..RevertedFaults::default()
         }
     }
 

@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use quorate_cluster::balancer::Balancer;
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::plan::load;
-use quorate_engine::scenario::Loaded;
+use quorate_engine::scenario::LoadedScenario;
 use quorate_model::{Recipe, Service};
 use quorate_syntax::{Problems, Rendering};
 
@@ -26,7 +26,7 @@ impl Folder {
     }
 
     /// Loads a scenario with these keys in its topology.
-    fn load(&self, keys: &str, step: &str) -> Result<Loaded, Problems> {
+    fn load(&self, keys: &str, step: &str) -> Result<LoadedScenario, Problems> {
         let path = self.0.path().join("scenario.yaml");
         let topology = format!("{{ extends: stacked-3-vip-on-masters, {keys} }}");
         let steps = format!("[expect: {{ nodes: ready, within: 5m }}, {step}]");

@@ -14,7 +14,7 @@ use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::images::archive;
 use super::kubernetes::Kubernetes;
-use super::release::{Programs, Remote};
+use super::release::{Programs, RemoteRelease};
 use super::source::{Component, SoftwareSource, upstream_url, user_folder};
 use super::{cache, download, parse_version};
 
@@ -95,7 +95,7 @@ impl Component for CalicoRelease {
             SoftwareSource::CondaForge | SoftwareSource::Debian => return Err(missing()),
         };
         let version = parse_version(&self.version).ok_or_else(missing)?;
-        let release = Remote {
+        let release = RemoteRelease {
             component: self.name(),
             url,
             version: &version,

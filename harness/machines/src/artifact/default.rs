@@ -14,7 +14,7 @@ use super::cache::Cache;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 use super::kubernetes::{Kubernetes, UPSTREAM, debian, release};
-use super::programs::{ETCD, Needed};
+use super::programs::{ETCD, RequiredVersion};
 use super::source::{SoftwareSource, obtain, upstream_url};
 use super::{cache, conda, download};
 
@@ -198,7 +198,7 @@ async fn downloaded(
     };
     let kubernetes = Kubernetes::in_cache(&folder, &context.cancel).await?;
     match obtain(
-        &Needed::etcd(&kubernetes),
+        &RequiredVersion::etcd(&kubernetes),
         &[SoftwareSource::Debian, SoftwareSource::Cache],
         context,
     )

@@ -42,8 +42,8 @@ pub(crate) use self::error::ArtifactError;
 use self::error::Result;
 pub use self::kubernetes::Kubernetes;
 pub(crate) use self::node::BOX;
-pub use self::node::Form;
-use self::programs::Needed;
+pub use self::node::ImageFormat;
+use self::programs::RequiredVersion;
 pub use self::release::Programs;
 pub use self::source::SoftwareSource;
 use self::source::{RememberedMiss, obtain, obtain_if_available};
@@ -167,7 +167,7 @@ impl SoftwareRequest {
         ];
         let written = self.written.etcd.as_ref();
         let etcd = programs::etcd(&kubernetes, written, &self.sources.etcd, context).await?;
-        let containerd = Needed::containerd(&kubernetes);
+        let containerd = RequiredVersion::containerd(&kubernetes);
         let containerd = obtain(
             &containerd,
             or_default(&self.sources.containerd, packaged),
@@ -309,7 +309,7 @@ impl NodeImage {
 /// Gets the node image for a request. Downloads and builds what is not cached; after an
 /// interruption, the next call continues.
 pub async fn node_image(
-    form: Form,
+    form: ImageFormat,
     request: &SoftwareRequest,
     recorder: &Recorder,
     cancel: &CancellationToken,
@@ -335,8 +335,8 @@ pub async fn node_image(
     let mut upgraded_to = None;
     if let Some(upgrade) = &request.upgrade {
         let [old, new] = upgrade.software(request, software, context).await?;
-        let (reference, _) = get_or_build(Form::Bundle, &new, context).await?;
-        next = Some(Form::Bundle.file(&reference, &context.cache));
+        let (reference, _) = get_or_build(ImageFormat::Bundle, &new, context).await?;
+        next = Some(ImageFormat::Bundle.file(&reference, &context.cache));
         record("kubernetes-upgrade", &new.kubernetes.programs, None);
         if new.etcd != old.etcd {
             record("etcd-upgrade", &new.etcd, None);
@@ -364,8 +364,8 @@ pub async fn node_image(
         sha256: [(reference.clone(), checksum)].into(),
     }));
     let file = || form.file(&reference, &context.cache);
-    let vm_box = matches!(form, Form::Box(_)).then(file);
-    let bundle = (form == Form::Bundle).then(file);
+    let vm_box = matches!(form, ImageFormat::Box(_)).then(file);
+    let bundle = (form == ImageFormat::Bundle).then(file);
     Ok(NodeImage {
         reference,
         vm_box,
@@ -378,7 +378,7 @@ pub async fn node_image(
 
 /// Gets the name and the SHA-256 sum of the image or bundle with this software.
 async fn get_or_build(
-    form: Form,
+    form: ImageFormat,
     software: &Software,
     context: &Context,
 ) -> Result<(String, String)> {

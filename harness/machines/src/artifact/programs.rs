@@ -11,7 +11,7 @@ use super::context::Context;
 use super::download::{architecture, checksums};
 use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
-use super::release::{Programs, Remote};
+use super::release::{Programs, RemoteRelease};
 use super::source::{
     Component, RememberedMiss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
     upstream_url, user_folder,
@@ -111,7 +111,7 @@ static CRICTL: Project = Project {
 };
 
 /// The version of a project that a version of Kubernetes needs.
-pub(super) struct Needed {
+pub(super) struct RequiredVersion {
     project: &'static Project,
     kubernetes: Version,
     /// The version to download.
@@ -121,7 +121,7 @@ pub(super) struct Needed {
     pub(super) minor: Option<u64>,
 }
 
-impl Needed {
+impl RequiredVersion {
     /// Downloads the etcd that kubeadm uses by default.
     pub(super) fn etcd(kubernetes: &Kubernetes) -> Self {
         Self::new(
@@ -206,7 +206,7 @@ impl Needed {
     }
 }
 
-impl Component for Needed {
+impl Component for RequiredVersion {
     type Found = Programs;
 
     fn name(&self) -> &'static str {
@@ -299,7 +299,7 @@ impl Project {
     /// Downloads a release from a site with the same layout as the project's own, and returns its
     /// folder in the cache. The archive is in `URL/vVERSION`.
     async fn download(&self, url: &str, version: &Version, context: &Context) -> Result<PathBuf> {
-        let release = Remote {
+        let release = RemoteRelease {
             component: self.name,
             url,
             version,
@@ -376,7 +376,7 @@ impl Project {
     }
 }
 
-impl Needed {
+impl RequiredVersion {
     fn miss(&self, context: &Context) -> RememberedMiss {
         RememberedMiss::of(self, &self.preferred, context)
     }
@@ -414,12 +414,12 @@ pub(super) async fn etcd(
 ) -> Result<Programs> {
     use SoftwareSource::{Cache, Debian, Upstream};
 
-    let usual = Needed::etcd(kubernetes);
+    let usual = RequiredVersion::etcd(kubernetes);
     let written = written.filter(|it| **it >= usual.oldest);
     for version in [written, Some(&usual.preferred)].into_iter().flatten() {
-        let needed = Needed {
+        let needed = RequiredVersion {
             preferred: version.clone(),
-            ..Needed::etcd(kubernetes)
+            ..RequiredVersion::etcd(kubernetes)
         };
         let default: &[SoftwareSource] = match &ETCD.debian {
             Some((_, packaged)) if packaged == version => &[Debian],
@@ -451,7 +451,7 @@ pub(super) async fn coredns(
 ) -> Result<Option<Programs>> {
     use SoftwareSource::{Cache, CondaForge, Debian, Upstream};
 
-    let needed = Needed::coredns(kubernetes);
+    let needed = RequiredVersion::coredns(kubernetes);
     let default: &[SoftwareSource] = if !is_required && needed.miss(context).is_recent() {
         &[Cache, Debian]
     } else {
@@ -480,7 +480,7 @@ pub(super) async fn crictl(
 ) -> Result<Option<Programs>> {
     use SoftwareSource::{Cache, Debian, Upstream};
 
-    let needed = Needed::crictl(kubernetes);
+    let needed = RequiredVersion::crictl(kubernetes);
     let downloads = kubernetes.is_from_upstream() && !needed.miss(context).is_recent();
     let default: &[SoftwareSource] = if downloads {
         &[Cache, Upstream, Debian]

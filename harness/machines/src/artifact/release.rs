@@ -25,7 +25,7 @@ pub struct Programs {
 }
 
 /// A release on a download site.
-pub(super) struct Remote<'a> {
+pub(super) struct RemoteRelease<'a> {
     pub(super) component: &'a str,
     pub(super) url: &'a str,
     pub(super) version: &'a Version,
@@ -33,7 +33,7 @@ pub(super) struct Remote<'a> {
     pub(super) space: u64,
 }
 
-impl Remote<'_> {
+impl RemoteRelease<'_> {
     /// Returns its folder in the cache. If it is missing or not complete, `download` fills a new
     /// one, which may already hold files of an interrupted attempt.
     pub(super) async fn get(

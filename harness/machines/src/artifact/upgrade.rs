@@ -6,7 +6,7 @@ use semver::Version;
 
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use super::programs::Needed;
+use super::programs::RequiredVersion;
 use super::source::try_all;
 use super::{Programs, Software, SoftwareRequest, SoftwareSource, or_default};
 
@@ -89,7 +89,7 @@ async fn etcd(
         ],
     );
     let [mut before, after] =
-        [old, new].map(|software| Needed::etcd(&software.kubernetes).same_minor());
+        [old, new].map(|software| RequiredVersion::etcd(&software.kubernetes).same_minor());
     if before.minor != after.minor {
         before = before.at_least(&BEFORE_ETCD_3_6);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use quorate_model::problem::Problem;
-use quorate_model::{Attachment, Handle, Login, MachineName, State};
+use quorate_model::{Attachment, Login, MachineAccess, MachineName, State};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +17,7 @@ use crate::process::Command;
 
 /// The machines of a cluster that somebody else built.
 #[derive(Debug)]
-pub struct Attached {
+pub struct AttachedMachines {
     /// The folder with the user's Vagrantfile.
     vagrant: PathBuf,
     /// How to log in to all machines of Vagrant: asking about all takes as long as asking about
@@ -35,11 +35,11 @@ struct MachineControl {
     id: String,
 }
 
-impl Attached {
+impl AttachedMachines {
     /// Finds out what switches each machine.
     pub fn new(attachment: &Attachment) -> Result<Self, MachineError> {
         let created = vagrant::created(&attachment.vagrant);
-        let switch = |(name, Handle { login, power }): (&MachineName, &Handle)| {
+        let switch = |(name, MachineAccess { login, power }): (&MachineName, &MachineAccess)| {
             let (id, provider) = match login {
                 Login::Ssh(_) => (name.to_string(), None),
                 Login::Vagrant(machine) => {

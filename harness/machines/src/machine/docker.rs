@@ -24,11 +24,11 @@ use super::capability::Capability;
 use super::finding::Finding;
 use super::host::Host;
 use super::power::{Link, MachineState, Power, PowerCutBarrier, Switch};
-use super::provider::{Objects, Provider};
-use super::site::Site;
+use super::provider::{Provider, ResourceKind};
+use super::site::MachineSite;
 use super::vagrant::Vagrant;
 use super::{MachineError, cannot};
-use crate::artifact::Form;
+use crate::artifact::ImageFormat;
 use crate::process::Command;
 
 /// The label of all containers (see Vagrantfile.tmpl) and networks of a run. Its value is the run's
@@ -93,13 +93,13 @@ impl Provider for Docker {
         findings::limits(host).await
     }
 
-    fn form(&self, _own_box: bool) -> Form {
-        Form::Image
+    fn form(&self, _own_box: bool) -> ImageFormat {
+        ImageFormat::Image
     }
 
     async fn prepare(
         &self,
-        site: &Site,
+        site: &MachineSite,
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError> {
         super::network::check(site.network).await?;
@@ -116,7 +116,7 @@ impl Provider for Docker {
 
     async fn prepare_again(
         &self,
-        site: &Site,
+        site: &MachineSite,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
         fence::load(site).await?;
@@ -133,7 +133,7 @@ impl Provider for Docker {
     async fn ssh_config(
         &self,
         _vagrant: &Vagrant,
-        site: &Site,
+        site: &MachineSite,
         machine: &Machine,
     ) -> Result<String, MachineError> {
         let name = &machine.name;
@@ -195,7 +195,7 @@ impl Provider for Docker {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
-        Objects::list(&objects(), prefix).await
+        ResourceKind::list(&objects(), prefix).await
     }
 
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {
@@ -258,7 +258,7 @@ fn observed(status: &str) -> MachineState {
 }
 
 /// What runs create.
-fn objects() -> [Objects; 2] {
+fn objects() -> [ResourceKind; 2] {
     let list = |args: &[&str], format| {
         let filter = format!("label={LABEL}");
         let list = Command::new("docker")
@@ -267,12 +267,12 @@ fn objects() -> [Objects; 2] {
         list.deadline(Duration::from_secs(20))
     };
     [
-        Objects {
+        ResourceKind {
             what: "container",
             list: list(&["ps", "--all"], "{{.Names}}"),
             remove: |containers| vec![docker(["rm", "--force", "--volumes"]).args(containers)],
         },
-        Objects {
+        ResourceKind {
             what: "network",
             list: list(&["network", "ls"], "{{.Name}}"),
             remove: |networks| vec![docker(["network", "rm"]).args(networks)],

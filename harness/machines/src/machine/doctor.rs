@@ -18,7 +18,7 @@ pub const FORMAT: u32 = 2;
 
 /// What was found on a host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct Examination {
+pub struct HostFindings {
     /// The version of this format.
     pub format: u32,
     /// The version of Quorate.
@@ -30,7 +30,7 @@ pub struct Examination {
     /// What all providers need.
     pub host: Vec<Finding>,
     /// The providers.
-    pub providers: Vec<Examined>,
+    pub providers: Vec<ProviderFindings>,
     /// The provider that a run would use, if one can be used.
     pub takes: Option<String>,
     /// The Kubernetes that a run would use by default.
@@ -39,7 +39,7 @@ pub struct Examination {
 
 /// What was found about a provider.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct Examined {
+pub struct ProviderFindings {
     /// Its name.
     pub name: String,
     /// Whether it can be used.
@@ -53,7 +53,7 @@ pub async fn examine(
     host: &Host,
     requested: Option<&str>,
     topology: &Topology,
-) -> Result<Examination, MachineError> {
+) -> Result<HostFindings, MachineError> {
     let providers = match requested {
         Some(name) => vec![providers::by_name(name)?],
         None => providers::all(),
@@ -84,7 +84,7 @@ pub async fn examine(
         drop(network::reserve(host, provider, &mut topology).await);
         findings.push(network::finding(host, topology.network).await);
     }
-    Ok(Examination {
+    Ok(HostFindings {
         format: FORMAT,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         topology: topology.name,
@@ -98,19 +98,19 @@ pub async fn examine(
     })
 }
 
-async fn examined(provider: &dyn Provider, host: &Host, topology: &Topology) -> Examined {
+async fn examined(provider: &dyn Provider, host: &Host, topology: &Topology) -> ProviderFindings {
     let mut findings = providers::findings(provider, host, topology).await;
     if !findings.iter().any(Finding::blocks) {
         findings.extend(provider.limits(host).await);
     }
-    Examined {
+    ProviderFindings {
         name: provider.name().to_owned(),
         usable: !findings.iter().any(Finding::blocks),
         findings,
     }
 }
 
-impl fmt::Display for Examination {
+impl fmt::Display for HostFindings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,

@@ -9,7 +9,7 @@ use quorate_model::Topology;
 use super::finding::Finding;
 use super::host::Host;
 use super::power::{MachineState, Switch};
-use super::provider::Objects;
+use super::provider::ResourceKind;
 use super::vm::{Hypervisor, observed, value};
 use crate::process::Command;
 
@@ -94,9 +94,9 @@ impl Hypervisor for Libvirt {
         lines.find_map(|it| it.strip_prefix("<path>")?.strip_suffix("</path>"))
     }
 
-    fn objects(&self) -> Vec<Objects> {
+    fn objects(&self) -> Vec<ResourceKind> {
         vec![
-            Objects {
+            ResourceKind {
                 what: "VM",
                 list: virsh(["list", "--all", "--name"]),
                 remove: |vms| {
@@ -110,7 +110,7 @@ impl Hypervisor for Libvirt {
                         .collect()
                 },
             },
-            Objects {
+            ResourceKind {
                 what: "volume",
                 list: virsh(["vol-list", POOL]),
                 remove: |volumes| {
@@ -120,7 +120,7 @@ impl Hypervisor for Libvirt {
                         .collect()
                 },
             },
-            Objects {
+            ResourceKind {
                 what: "network",
                 list: virsh(["net-list", "--all", "--name"]),
                 remove: |networks| {

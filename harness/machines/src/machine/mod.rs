@@ -3,7 +3,7 @@
 //!
 //! [`Fleet`] holds all machines of a run. Either Quorate has created them with Vagrant and a
 //! [`Provider`], or somebody else has created them, and Quorate only switches them: see
-//! [`Attached`].
+//! [`AttachedMachines`].
 
 pub mod attached;
 pub mod capability;
@@ -35,7 +35,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use attached::Attached;
+use attached::AttachedMachines;
 use capability::Capability;
 use clock::Clock;
 use finding::Finding;
@@ -47,7 +47,7 @@ use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::{Login, Machine, MachineName, State, Topology};
-use site::Site;
+use site::MachineSite;
 use ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -118,18 +118,18 @@ fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> MachineError {
 
 /// How the machines that a run has created are controlled.
 #[derive(Debug)]
-pub struct Built {
+pub struct BuiltMachines {
     /// The provider of the machines.
     pub provider: Box<dyn Provider>,
     /// Where they are.
-    pub site: Site,
+    pub site: MachineSite,
     vagrant: Vagrant,
 }
 
 #[derive(Debug)]
 enum Control {
-    Built(Built),
-    Attached(Attached),
+    Built(BuiltMachines),
+    Attached(AttachedMachines),
 }
 
 /// The machines of a run.
@@ -151,7 +151,7 @@ impl Fleet {
     /// short path.
     pub fn built(
         provider: Box<dyn Provider>,
-        site: Site,
+        site: MachineSite,
         topology: &Topology,
         sockets: PathBuf,
         recorder: Recorder,
@@ -163,7 +163,7 @@ impl Fleet {
         );
         let logins = site.folder.join("ssh");
         Self::new(
-            Control::Built(Built {
+            Control::Built(BuiltMachines {
                 provider,
                 site,
                 vagrant,
@@ -177,7 +177,7 @@ impl Fleet {
 
     /// The machines of `topology`, which somebody else has created. `folder` is the run's folder.
     pub fn attached(
-        attached: Attached,
+        attached: AttachedMachines,
         topology: &Topology,
         folder: &Path,
         sockets: PathBuf,
@@ -239,7 +239,7 @@ impl Fleet {
     }
 
     /// The machines that a run has created. Fails if somebody else has created them.
-    pub fn as_built(&self) -> Result<&Built, MachineError> {
+    pub fn as_built(&self) -> Result<&BuiltMachines, MachineError> {
         match &self.control {
             Control::Built(built) => Ok(built),
             Control::Attached(_) => Err(MachineError::new(
@@ -294,7 +294,7 @@ impl Fleet {
 
     /// Creates and starts all machines, and connects to them.
     pub async fn up(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
-        let Built {
+        let BuiltMachines {
             provider,
             site,
             vagrant,
@@ -358,7 +358,7 @@ impl Fleet {
         if !(known && ssh.wait(RETRY, cancel).await.is_ok()) {
             let config = async {
                 match &self.control {
-                    Control::Built(Built {
+                    Control::Built(BuiltMachines {
                         provider,
                         site,
                         vagrant,
@@ -497,7 +497,7 @@ impl Fleet {
     ) -> Result<Option<String>, MachineError> {
         let (power, id) = self.switch(name)?;
         let cut = async {
-            if let Control::Built(Built { provider, site, .. }) = &self.control {
+            if let Control::Built(BuiltMachines { provider, site, .. }) = &self.control {
                 return provider.cut_power(&id, site.network, together).await;
             }
             together.ready().await;
@@ -528,7 +528,7 @@ impl Fleet {
 
     async fn set_silent(&self, id: &str, silent: bool) -> Result<(), MachineError> {
         match &self.control {
-            Control::Built(Built { provider, site, .. }) => {
+            Control::Built(BuiltMachines { provider, site, .. }) => {
                 provider.set_silent(id, site.network, silent).await
             }
             Control::Attached(_) => Ok(()),
@@ -691,7 +691,7 @@ impl Fleet {
     }
 }
 
-async fn create_key(site: &Site, cancel: &CancellationToken) -> Result<(), MachineError> {
+async fn create_key(site: &MachineSite, cancel: &CancellationToken) -> Result<(), MachineError> {
     let key = site.private_key();
     if !key.exists() {
         let keygen = Command::new("ssh-keygen").args([

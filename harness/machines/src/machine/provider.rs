@@ -11,16 +11,16 @@ use super::MachineError;
 use super::finding::Finding;
 use super::host::Host;
 use super::power::{Power, PowerCutBarrier, Switch};
-use super::site::Site;
+use super::site::MachineSite;
 use super::vagrant::Vagrant;
-use crate::artifact::Form;
+use crate::artifact::ImageFormat;
 use crate::process::{Command, ProcessError, is_on_path};
 
 /// Creates and removes machines. Vagrant does most of the work; a provider does what Vagrant has no
 /// command for.
 ///
 /// In all methods, `id` is the id that Vagrant recorded for a machine, and `prefix` is the run's
-/// [`Site::prefix`].
+/// [`MachineSite::prefix`].
 #[async_trait]
 pub trait Provider: Power {
     /// Its name, which is also Vagrant's name for it.
@@ -43,20 +43,20 @@ pub trait Provider: Power {
 
     /// The form in which its machines get their software. `own_box` is whether virtual machines
     /// start from a box of the user.
-    fn form(&self, own_box: bool) -> Form;
+    fn form(&self, own_box: bool) -> ImageFormat;
 
     /// Creates everything that the machines need but Vagrant does not create. Fails if the network
     /// is in use. Returns a warning if the machines may have problems.
     async fn prepare(
         &self,
-        site: &Site,
+        site: &MachineSite,
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError>;
 
     /// Repeats the part of [`Provider::prepare`] that a reboot of the host undoes.
     async fn prepare_again(
         &self,
-        _site: &Site,
+        _site: &MachineSite,
         _cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
         Ok(())
@@ -67,7 +67,7 @@ pub trait Provider: Power {
     async fn ssh_config(
         &self,
         vagrant: &Vagrant,
-        site: &Site,
+        site: &MachineSite,
         machine: &Machine,
     ) -> Result<String, MachineError>;
 
@@ -114,7 +114,7 @@ pub trait Provider: Power {
 /// A kind of object that a provider creates, such as networks. The names start with the run's
 /// prefix.
 #[derive(Debug)]
-pub(super) struct Objects {
+pub(super) struct ResourceKind {
     /// The name of this kind.
     pub(super) what: &'static str,
     /// Prints one per line, with the name first.
@@ -123,7 +123,7 @@ pub(super) struct Objects {
     pub(super) remove: fn(&[String]) -> Vec<Command>,
 }
 
-impl Objects {
+impl ResourceKind {
     pub(super) async fn names(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
         match self.list.clone().output().await {
             Ok(output) => {

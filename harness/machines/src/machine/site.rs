@@ -9,7 +9,7 @@ use crate::artifact::NodeImage;
 
 /// The files and names that belong to the machines of a run.
 #[derive(Debug, Clone)]
-pub struct Site {
+pub struct MachineSite {
     /// The run's id.
     pub run: String,
     /// The run's folder.
@@ -47,7 +47,7 @@ impl VmBox {
     }
 }
 
-impl Site {
+impl MachineSite {
     /// The prefix of everything that the provider creates for this run.
     pub fn prefix(&self) -> String {
         prefix(&self.run)

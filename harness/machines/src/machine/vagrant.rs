@@ -11,7 +11,7 @@ use quorate_model::{Machine, MachineName, Topology, paths};
 use tokio_util::sync::CancellationToken;
 
 use super::MachineError;
-use super::site::{Site, VmBox};
+use super::site::{MachineSite, VmBox};
 use crate::artifact::cache;
 use crate::process::{Command, ProcessError};
 
@@ -29,7 +29,7 @@ const DOWNLOAD: Duration = Duration::from_secs(3600);
 /// Renders the Vagrantfile for a topology.
 pub fn render(
     topology: &Topology,
-    site: &Site,
+    site: &MachineSite,
     provider: &str,
 ) -> Result<String, minijinja::Error> {
     let machine = |machine: &Machine| {

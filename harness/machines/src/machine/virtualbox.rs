@@ -10,7 +10,7 @@ use quorate_model::Topology;
 use super::finding::Finding;
 use super::host::Host;
 use super::power::{MachineState, Switch};
-use super::provider::Objects;
+use super::provider::ResourceKind;
 use super::vm::{Hypervisor, observed, value};
 use crate::process::Command;
 
@@ -92,8 +92,8 @@ impl Hypervisor for VirtualBox {
         Some(value(printed, "Default machine folder")).filter(|it| it.starts_with('/'))
     }
 
-    fn objects(&self) -> Vec<Objects> {
-        vec![Objects {
+    fn objects(&self) -> Vec<ResourceKind> {
+        vec![ResourceKind {
             what: "VM",
             list: manage(["list", "vms"]),
             remove: |vms| {
@@ -251,7 +251,7 @@ mod tests {
                     \"quorate-1-master1\" {0b3ed0c4-3ab2-4c62-a4bf-2a1c39d0fb0f}\n\
                     \"quorate-12-master1\" {5d0b3ac1-0c6a-4e3c-9d0e-0f6a1f0d6c11}\n\
                     \"other_1798119979_4711\" {9a1f3b52-7e55-4a0b-8a43-3a9f5f6f3b0e}\n";
-        let vms = Objects {
+        let vms = ResourceKind {
             what: "VM",
             list: Command::new("cat").stdin(list),
             remove: |_| Vec::new(),

@@ -14,11 +14,11 @@ use tokio_util::sync::CancellationToken;
 use super::finding::Finding;
 use super::host::Host;
 use super::power::{Link, MachineState, Power, Switch};
-use super::provider::{Objects, Provider};
-use super::site::Site;
+use super::provider::{Provider, ResourceKind};
+use super::site::MachineSite;
 use super::vagrant::Vagrant;
 use super::{MachineError, network, tools, vagrant};
-use crate::artifact::Form;
+use crate::artifact::ImageFormat;
 use crate::artifact::tools::BOX;
 use crate::process::{Command, Output, ProcessError};
 
@@ -52,7 +52,7 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     /// Finds that folder in the output of [`Hypervisor::storage`].
     fn read_storage<'a>(&self, printed: &'a str) -> Option<&'a str>;
     /// The VMs, and then what else Vagrant creates for them and may leave behind.
-    fn objects(&self) -> Vec<Objects>;
+    fn objects(&self) -> Vec<ResourceKind>;
     /// The interface of this host that Vagrant created for the private network, with the command
     /// that removes it. Its name is in the output of [`Hypervisor::state`].
     fn host_interface(&self, _printed: &str) -> Option<(String, Command)> {
@@ -157,17 +157,17 @@ impl<H: Hypervisor> Provider for Vms<H> {
         self.0.allows(host, network)
     }
 
-    fn form(&self, own_box: bool) -> Form {
+    fn form(&self, own_box: bool) -> ImageFormat {
         if own_box {
-            Form::Bundle
+            ImageFormat::Bundle
         } else {
-            Form::Box(H::NAME)
+            ImageFormat::Box(H::NAME)
         }
     }
 
     async fn prepare(
         &self,
-        site: &Site,
+        site: &MachineSite,
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError> {
         network::check(site.network).await?;
@@ -178,7 +178,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
     async fn ssh_config(
         &self,
         vagrant: &Vagrant,
-        _site: &Site,
+        _site: &MachineSite,
         machine: &Machine,
     ) -> Result<String, MachineError> {
         Ok(vagrant.ssh_config(&machine.name).await?)
@@ -190,7 +190,7 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<String>, MachineError> {
-        Objects::list(&self.0.objects(), prefix).await
+        ResourceKind::list(&self.0.objects(), prefix).await
     }
 
     async fn remove(&self, prefix: &str) -> Result<(), MachineError> {

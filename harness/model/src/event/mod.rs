@@ -145,7 +145,7 @@ pub enum Phase {
 /// The part of a scenario that a known failure is about.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Marked {
+pub enum KnownFailureScope {
     /// The step with this index, from 0.
     Step(usize),
     /// The invariant with this title.
@@ -588,7 +588,7 @@ pub enum EventKind {
     /// The scenario says that a step or an invariant fails because of an open bug.
     KnownFailure {
         /// What fails.
-        of: Marked,
+        of: KnownFailureScope,
         /// The address of the bug report.
         link: String,
     },

@@ -72,7 +72,7 @@ pub struct History {
     /// The names of all DaemonSets.
     pub daemon_sets: BTreeSet<String>,
     /// Etcd members by the machine they are on.
-    pub etcd: BTreeMap<String, Seen<Etcd>>,
+    pub etcd: BTreeMap<String, LastSeen<Etcd>>,
     /// The machine of each etcd member, by its id.
     pub members: BTreeMap<String, String>,
     /// How many members etcd last listed. Without a quorum, it lists none.
@@ -83,9 +83,9 @@ pub struct History {
     /// observe etcd.
     pub elections: Vec<Election>,
     /// The last comparison of the data of etcd's members.
-    pub hash: Option<Seen<EtcdHash>>,
+    pub hash: Option<LastSeen<EtcdHash>>,
     /// The readiness that each API server reports, by machine.
-    pub servers: BTreeMap<String, Seen<Readyz>>,
+    pub servers: BTreeMap<String, LastSeen<Readyz>>,
     /// The machines whose API servers have ever said whether they are ready. This host may be unable to reach the others.
     pub known_servers: BTreeSet<String>,
     /// All requests to the API through the balancer, in the order in which they ended.
@@ -102,15 +102,15 @@ pub struct History {
     pub writes: Vec<Request>,
     /// The latest comparison of the stored writes with the acknowledged ones, by application.
     /// `None` stands for the API.
-    audits: BTreeMap<Option<String>, Seen<WritesAudit>>,
+    audits: BTreeMap<Option<String>, LastSeen<WritesAudit>>,
     /// The clients that have written to each application.
     clients: BTreeMap<String, BTreeSet<App>>,
     /// The reads that have missed a write to an application, in the order in which they ended.
-    pub stale_reads: Vec<Seen<StaleRead>>,
+    pub stale_reads: Vec<LastSeen<StaleRead>>,
     /// The long watch of these writes.
     pub stream: WatchDeliveries,
     /// The latest test for each check that needs one.
-    pub tests: BTreeMap<String, Seen<Test>>,
+    pub tests: BTreeMap<String, LastSeen<Test>>,
     /// The last step that acted on each machine, by the machine's name.
     pub disturbed: BTreeMap<String, Disturbance>,
     /// The machine that holds the lease of each control plane component, by component.
@@ -121,7 +121,7 @@ pub struct History {
     /// The holders of each other Lease, with the host's time at which each was seen, oldest first.
     holders: BTreeMap<String, Vec<(Timestamp, Option<String>)>>,
     /// Whether each machine has the virtual address of the API.
-    pub addressed: BTreeMap<String, Seen<bool>>,
+    pub addressed: BTreeMap<String, LastSeen<bool>>,
     /// Each time that a machine got this address: when, and the machine.
     pub moves: Vec<(Moment, String)>,
     /// The latest fault.
@@ -131,20 +131,20 @@ pub struct History {
     /// The machines of choices that have a name.
     pub named_choices: BTreeMap<String, Vec<String>>,
     /// The state of each watch, by the kind of object that it watches.
-    pub listed: BTreeMap<String, Listing>,
+    pub listed: BTreeMap<String, WatchState>,
     /// How many times a watch was disconnected.
     pub watch_cuts: usize,
     /// The requests to each application, in the order in which they ended.
     pub apps: BTreeMap<String, Vec<Request>>,
     /// Why each client could not send requests, oldest first.
-    pub unsent: BTreeMap<String, Vec<Seen<Doubt>>>,
+    pub unsent: BTreeMap<String, Vec<LastSeen<Doubt>>>,
     /// The times in which Quorate did not run, as (start, end).
     stalls: Vec<(Moment, Moment)>,
 }
 
 /// The latest observation of something.
 #[derive(Debug, Clone)]
-pub struct Seen<T> {
+pub struct LastSeen<T> {
     /// When it was made.
     pub at: Moment,
     /// Since when all observations have been the same.
@@ -154,7 +154,7 @@ pub struct Seen<T> {
     what: T,
 }
 
-impl<T: Clone + PartialEq> Seen<T> {
+impl<T: Clone + PartialEq> LastSeen<T> {
     fn new(at: Moment, what: &T) -> Self {
         Self {
             at,
@@ -185,7 +185,7 @@ impl<T: Clone + PartialEq> Seen<T> {
     }
 }
 
-impl<T> Deref for Seen<T> {
+impl<T> Deref for LastSeen<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -293,13 +293,13 @@ pub struct Disturbance {
 
 /// The state of a watch.
 #[derive(Debug, Clone, Default)]
-pub struct Listing {
+pub struct WatchState {
     /// When it last reported that it is up to date.
     pub at: Option<Moment>,
     /// Since when it has been disconnected, if it is.
     pub cut: Option<Moment>,
     /// The latest error since then.
-    pub error: Option<Seen<String>>,
+    pub error: Option<LastSeen<String>>,
 }
 
 impl History {
@@ -349,7 +349,7 @@ impl History {
     }
 
     /// The latest audit of the writes to an application, or to the API.
-    pub fn audit(&self, of: Option<&str>) -> Option<&Seen<WritesAudit>> {
+    pub fn audit(&self, of: Option<&str>) -> Option<&LastSeen<WritesAudit>> {
         self.audits.get(&of.map(str::to_owned))
     }
 
@@ -457,7 +457,7 @@ impl History {
             }
             EventKind::VirtualAddress { machine, held } => {
                 self.addressed
-                    .insert(machine.clone(), Seen::new(event.at, held));
+                    .insert(machine.clone(), LastSeen::new(event.at, held));
                 if *held && self.moves.last().is_none_or(|(_, last)| last != machine) {
                     self.moves.push((event.at, machine.clone()));
                 }
@@ -489,16 +489,16 @@ impl History {
                 self.unsent
                     .entry(client.clone())
                     .or_default()
-                    .push(Seen::new(event.at, doubt));
+                    .push(LastSeen::new(event.at, doubt));
             }
             EventKind::Stall { from, to } => self.stall(*from, *to),
             EventKind::Etcd(etcd) => self.etcd(event.at, etcd),
-            EventKind::EtcdHash(hash) => self.hash = Some(Seen::new(event.at, hash)),
+            EventKind::EtcdHash(hash) => self.hash = Some(LastSeen::new(event.at, hash)),
             EventKind::Readyz(server) => {
                 if server.ready || server.status == Some(500) {
                     self.known_servers.insert(server.machine.clone());
                 }
-                Seen::new(event.at, server).replace(&server.machine, &mut self.servers);
+                LastSeen::new(event.at, server).replace(&server.machine, &mut self.servers);
             }
             EventKind::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
             EventKind::ClientWrite { of, from, .. } => {
@@ -542,10 +542,10 @@ impl History {
                     fault.hits_runtime = true;
                 }
             }
-            EventKind::StaleRead(read) => self.stale_reads.push(Seen::new(event.at, read)),
+            EventKind::StaleRead(read) => self.stale_reads.push(LastSeen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {
                 self.audits
-                    .insert(audit.of.clone(), Seen::new(event.at, audit));
+                    .insert(audit.of.clone(), LastSeen::new(event.at, audit));
             }
             EventKind::Stream { .. } => self.stream(event.at, &event.what),
             EventKind::Test(test) if !self.has_stalled(test.began, event.at) => {
@@ -588,7 +588,7 @@ impl History {
 
     fn test(&mut self, at: Moment, test: &Test) {
         let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
-        Seen::after(self.tests.get(&test.check), at, test, is_evidence)
+        LastSeen::after(self.tests.get(&test.check), at, test, is_evidence)
             .replace(&test.check, &mut self.tests);
         if let Ok(list) = Vec::deserialize(&test.found["objects"]) {
             self.objects
@@ -614,9 +614,9 @@ impl History {
     fn watch(&mut self, at: Moment, of: &str, connected: bool, error: Option<&String>) {
         let listing = self.listed.entry(of.to_owned()).or_default();
         if connected {
-            *listing = Listing {
+            *listing = WatchState {
                 at: Some(at),
-                ..Listing::default()
+                ..WatchState::default()
             };
             return;
         }
@@ -625,7 +625,7 @@ impl History {
             listing.cut = Some(at);
             self.watch_cuts += 1;
         }
-        listing.error = error.map(|error| Seen::new(at, error));
+        listing.error = error.map(|error| LastSeen::new(at, error));
     }
 
     fn app_request(&mut self, event: &Event, app: &str) {
@@ -769,7 +769,7 @@ impl History {
         }
         let is_evidence =
             etcd.silence != Some(Silence::Unreached) || self.halted(&etcd.machine).is_some();
-        let seen = Seen::after(self.etcd.get(&etcd.machine), at, etcd, is_evidence);
+        let seen = LastSeen::after(self.etcd.get(&etcd.machine), at, etcd, is_evidence);
         self.etcd.insert(etcd.machine.clone(), seen);
     }
 

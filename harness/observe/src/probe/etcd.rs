@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use quorate_connector::{Connection, Connector, RequestError};
+use quorate_connector::{Connector, HttpConnection, RequestError};
 use quorate_model::event::{Etcd, EventKind, Silence};
 use quorate_model::slowness::slowness;
 use serde::Deserialize;
@@ -83,7 +83,7 @@ impl Member {
     /// Asks for its status. Also asks how many members it knows, unless that is given.
     async fn status(
         &self,
-        connection: &mut Connection,
+        connection: &mut HttpConnection,
         members: Option<usize>,
     ) -> Result<Etcd, RequestError> {
         let Response {
@@ -114,7 +114,7 @@ impl Member {
     }
 
     /// Asks for its status over a new connection.
-    async fn connect(&self) -> Result<(Connection, Etcd), (Silence, String)> {
+    async fn connect(&self) -> Result<(HttpConnection, Etcd), (Silence, String)> {
         let asked = self.route.ask(|connector| async move {
             let mut connection = connector.connect().await?;
             let status = self.status(&mut connection, None).await?;
@@ -132,7 +132,7 @@ impl Member {
 /// Polls a member.
 pub(super) struct Poller {
     member: Member,
-    connection: Option<Connection>,
+    connection: Option<HttpConnection>,
     /// How many members it knows, and when it reported that.
     members: Option<(Instant, usize)>,
     /// Whether its machine has confirmed that it does not run.
@@ -240,7 +240,7 @@ fn hexadecimal(id: &str) -> Option<String> {
 }
 
 async fn post<T: DeserializeOwned>(
-    connection: &mut Connection,
+    connection: &mut HttpConnection,
     path: &str,
 ) -> Result<T, RequestError> {
     let (status, body) = connection.post(path, Bytes::from_static(b"{}")).await?;

@@ -1,7 +1,7 @@
 //! The HTTP client of applications, over new connections or over one that stays open.
 
 use http::{HeaderMap, Uri};
-use quorate_connector::{Connection, Connector, RequestError};
+use quorate_connector::{Connector, HttpConnection, RequestError};
 use quorate_machines::access;
 use quorate_machines::access::AccessError;
 use quorate_model::Probe;
@@ -16,7 +16,7 @@ pub(super) struct HttpClient {
     path: String,
     headers: HeaderMap,
     /// The connection that is reused.
-    open: Option<Connection>,
+    open: Option<HttpConnection>,
 }
 
 impl HttpClient {
@@ -75,7 +75,7 @@ impl HttpClient {
         Ok(())
     }
 
-    async fn connect(&self) -> Result<Connection, RequestError> {
+    async fn connect(&self) -> Result<HttpConnection, RequestError> {
         let connected = tokio::time::timeout(ANSWER_TIMEOUT * slowness(), self.connector.connect());
         connected.await.map_err(|_| RequestError::ConnectTimeout)?
     }

@@ -154,7 +154,7 @@ struct Writing {
 }
 
 /// What the observers look at.
-pub struct Subjects<'a> {
+pub struct ObserverTargets<'a> {
     /// The cluster.
     pub topology: &'a Topology,
     /// The applications to send requests to.
@@ -177,7 +177,7 @@ impl Observers {
     /// Starts to observe these subjects.
     pub async fn start(
         access: &Access,
-        subjects: Subjects<'_>,
+        subjects: ObserverTargets<'_>,
         recorder: &Recorder,
         fleet: &Arc<Fleet>,
     ) -> Result<Self, AccessError> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use http::StatusCode;
-use quorate_connector::{Connection, Connector, RequestError};
+use quorate_connector::{Connector, HttpConnection, RequestError};
 use quorate_model::event::{EventKind, Readyz};
 use quorate_model::slowness::slowness;
 
@@ -23,7 +23,7 @@ pub(super) struct ApiServer {
     pub(super) machine: String,
     pub(super) connector: Connector,
     pub(super) certificates: ServerCertificates,
-    pub(super) connection: Option<Connection>,
+    pub(super) connection: Option<HttpConnection>,
 }
 
 impl ApiServer {

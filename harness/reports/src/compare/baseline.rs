@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
 use super::figure;
-pub use super::figure::{Allow, BaselineEntry, WorseDirection};
+pub use super::figure::{BaselineEntry, Tolerance, WorseDirection};
 use crate::report::Summary;
 
 /// Version of the format. Increase it if older readers would misread the file.
@@ -234,7 +234,7 @@ mod tests {
     #[test]
     fn edited_limits_are_kept() {
         let mut old = baseline();
-        old.figures[0].allow = Allow {
+        old.figures[0].allow = Tolerance {
             percent: 99.0,
             at_least: 9.0,
         };
@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn the_larger_limit_applies() {
-        let allow = Allow {
+        let allow = Tolerance {
             percent: 25.0,
             at_least: 1.0,
         };

@@ -10,7 +10,7 @@ use serde_saphyr::FlowSeq;
 
 use crate::report::Summary;
 use crate::report::numbers::Name;
-use crate::report::requests::App;
+use crate::report::requests::ClientRequests;
 
 /// One figure of a baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -22,7 +22,7 @@ pub struct BaselineEntry {
     /// The direction in which it gets worse.
     pub worse: WorseDirection,
     /// How much worse it may get.
-    pub allow: Allow,
+    pub allow: Tolerance,
     /// The value in each run; `null` if a run has none.
     #[schemars(with = "Vec<Option<f64>>")]
     pub samples: FlowSeq<Vec<Option<f64>>>,
@@ -43,14 +43,14 @@ pub enum WorseDirection {
 /// How much worse a figure may get: the larger of both values.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Allow {
+pub struct Tolerance {
     /// Percentage of the median of the baseline.
     pub percent: f64,
     /// Absolute value, in the unit of the figure.
     pub at_least: f64,
 }
 
-impl Allow {
+impl Tolerance {
     /// How much worse a figure with this median may get.
     pub fn of(self, median: f64) -> f64 {
         (median.abs() * self.percent / 100.0).max(self.at_least)
@@ -62,7 +62,7 @@ impl Allow {
 struct Rule {
     unit: Unit,
     worse: WorseDirection,
-    allow: Allow,
+    allow: Tolerance,
 }
 
 impl Rule {
@@ -70,7 +70,7 @@ impl Rule {
         Self {
             unit,
             worse: WorseDirection::Higher,
-            allow: Allow { percent, at_least },
+            allow: Tolerance { percent, at_least },
         }
     }
 
@@ -133,7 +133,7 @@ pub(crate) fn whatever_the_length(summary: &Summary) -> IndexMap<String, Baselin
 }
 
 /// What the clients other than that of the API have seen.
-fn apps(summary: &Summary) -> impl Iterator<Item = &App> {
+fn apps(summary: &Summary) -> impl Iterator<Item = &ClientRequests> {
     let clients = summary.applications.iter().flat_map(|it| &it.clients);
     summary.apps.iter().chain(clients)
 }

@@ -180,7 +180,7 @@ mod tests {
     use quorate_model::comparison::Unit;
 
     use super::*;
-    use crate::compare::baseline::{Allow, WorseDirection};
+    use crate::compare::baseline::{Tolerance, WorseDirection};
 
     fn column(values: &[f64]) -> Vec<Option<f64>> {
         values.iter().copied().map(Some).collect()
@@ -194,7 +194,7 @@ mod tests {
         let figures = columns.into_iter().enumerate().map(|(column, samples)| {
             let unit = Unit::Seconds;
             let worse = WorseDirection::Higher;
-            let allow = Allow {
+            let allow = Tolerance {
                 percent: 5.0,
                 at_least: 0.1,
             };

@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_saphyr::FlowSeq;
 
-use super::baseline::{Allow, Baseline, BaselineEntry, FORMAT, WorseDirection};
+use super::baseline::{Baseline, BaselineEntry, FORMAT, Tolerance, WorseDirection};
 
 /// Runs with these times for `bring-up`. `series` is a prefix for their ids.
 pub(super) fn baseline(bring_ups: &[f64], series: usize) -> Baseline {
@@ -19,7 +19,7 @@ pub(super) fn baseline(bring_ups: &[f64], series: usize) -> Baseline {
 pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], series: usize) -> Baseline {
     let figure = |(column, id): (usize, &&str)| {
         let samples = FlowSeq(rows.iter().map(|row| Some(row[column])).collect());
-        let allow = Allow {
+        let allow = Tolerance {
             percent: 25.0,
             at_least: 1.0,
         };

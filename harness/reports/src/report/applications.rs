@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::observed::last_audit;
-use super::requests::{App, Requests};
+use super::requests::{ClientRequests, Requests};
 
 /// An application that has clients.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -17,7 +17,7 @@ pub struct Application {
     pub name: String,
     /// The writes of each client during the steps. Of those that were acknowledged, these are about
     /// four a second.
-    pub clients: Vec<App>,
+    pub clients: Vec<ClientRequests>,
     /// What was found when all writes were read back. Absent if they were not.
     pub read_back: Option<ReadBack>,
     /// The times in which two primaries acknowledged writes, in order.
@@ -47,7 +47,7 @@ pub(super) fn applications(
 ) -> Vec<Application> {
     let application = |name: &str| {
         let client = |client: &quorate_model::App| {
-            Some(App {
+            Some(ClientRequests {
                 name: client.to_string(),
                 requests: Requests::across(
                     &history.client_off(&client.to_string()),

@@ -41,20 +41,20 @@ pub(super) struct Symptom<'a> {
 
 /// What a failure followed.
 pub(super) enum Cause<'a> {
-    Crash(Crashed<'a>),
+    Crash(CrashedContainer<'a>),
     /// Faults or restarts, in words.
     Steps(String),
 }
 
 /// A crash, with the life of its container.
 #[derive(Clone, Copy)]
-pub(super) struct Crashed<'a> {
+pub(super) struct CrashedContainer<'a> {
     pub(super) crash: &'a Crash,
     started: Moment,
     pub(super) ended: Moment,
 }
 
-impl Crashed<'_> {
+impl CrashedContainer<'_> {
     /// Whether the fault was active while the container ran.
     fn ran_during(&self, fault: &FaultSummary) -> bool {
         fault.begun <= self.ended + SLACK && fault.over.is_none_or(|over| over > self.started)
@@ -133,7 +133,7 @@ impl<'a> Symptom<'a> {
     }
 
     /// What kept crashing at the time of the failure, the most suspicious first.
-    fn crashes(&self) -> Vec<Crashed<'a>> {
+    fn crashes(&self) -> Vec<CrashedContainer<'a>> {
         // Earlier crashes belong to a cluster that was replaced. Lost writes are found only after the steps.
         let ended = self.summary.window.map(|it| it.steps_ended);
         let since = ended.map_or(self.at, |it| it.min(self.at));
@@ -148,7 +148,7 @@ impl<'a> Symptom<'a> {
                 let in_run =
                     |time: Timestamp| event.at - event.wall.duration_since(time).as_secs_f64();
                 let ended = in_run(crash.since);
-                Some(Crashed {
+                Some(CrashedContainer {
                     crash,
                     started: crash.started.map_or(ended - AFTERMATH, in_run),
                     ended,
@@ -160,14 +160,14 @@ impl<'a> Symptom<'a> {
             .first()
             .and_then(|step| step.start)
             .unwrap_or_default();
-        let keeps_crashing = |crashed: &Crashed<'_>| {
+        let keeps_crashing = |crashed: &CrashedContainer<'_>| {
             // Before the first step, the health check has seen the control plane run.
             let has_recovered = crashed.crash.pod.is_none() && crashed.ended < first_step;
             !has_recovered
                 && crashed.crash.restarts != Some(0)
                 && !self.injected().any(|fault| crashed.was_hit_by(fault))
         };
-        let mut crashes: Vec<Crashed<'a>> = found
+        let mut crashes: Vec<CrashedContainer<'a>> = found
             .filter(|it| self.in_bring_up || keeps_crashing(it))
             .collect();
         crashes.sort_by_key(|crashed| {
@@ -184,7 +184,7 @@ impl<'a> Symptom<'a> {
     }
 
     /// Whether the failure is about what has crashed, and no fault explains the crash.
-    fn is_caused_by(&self, crashed: &Crashed<'_>) -> bool {
+    fn is_caused_by(&self, crashed: &CrashedContainer<'_>) -> bool {
         let is_related = match &crashed.crash.pod {
             Some(pod) => self.names(pod),
             None if self.summary.verdict == Verdict::Broken => self.in_bring_up,

@@ -4,7 +4,7 @@ use quorate_model::text::time;
 use quorate_model::{App, Moment};
 
 use super::applications::Application;
-use super::requests::{NOTABLE, Requests, Spell};
+use super::requests::{DegradedPeriod, NOTABLE, Requests};
 use super::words::outage;
 use super::{Summary, requests};
 
@@ -45,7 +45,7 @@ pub(super) fn felt(summary: &Summary) -> Vec<String> {
 /// The longest pause of each client of an application, and what became of their writes.
 fn written(application: &Application) -> Vec<String> {
     let name = &application.name;
-    let pause = |client: &requests::App| match client.requests.longest_outage {
+    let pause = |client: &requests::ClientRequests| match client.requests.longest_outage {
         pause if pause >= NOTABLE => format!(
             "{} could not write for {}",
             client.name,
@@ -162,7 +162,7 @@ fn worst_of(worst: &str, count: usize) -> String {
 }
 
 /// The share of failed requests, as a person says it.
-fn share(spell: &Spell) -> String {
+fn share(spell: &DegradedPeriod) -> String {
     const WORDS: [(f64, &str); 6] = [
         (20.0, "a fifth"),
         (25.0, "a quarter"),

@@ -13,7 +13,7 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::{Adaptation, Moment, paths};
 
-use super::cause::{Cause, Crashed, Symptom, machines_in};
+use super::cause::{Cause, CrashedContainer, Symptom, machines_in};
 use super::describe::shorten;
 use super::span::{FaultSummary, Outcome, Span, Step};
 use super::summary::{Always, Failure, Run, Summary, Violation};
@@ -79,7 +79,7 @@ impl Failure {
         if summary.verdict == Verdict::Broken {
             diagnosis.findings.retain(|it| it.change.is_some());
         }
-        let is_named = |crashed: &Crashed<'_>| {
+        let is_named = |crashed: &CrashedContainer<'_>| {
             let subject = format!("{} on {}", crashed.crash.name, crashed.crash.machine);
             diagnosis
                 .findings

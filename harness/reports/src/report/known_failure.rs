@@ -3,7 +3,7 @@
 //! The verdict is about the cluster, and stays what it is. A known failure changes only what the
 //! run counts as: for the exit code, for a test, and in JUnit.
 
-use quorate_model::event::{Event, EventKind, InvariantOutcome, Marked, Phase, Verdict};
+use quorate_model::event::{Event, EventKind, InvariantOutcome, KnownFailureScope, Phase, Verdict};
 
 use super::span::{Outcome, Span};
 use super::summary::{KnownFailure, Reproduction, Summary};
@@ -21,9 +21,9 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
     }
     let failures = failures(summary, violated);
     let is_marked =
-        |failure: &Option<Marked>| marks.iter().any(|it| Some(it.0) == failure.as_ref());
+        |failure: &Option<KnownFailureScope>| marks.iter().any(|it| Some(it.0) == failure.as_ref());
     let is_all_known = failures.iter().all(is_marked);
-    let judge = |of: &Marked| match summary.verdict {
+    let judge = |of: &KnownFailureScope| match summary.verdict {
         Verdict::Passed => Reproduction::Gone,
         Verdict::Failed if has_passed(of, summary) => Reproduction::Gone,
         Verdict::Failed if is_all_known && failures.contains(&Some(of.clone())) => {
@@ -40,7 +40,7 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
 }
 
 /// Everything that went wrong. `None` can never be a known failure, such as a failed cleanup.
-fn failures(summary: &Summary, violated: bool) -> Vec<Option<Marked>> {
+fn failures(summary: &Summary, violated: bool) -> Vec<Option<KnownFailureScope>> {
     // A violation also ends the work that was under way.
     let counts = |span: &&Span| match span.outcome {
         Outcome::Failed => !violated || span.phase == Phase::CleanUp,
@@ -51,13 +51,15 @@ fn failures(summary: &Summary, violated: bool) -> Vec<Option<Marked>> {
     let since_first_step = summary.spans.iter().skip_while(|span| span.step.is_none());
     let spans = since_first_step.filter(counts).map(|span| {
         let step = span.step.filter(|_| span.phase == Phase::Scenario);
-        step.map(Marked::Step)
+        step.map(KnownFailureScope::Step)
     });
     let invariants = summary
         .always
         .iter()
         .filter_map(|it| match it.result.outcome {
-            InvariantOutcome::Violated => Some(Some(Marked::Invariant(it.invariant.clone()))),
+            InvariantOutcome::Violated => {
+                Some(Some(KnownFailureScope::Invariant(it.invariant.clone())))
+            }
             // Earlier versions judged nothing after a failure.
             InvariantOutcome::NotJudged if summary.window.is_some() => Some(None),
             _ => None,
@@ -65,21 +67,21 @@ fn failures(summary: &Summary, violated: bool) -> Vec<Option<Marked>> {
     spans.chain(invariants).collect()
 }
 
-fn has_passed(of: &Marked, summary: &Summary) -> bool {
+fn has_passed(of: &KnownFailureScope, summary: &Summary) -> bool {
     let mut passed = summary
         .steps
         .iter()
         .filter(|it| it.outcome == Outcome::Passed);
-    passed.any(|step| *of == Marked::Step(step.step))
+    passed.any(|step| *of == KnownFailureScope::Step(step.step))
 }
 
-fn describe(of: &Marked, summary: &Summary) -> String {
+fn describe(of: &KnownFailureScope, summary: &Summary) -> String {
     match of {
-        Marked::Step(index) => match summary.steps.iter().find(|it| it.step == *index) {
+        KnownFailureScope::Step(index) => match summary.steps.iter().find(|it| it.step == *index) {
             Some(step) => format!("step {} (line {})", index + 1, step.line),
             None => format!("step {}", index + 1),
         },
-        Marked::Invariant(invariant) => format!("\"{invariant}\""),
+        KnownFailureScope::Invariant(invariant) => format!("\"{invariant}\""),
     }
 }
 
@@ -145,7 +147,7 @@ mod tests {
 
     fn marked(mut events: Vec<Event>, step: usize) -> Vec<Event> {
         let what = EventKind::KnownFailure {
-            of: Marked::Step(step),
+            of: KnownFailureScope::Step(step),
             link: LINK.to_owned(),
         };
         let first = events[0].clone();

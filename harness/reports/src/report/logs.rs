@@ -38,14 +38,14 @@ impl Line {
 
 /// The moment to show.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Around {
+pub enum LogFocus {
     /// A step of the scenario, from 1: from its start to its end.
     Step(usize),
     /// Seconds since the first step began.
     At(f64),
 }
 
-impl std::str::FromStr for Around {
+impl std::str::FromStr for LogFocus {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -63,13 +63,13 @@ impl std::str::FromStr for Around {
 }
 
 /// The time to show.
-pub fn window(log: &Log, around: Around, margin: f64) -> Result<RangeInclusive<Moment>, String> {
+pub fn window(log: &Log, around: LogFocus, margin: f64) -> Result<RangeInclusive<Moment>, String> {
     let (from, to) = match around {
-        Around::At(seconds) => {
+        LogFocus::At(seconds) => {
             let at = StepClock::of(&log.events).time_of(seconds);
             (at, at)
         }
-        Around::Step(step) => {
+        LogFocus::Step(step) => {
             let summary = Summary::of(&log.events);
             let ran = summary
                 .steps

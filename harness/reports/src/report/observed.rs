@@ -11,7 +11,7 @@ use super::requests::{Latency, Requests};
 /// What Quorate observed during the steps of the scenario, besides requests to the API.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Observed {
+pub struct Observations {
     /// Writes to the API.
     pub writes: Option<Writes>,
     /// The long watch of these writes.
@@ -73,7 +73,7 @@ pub(super) fn observed(
     from: Moment,
     to: Moment,
     steps_ended: Moment,
-) -> Observed {
+) -> Observations {
     let during = from..=to;
     // The first election took place before the run began to observe etcd.
     let elections = history
@@ -82,7 +82,7 @@ pub(super) fn observed(
         .skip(1)
         .filter(|election| during.contains(&election.at));
     let audit = last_audit(history, None, steps_ended);
-    Observed {
+    Observations {
         writes: writes(&history.writes, from, to).map(|writes| Writes {
             lost: audit.map(|audit| audit.lost),
             disordered: audit.map(|audit| audit.disordered),
@@ -210,7 +210,7 @@ mod tests {
         };
         assert_eq!(
             observed,
-            Observed {
+            Observations {
                 writes: Some(writes),
                 watch: Some(watch),
                 leader_elections: 1

@@ -35,7 +35,7 @@ pub struct Requests {
     pub outages: Vec<Outage>,
     /// The times in which some requests failed while others were answered, in order.
     #[serde(default)]
-    pub spells: Vec<Spell>,
+    pub spells: Vec<DegradedPeriod>,
     /// Latency of successful requests. Absent if there were none.
     pub latency_ms: Option<Latency>,
 }
@@ -43,7 +43,7 @@ pub struct Requests {
 /// A time in which some requests failed while others were answered.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Spell {
+pub struct DegradedPeriod {
     /// When the first request that failed was sent, in seconds since the start of the run.
     pub start: Moment,
     /// When the last one was sent.
@@ -54,7 +54,7 @@ pub struct Spell {
     pub failed: usize,
 }
 
-impl Spell {
+impl DegradedPeriod {
     pub(super) fn seconds(&self) -> f64 {
         rounded(self.end - self.start)
     }
@@ -91,7 +91,7 @@ impl Spell {
 /// Attempts to use an application during the steps of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct App {
+pub struct ClientRequests {
     /// What was used.
     pub name: String,
     /// The attempts.
@@ -144,7 +144,7 @@ impl Requests {
             failed_by_server,
             failed_percent: (1e4 * bad.len() as f64 / samples as f64).round() / 1e2,
             longest_outage: outages.iter().map(Outage::seconds).fold(0.0, f64::max),
-            spells: Spell::among(between(requests, from, to), &outages),
+            spells: DegradedPeriod::among(between(requests, from, to), &outages),
             outages,
             latency_ms: latency(&good),
         })

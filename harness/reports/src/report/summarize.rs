@@ -10,7 +10,7 @@ use quorate_model::text::time;
 use super::applications::applications;
 use super::numbers::numbers;
 use super::observed::observed;
-use super::requests::{App, Requests};
+use super::requests::{ClientRequests, Requests};
 use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
@@ -299,7 +299,7 @@ impl Summary {
 
 /// The requests to each application. It counts from its first answer, because the scenario may
 /// bring it up.
-fn apps(history: &History, from: Moment, to: Moment) -> Vec<App> {
+fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
     let mut apps = Vec::new();
     let clients = history.applications().flat_map(|it| history.clients(it));
     let clients: Vec<String> = clients.map(ToString::to_string).collect();
@@ -307,7 +307,7 @@ fn apps(history: &History, from: Moment, to: Moment) -> Vec<App> {
         let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
         if let Some(requests) = Requests::across(&history.client_off(name), all, since, to) {
             let name = name.clone();
-            apps.push(App { name, requests });
+            apps.push(ClientRequests { name, requests });
         }
     }
     apps

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use super::applications::Application;
 use super::numbers::Number;
-use super::observed::Observed;
-use super::requests::{App, Requests};
+use super::observed::Observations;
+use super::requests::{ClientRequests, Requests};
 use super::span::{FaultSummary, Span, Step};
 use super::words::first_line;
 
@@ -68,12 +68,12 @@ pub struct Summary {
     pub api: Option<Requests>,
     /// The applications that the scenario watches, and the API as other clients use it.
     #[serde(default)]
-    pub apps: Vec<App>,
+    pub apps: Vec<ClientRequests>,
     /// The applications that the scenario's clients write to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub applications: Vec<Application>,
     /// Writes to the API, their watch, and elections during the steps.
-    pub observed: Observed,
+    pub observed: Observations,
     /// How often watches through the balancer were cut, in the whole run.
     pub watch_cuts: usize,
     /// Durations that are worth comparing between runs.

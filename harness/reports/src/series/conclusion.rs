@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use quorate_model::comparison::Comparison;
 use quorate_model::event::Verdict;
 
-use super::plan::Done;
+use super::plan::CompletedTask;
 
 /// The exit code if all runs passed, but are worse than the baseline allows.
 pub const REGRESSED: u8 = 3;
@@ -30,7 +30,7 @@ pub enum Conclusion {
 
 impl Conclusion {
     /// The conclusion from these runs, and from their comparisons with baselines.
-    pub fn of(done: &[Done], comparisons: &[Comparison]) -> Self {
+    pub fn of(done: &[CompletedTask], comparisons: &[Comparison]) -> Self {
         let runs = done.iter().rev().map(|it| &it.run);
         let worst = runs.max_by_key(|run| run.summary.counts_as().exit_code());
         let mismatches = Vec::from_iter(comparisons.iter().filter_map(Comparison::mismatch));

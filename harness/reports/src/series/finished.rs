@@ -7,7 +7,7 @@ use quorate_model::event::Event;
 use quorate_model::history::{History, log};
 use quorate_model::record::EVENTS;
 
-use super::picture::Picture;
+use super::picture::OutageChart;
 use crate::report::Summary;
 
 /// A run that has ended.
@@ -17,7 +17,7 @@ pub struct Finished {
     pub folder: PathBuf,
     /// Its verdict and its numbers.
     pub summary: Summary,
-    pub(super) picture: Picture,
+    pub(super) picture: OutageChart,
 }
 
 impl Finished {
@@ -31,7 +31,7 @@ impl Finished {
         let history = History::of(events);
         Self {
             folder: folder.to_owned(),
-            picture: Picture::of(&summary, &history),
+            picture: OutageChart::of(&summary, &history),
             summary,
         }
     }

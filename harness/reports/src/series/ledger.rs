@@ -7,7 +7,7 @@ use quorate_model::event::Verdict;
 use serde::{Deserialize, Serialize};
 
 use super::finished::Finished;
-use super::plan::{Done, Plan, Task};
+use super::plan::{CompletedTask, Plan, Task};
 
 /// The file with the [`Ledger`], in the folder of a series.
 pub const LEDGER: &str = "series.json";
@@ -54,7 +54,7 @@ impl Ledger {
 
     /// The runs that count. The others were interrupted, killed or deleted, or they were broken
     /// before the series was resumed.
-    pub fn done(&self, folder: &Path) -> Vec<Done> {
+    pub fn done(&self, folder: &Path) -> Vec<CompletedTask> {
         let runs = self.folders(folder).into_iter().zip(&self.runs).enumerate();
         let done = runs.filter_map(|(index, (folder, (_, task)))| {
             let run = Finished::read(&folder).ok()?;
@@ -64,7 +64,7 @@ impl Ledger {
                 Verdict::Interrupted => false,
             };
             let task = task.clone();
-            counts.then_some(Done { task, run })
+            counts.then_some(CompletedTask { task, run })
         });
         done.collect()
     }

@@ -11,7 +11,7 @@ use quorate_model::record::EVENTS;
 use super::finished::Finished;
 use super::ledger::{LEDGER, Ledger};
 use super::page::Page;
-use super::plan::{Done, Goal, Plan, Task};
+use super::plan::{CompletedTask, Goal, Plan, Task};
 
 /// How deep below a folder runs and series are found.
 const DEPTH: usize = 6;
@@ -81,7 +81,7 @@ pub fn merge(folders: &[PathBuf], base: &Path) -> Result<Page, Box<dyn Error>> {
             let run = Finished::read(&folder)?;
             let plan = Plan::new(Goal::List(vec![run.summary.run.scenario.clone()]));
             let task = Task::Listed(0);
-            parts.push((plan, vec![Done { task, run }]));
+            parts.push((plan, vec![CompletedTask { task, run }]));
         }
     }
     notes.extend(missing_parts(&parts));
@@ -128,7 +128,7 @@ fn search(folder: &Path, depth: usize, found: &mut BTreeSet<PathBuf>) {
     }
 }
 
-fn missing_parts(parts: &[(Plan, Vec<Done>)]) -> Vec<String> {
+fn missing_parts(parts: &[(Plan, Vec<CompletedTask>)]) -> Vec<String> {
     let all = || parts.iter().map(|(plan, _)| plan.partition);
     let of = all().map(|it| it.of).max().unwrap_or(1);
     let is_missing = |part: &usize| !all().any(|it| it.of == of && it.part == *part);
@@ -139,7 +139,7 @@ fn missing_parts(parts: &[(Plan, Vec<Done>)]) -> Vec<String> {
 }
 
 /// One series with the runs of all parts.
-fn join(parts: Vec<(Plan, Vec<Done>)>) -> Result<(Plan, Vec<Done>), Problem> {
+fn join(parts: Vec<(Plan, Vec<CompletedTask>)>) -> Result<(Plan, Vec<CompletedTask>), Problem> {
     let different = || {
         Problem::new(
             "these series compare or explore different things",

@@ -22,5 +22,5 @@ pub use finished::Finished;
 pub use ledger::{LEDGER, Ledger};
 pub use merge::merge;
 pub use page::Page;
-pub use plan::{Done, Goal, Partition, Plan, Task};
+pub use plan::{CompletedTask, Goal, Partition, Plan, Task};
 pub use variants::Variants;

@@ -12,7 +12,7 @@ use crate::report::requests::{NOTABLE, Requests};
 /// What clients felt during a run. Times are seconds since its first fault.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Picture {
+pub struct OutageChart {
     /// Until when clients were watched.
     pub seconds: f64,
     /// The times in which a fault was active, as start and end.
@@ -56,7 +56,7 @@ impl Bar {
     }
 }
 
-impl Picture {
+impl OutageChart {
     pub(super) fn of(summary: &Summary, history: &History) -> Self {
         let (from, to) = summary.measured_time();
         let origin = summary.faults.first().map_or(from, |fault| fault.begun);

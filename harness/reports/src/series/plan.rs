@@ -54,7 +54,7 @@ pub enum Task {
 
 /// A task, and the run that has carried it out.
 #[derive(Debug)]
-pub struct Done {
+pub struct CompletedTask {
     /// What the plan asked for.
     pub task: Task,
     /// How it went.
@@ -139,7 +139,7 @@ impl Plan {
     }
 
     /// The next task, unless the series has reached its goal.
-    pub fn next(&self, seed: u64, done: &[Done]) -> Option<Task> {
+    pub fn next(&self, seed: u64, done: &[CompletedTask]) -> Option<Task> {
         match &self.goal {
             Goal::List(names) => (0..names.len())
                 .map(Task::Listed)
@@ -157,7 +157,10 @@ impl Plan {
 }
 
 /// The runs of each variant.
-pub(super) fn by_variant<'a>(variants: &Variants, done: &'a [Done]) -> Vec<Vec<&'a Summary>> {
+pub(super) fn by_variant<'a>(
+    variants: &Variants,
+    done: &'a [CompletedTask],
+) -> Vec<Vec<&'a Summary>> {
     let runs = |index| {
         let own = done.iter().filter(|it| it.task == Task::Variant(index));
         own.map(|it| &it.run.summary).collect()
@@ -166,8 +169,8 @@ pub(super) fn by_variant<'a>(variants: &Variants, done: &'a [Done]) -> Vec<Vec<&
 }
 
 /// The runs of an exploration.
-pub(super) fn tried(done: &[Done]) -> Vec<Tried> {
-    let tried = |done: &Done| match &done.task {
+pub(super) fn tried(done: &[CompletedTask]) -> Vec<Tried> {
+    let tried = |done: &CompletedTask| match &done.task {
         Task::Schedule(schedule) => Some(Tried::of(schedule, &done.run.summary)),
         Task::Listed(_) | Task::Variant(_) => None,
     };

@@ -16,9 +16,9 @@ fn page(goal: Goal, runs: Vec<(Task, Vec<Event>)>) -> Page {
     let done = |(task, events): (Task, Vec<Event>)| {
         let folder = Path::new("/state/runs").join(Summary::of(&events).run.id);
         let run = Finished::of(&folder, &events);
-        Done { task, run }
+        CompletedTask { task, run }
     };
-    let done: Vec<Done> = runs.into_iter().map(done).collect();
+    let done: Vec<CompletedTask> = runs.into_iter().map(done).collect();
     Page::of(&Plan::new(goal), &done, Path::new("/state/series/1"))
 }
 
@@ -248,7 +248,7 @@ fn runs_without_a_series_are_merged_too() {
 #[test]
 fn the_worst_run_decides() {
     let conclusion = |logs: &[Vec<Event>]| {
-        let done = logs.iter().map(|log| Done {
+        let done = logs.iter().map(|log| CompletedTask {
             task: Task::Listed(0),
             run: Finished::of(Path::new("/"), log),
         });

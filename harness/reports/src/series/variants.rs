@@ -74,7 +74,7 @@ pub struct Sample {
     /// The name of the variant.
     pub variant: String,
     /// The value in each run that has one.
-    pub dots: Vec<Dot>,
+    pub dots: Vec<RunValue>,
     /// Their median. For a share of the runs, their mean.
     pub typical: Option<f64>,
     /// The difference from the first variant, if both have values.
@@ -86,7 +86,7 @@ pub struct Sample {
 /// A number in one run.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Dot {
+pub struct RunValue {
     /// The id of the run.
     pub run: String,
     /// The value.
@@ -104,13 +104,13 @@ pub struct Change {
     /// Its confidence interval of 95 %, for this number alone. Absent with too few runs.
     pub interval: Option<(f64, f64)>,
     /// What the runs show.
-    pub shown: Shown,
+    pub shown: Significance,
 }
 
 /// What runs show about a difference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Shown {
+pub enum Significance {
     /// It is no accident, and large enough to matter.
     Different,
     /// More runs are needed.
@@ -149,7 +149,7 @@ impl Variants {
         runs[1..].iter().all(|other| {
             let changes = self.changes(&runs[0], other);
             let clearest = changes.values().map(|change| change.shown).min();
-            clearest != Some(Shown::Unclear)
+            clearest != Some(Significance::Unclear)
         })
     }
 
@@ -173,9 +173,9 @@ impl Variants {
             let matters = |difference: f64| difference.abs() > entry.allow.of(typical);
             let interval = scale.interval(&before, &after);
             let shown = match interval {
-                _ if p <= alpha && matters(by) => Shown::Different,
-                Some((low, high)) if !matters(low) && !matters(high) => Shown::Negligible,
-                _ => Shown::Unclear,
+                _ if p <= alpha && matters(by) => Significance::Different,
+                Some((low, high)) if !matters(low) && !matters(high) => Significance::Negligible,
+                _ => Significance::Unclear,
             };
             let change = Change {
                 by,
@@ -198,7 +198,7 @@ impl Variants {
                 .map(|((variant, runs), changes)| {
                     let change = changes.get(&name).copied();
                     let own = judged(runs).into_iter().zip(values.by_ref());
-                    let dots = own.filter_map(|(run, value)| Some(Dot::of(run, value?)));
+                    let dots = own.filter_map(|(run, value)| Some(RunValue::of(run, value?)));
                     Sample::of(
                         variant,
                         dots.collect(),
@@ -232,7 +232,7 @@ impl Variants {
         for figure in figures {
             let first = &figure.samples[0];
             for other in &figure.samples[1..] {
-                if let Some(Shown::Different) = other.change.map(|it| it.shown)
+                if let Some(Significance::Different) = other.change.map(|it| it.shown)
                     && let Some((before, after)) = first.typical.zip(other.typical)
                 {
                     sentences.push(format!(
@@ -258,7 +258,10 @@ impl Variants {
                 "That takes at least {} runs of each variant, and one has only {rounds}.",
                 LOOKS[0]
             )
-        } else if figures.iter().all(|it| it.shown() == Shown::Negligible) {
+        } else if figures
+            .iter()
+            .all(|it| it.shown() == Significance::Negligible)
+        {
             "If there is one, it is too small to matter.".to_owned()
         } else {
             "More runs might show one in the numbers that are marked as unclear.".to_owned()
@@ -288,15 +291,24 @@ impl Variants {
 
 impl Figure {
     /// The clearest difference of any variant.
-    pub(super) fn shown(&self) -> Shown {
+    pub(super) fn shown(&self) -> Significance {
         let others = self.samples[1..].iter();
-        let shown = others.map(|it| it.change.map_or(Shown::Unclear, |change| change.shown));
-        shown.min().unwrap_or(Shown::Unclear)
+        let shown = others.map(|it| {
+            it.change
+                .map_or(Significance::Unclear, |change| change.shown)
+        });
+        shown.min().unwrap_or(Significance::Unclear)
     }
 }
 
 impl Sample {
-    fn of(variant: &str, dots: Vec<Dot>, change: Option<Change>, scale: Scale, unit: Unit) -> Self {
+    fn of(
+        variant: &str,
+        dots: Vec<RunValue>,
+        change: Option<Change>,
+        scale: Scale,
+        unit: Unit,
+    ) -> Self {
         let values: Vec<f64> = dots.iter().map(|dot| dot.value).collect();
         let typical = scale.typical(&values);
         let signed = |number: f64| {
@@ -309,9 +321,9 @@ impl Sample {
                 .interval
                 .map(|(low, high)| format!(" (between {} and {})", signed(low), signed(high)));
             let shown = match change.shown {
-                Shown::Different => "different",
-                Shown::Unclear => "unclear",
-                Shown::Negligible => "negligible",
+                Significance::Different => "different",
+                Significance::Unclear => "unclear",
+                Significance::Negligible => "negligible",
             };
             let interval = interval.unwrap_or_default();
             text += &format!(", {}{interval}: {shown}", signed(change.by));
@@ -367,7 +379,7 @@ fn table(runs: &[&Summary]) -> Baseline {
     all
 }
 
-impl Dot {
+impl RunValue {
     fn of(run: &Summary, value: f64) -> Self {
         let mut led: Vec<String> = run.faults.iter().flat_map(|it| it.led.clone()).collect();
         led.sort();

@@ -14,7 +14,7 @@ use quorate_syntax::name::is_label;
 
 /// What is known about a cluster.
 #[derive(Debug)]
-pub struct Found {
+pub struct DiscoveredCluster {
     pub layout: &'static Layout,
     /// The address that clients use for the API, if there is one.
     pub api: Option<String>,
@@ -41,7 +41,7 @@ pub struct FoundMachine {
     pub(super) zone: Option<String>,
 }
 
-impl Found {
+impl DiscoveredCluster {
     /// The cluster file. `name` is the name of the cluster.
     pub fn to_yaml(&self, name: &str) -> Result<String, Error> {
         // Machines choose their names, and a cluster file can contain commands for this host.
@@ -113,7 +113,7 @@ impl Found {
 }
 
 /// What was found, for the terminal.
-impl fmt::Display for Found {
+impl fmt::Display for DiscoveredCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "distribution  {}", self.layout.name)?;
         writeln!(

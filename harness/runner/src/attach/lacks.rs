@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kube::Api;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use quorate_machines::access::Access;
-use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::attached::AttachedMachines;
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, Topology};
 use tokio_util::sync::CancellationToken;
@@ -41,7 +41,7 @@ pub(crate) async fn lacks(
         return Ok(lacks);
     };
     let temp = tempfile::tempdir()?;
-    let fleet = visited(Attached::new(attachment)?, topology, temp.path())?;
+    let fleet = visited(AttachedMachines::new(attachment)?, topology, temp.path())?;
     let look = async {
         for (machine, needs) in &needs.machines {
             let args: Vec<&str> = [topology.layout.manifests]

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 pub(crate) use access::{api, credentials};
 use facts::{MachineInfo, NAT};
-pub(crate) use file::{Found, FoundMachine};
+pub(crate) use file::{DiscoveredCluster, FoundMachine};
 use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 use k8s_openapi::api::core::v1::Node;
@@ -21,13 +21,14 @@ use kube::{Api, ResourceExt};
 pub(crate) use lacks::{Needs, lacks};
 use quorate_cluster::topology::attached::only_address;
 use quorate_machines::access::Access;
-use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::attached::AttachedMachines;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::{Fleet, vagrant};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
 use quorate_model::{
-    API_PORT, Attachment, Handle, Layout, Login, Machine, MachineName, Origin, Role, Topology,
+    API_PORT, Attachment, Layout, Login, Machine, MachineAccess, MachineName, Origin, Role,
+    Topology,
 };
 use quorate_observe::probe;
 
@@ -37,7 +38,7 @@ pub async fn look(
     folder: &Path,
     ssh: &[String],
     kubeconfig: Option<&Path>,
-) -> Result<Found, Error> {
+) -> Result<DiscoveredCluster, Error> {
     let temp = tempfile::tempdir()?;
     let fleet = fleet(folder, ssh, temp.path())?;
     let look = async {
@@ -71,7 +72,7 @@ pub async fn look(
         }
         let folder = ssh.is_empty().then(|| folder.to_owned());
         let moved_by = virtual_address.map(|(_, program)| program);
-        Ok(Found {
+        Ok(DiscoveredCluster {
             layout,
             api,
             moved_by,
@@ -146,7 +147,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     let machines = logins.iter().map(|(name, _)| unknown(name)).collect();
     let handles = logins
         .into_iter()
-        .map(|(name, login)| (name, Handle { login, power: None }))
+        .map(|(name, login)| (name, MachineAccess { login, power: None }))
         .collect();
     let file = PathBuf::new();
     let vagrant = vagrant.to_owned();
@@ -162,7 +163,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         vagrant,
         handles,
     };
-    let attached = Attached::new(&attachment)?;
+    let attached = AttachedMachines::new(&attachment)?;
     let topology = Topology {
         name: String::new(),
         network: Ipv4Net::default(),
@@ -174,7 +175,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
 }
 
 /// Machines to look at. Their connections need the empty folder `temp`.
-fn visited(attached: Attached, topology: &Topology, temp: &Path) -> std::io::Result<Fleet> {
+fn visited(attached: AttachedMachines, topology: &Topology, temp: &Path) -> std::io::Result<Fleet> {
     let sockets = temp.join("s");
     for folder in [&sockets, &temp.join("ssh")] {
         std::fs::create_dir(folder)?;

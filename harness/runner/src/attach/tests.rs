@@ -90,7 +90,7 @@ fn a_cluster_file_can_be_read_back() {
         zone: None,
     };
     let vagrant = |name: &str| Login::Vagrant(name.to_owned());
-    let found = Found {
+    let found = DiscoveredCluster {
         layout: Layout::KUBEADM,
         api: Some("https://10.0.0.10:6443".into()),
         moved_by: None,
@@ -130,7 +130,7 @@ fn a_machine_cannot_write_commands_into_the_cluster_file_with_its_name() {
         "m1: { role: master, ip: 167772161, ssh: m1, power: { off: id, on: id, state: id } } #"
             .to_owned();
     let login = Login::Ssh("m1".to_owned());
-    let found = Found {
+    let found = DiscoveredCluster {
         layout: Layout::KUBEADM,
         api: None,
         moved_by: None,

@@ -13,13 +13,13 @@ use quorate_model::event::Phase;
 use quorate_model::problem::Error;
 use quorate_model::{Attachment, FaultAction, Machine, MachineName};
 use quorate_observe::probe::NAMESPACE;
-use quorate_steps::fault::active::Active;
+use quorate_steps::fault::active::FaultTracker;
 use tokio_util::sync::CancellationToken;
 
 use super::lock::Lock;
 use super::render::Workloads;
 use super::reuse;
-use super::store::{Entry, Folder};
+use super::store::{Entry, RunFolder};
 use super::testbed::Testbed;
 use super::workload::owned;
 use crate::attach::credentials;
@@ -29,7 +29,7 @@ pub(super) const LIMIT: Duration = Duration::from_secs(120);
 
 /// Connects to all machines, and locks them for the run in `folder`.
 pub(super) async fn lock(
-    folder: &Folder,
+    folder: &RunFolder,
     fleet: &Fleet,
     attachment: &Attachment,
     cancel: &CancellationToken,
@@ -55,8 +55,8 @@ pub(super) async fn lock(
 }
 
 /// The active faults of a run, which are always in its ledger too.
-pub(super) fn active(folder: Folder, faults: Vec<(MachineName, FaultAction)>) -> Active {
-    Active::saved(faults, move |faults| {
+pub(super) fn active(folder: RunFolder, faults: Vec<(MachineName, FaultAction)>) -> FaultTracker {
+    FaultTracker::saved(faults, move |faults| {
         folder
             .enter(&Entry::Faults {
                 active: faults.to_vec(),
@@ -87,7 +87,7 @@ pub(super) async fn attach(testbed: &Testbed, attachment: &Attachment) -> Result
             .map_err(broken)?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         // A killed run may have left its objects.
-        let kept = reuse::clear_until_done(client, reuse::Clear::Namespace, |error| {
+        let kept = reuse::clear_until_done(client, reuse::ClearScope::Namespace, |error| {
             span.progress(error);
         })
         .await

@@ -6,7 +6,7 @@ use quorate_cluster::balancer::Balancer;
 use quorate_cluster::provisioner::{Provisioner, Secrets};
 use quorate_engine::failure::{Result, broken, end, stopped};
 use quorate_machines::artifact::NodeImage;
-use quorate_machines::machine::{Built, disk, vagrant};
+use quorate_machines::machine::{BuiltMachines, disk, vagrant};
 use quorate_model::Recipe;
 use quorate_model::event::Phase;
 use tokio_util::sync::CancellationToken;
@@ -53,7 +53,7 @@ fn prepare(testbed: &Testbed) -> Result<()> {
         recorder,
         ..
     } = testbed;
-    let Built { provider, site, .. } = fleet.as_built().map_err(broken)?;
+    let BuiltMachines { provider, site, .. } = fleet.as_built().map_err(broken)?;
     let topology = &testbed.scenario.topology;
     folder.create_sockets().map_err(broken)?;
     let machines = Entry::Machines {

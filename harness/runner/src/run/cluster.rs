@@ -14,17 +14,17 @@ use sha2::{Digest, Sha256};
 
 use super::Options;
 use super::render::Workloads;
-use super::store::{Alive, Entry, Folder, StoreError};
+use super::store::{Entry, RunFolder, RunLock, StoreError};
 
 /// A cluster that a run holds. The run that built it counts as alive until this is dropped.
 #[derive(Debug)]
 pub struct HeldCluster {
     /// The folder of the run that built it.
-    pub(super) folder: Folder,
+    pub(super) folder: RunFolder,
     /// Identifies what the cluster was built from: see [`fingerprint`].
     pub(super) fingerprint: String,
     pub(super) network: Ipv4Net,
-    pub(super) _alive: Alive,
+    pub(super) _alive: RunLock,
 }
 
 /// How many times to try to lock a run, and the pause in between. `quorate runs --machines` and `quorate clean`
@@ -36,13 +36,13 @@ impl HeldCluster {
     /// Takes a cluster that an earlier test left, if there is one on this network, or on any.
     /// Prefers one with this fingerprint. Any other one has to make room.
     pub(super) async fn find(
-        mut folders: Vec<Folder>,
+        mut folders: Vec<RunFolder>,
         wanted: &str,
         network: Option<Ipv4Net>,
     ) -> Result<Option<Self>, StoreError> {
         // `quorate runs --machines` reports ledgers that cannot be read. They do not keep other clusters from
         // being used.
-        let left = |folder: &Folder| match folder.ledger().ok()?.pop()? {
+        let left = |folder: &RunFolder| match folder.ledger().ok()?.pop()? {
             Entry::Left {
                 fingerprint,
                 network: its,
@@ -146,11 +146,11 @@ mod tests {
 
     /// Creates runs that have left a cluster. The number of each run is also the number of its
     /// network.
-    fn left(at: &std::path::Path, numbers: &[u8]) -> Vec<Folder> {
+    fn left(at: &std::path::Path, numbers: &[u8]) -> Vec<RunFolder> {
         for third in numbers {
             std::fs::create_dir(at.join(third.to_string())).unwrap();
         }
-        let mut folders = Folder::all_in(at).unwrap();
+        let mut folders = RunFolder::all_in(at).unwrap();
         folders.retain(|folder| {
             numbers
                 .iter()
@@ -241,13 +241,13 @@ mod tests {
         std::fs::write(temp.path().join("1").join(LEDGER), format!("{there}\n")).unwrap();
         std::fs::write(temp.path().join("2").join(LEDGER), "damaged\n").unwrap();
         assert!(
-            HeldCluster::find(Folder::all_in(temp.path()).unwrap(), "", None)
+            HeldCluster::find(RunFolder::all_in(temp.path()).unwrap(), "", None)
                 .await
                 .unwrap()
                 .is_none()
         );
         left(temp.path(), &[11]);
-        let found = HeldCluster::find(Folder::all_in(temp.path()).unwrap(), "", None)
+        let found = HeldCluster::find(RunFolder::all_in(temp.path()).unwrap(), "", None)
             .await
             .unwrap();
         assert_eq!(found.unwrap().run(), "11");

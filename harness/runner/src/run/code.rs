@@ -9,7 +9,7 @@ use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
 use quorate_engine::scenario::StepSource;
-use quorate_engine::{Engine, Server, TestRequest};
+use quorate_engine::{Engine, StepServer, TestRequest};
 use quorate_machines::access::Recipient;
 use quorate_model::Topology;
 use quorate_model::event::Phase;
@@ -70,7 +70,7 @@ pub(super) async fn run(
     let limit = testbed.fleet.timeout(LIMIT);
     end(&span, within(limit, &span, &testbed.cancel, prepare).await)?;
     let kubeconfig = testbed.access.hand_out(Recipient::Test).map_err(broken)?;
-    let server = Server::new(engine);
+    let server = StepServer::new(engine);
     let ended = engine.run(async {
         let _ = ready.send(Ready {
             kubeconfig,

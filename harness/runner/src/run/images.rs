@@ -9,7 +9,7 @@ use quorate_model::ImageName;
 use quorate_model::record::Recorder;
 use tokio_util::sync::CancellationToken;
 
-use super::store::{Folder, StoreError};
+use super::store::{RunFolder, StoreError};
 use super::testbed::Testbed;
 
 /// The images that a cluster has used, in the run's folder.
@@ -17,7 +17,7 @@ const USED: &str = "images.json";
 
 /// Serves images to the nodes that the run in `folder` builds or built. Other people's clusters
 /// pull their own.
-pub(super) fn serve(images: &Images, testbed: &Testbed, folder: &Folder) -> Registry {
+pub(super) fn serve(images: &Images, testbed: &Testbed, folder: &RunFolder) -> Registry {
     let fleet = &testbed.fleet;
     let nodes = testbed.scenario.topology.nodes();
     let nodes = nodes.filter(|_| fleet.is_built());
@@ -42,25 +42,25 @@ pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
 }
 
 /// Remembers the images of a cluster that outlives its run.
-pub(super) fn save(images: &Images, folder: &Folder) -> Result<(), StoreError> {
+pub(super) fn save(images: &Images, folder: &RunFolder) -> Result<(), StoreError> {
     write(&images.digests(), folder)
 }
 
 /// The same for new names only. The nodes still have the old images of the others.
-pub(super) fn add(images: &Images, folder: &Folder) -> Result<(), StoreError> {
+pub(super) fn add(images: &Images, folder: &RunFolder) -> Result<(), StoreError> {
     let mut digests = images.digests();
     digests.extend(used(folder)?);
     write(&digests, folder)
 }
 
-fn write(digests: &Digests, folder: &Folder) -> Result<(), StoreError> {
+fn write(digests: &Digests, folder: &RunFolder) -> Result<(), StoreError> {
     let path = folder.path().join(USED);
     let json = serde_json::json!(digests).to_string();
     std::fs::write(&path, json).map_err(StoreError::file(&path))
 }
 
 /// The images that the cluster of the run in `folder` has used.
-pub(super) fn used(folder: &Folder) -> Result<Digests, StoreError> {
+pub(super) fn used(folder: &RunFolder) -> Result<Digests, StoreError> {
     let path = folder.path().join(USED);
     match std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Digests::new()),
@@ -72,7 +72,7 @@ pub(super) fn used(folder: &Folder) -> Result<Digests, StoreError> {
 /// nodes would not pull a newer one.
 pub(super) async fn are_current(
     images: &Images,
-    folder: &Folder,
+    folder: &RunFolder,
     recorder: &Recorder,
     cancel: &CancellationToken,
 ) -> bool {

@@ -6,10 +6,10 @@ use quorate_machines::machine::providers;
 use quorate_model::event::REMOVAL_LOG;
 use quorate_model::problem::Problem;
 
-use super::restoration::{Restoration, Restored};
-use super::store::{Entry, Folder, StoreError, remove_folder};
+use super::restoration::{Restoration, RestorationNotes};
+use super::store::{Entry, RunFolder, StoreError, remove_folder};
 
-impl Folder {
+impl RunFolder {
     /// Removes everything in the ledger, newest first, and the credentials, but not the evidence.
     /// The caller must hold the run's lock. For a cluster that somebody else built, returns what
     /// happened to each fault, and what has to stay.
@@ -58,8 +58,8 @@ impl Folder {
             Err(error) => Err(error),
         };
         let lines = match restored {
-            Ok(Restored { notes, remains }) if remains.is_empty() => return Ok(notes),
-            Ok(Restored { mut notes, remains }) => {
+            Ok(RestorationNotes { notes, remains }) if remains.is_empty() => return Ok(notes),
+            Ok(RestorationNotes { mut notes, remains }) => {
                 notes.extend(remains.iter().map(|it| format!("still there: {it}")));
                 notes
             }

@@ -14,13 +14,13 @@ use jiff::Timestamp;
 use kube::Client;
 use quorate_cluster::topology::attached;
 use quorate_machines::access::Access;
-use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::attached::AttachedMachines;
 use quorate_machines::machine::{Fleet, vagrant};
 use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::{Attachment, FaultAction, Login, MachineName, State, Topology};
-use quorate_steps::fault::{Ended, FaultContext};
+use quorate_steps::fault::{FaultContext, RevertedFaults};
 use quorate_syntax::Rendering;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -28,8 +28,8 @@ use tokio_util::sync::CancellationToken;
 use super::attach::{LIMIT, active};
 use super::lock::Lock;
 use super::reuse;
-use super::reuse::Clear;
-use super::store::{Entry, Folder, Owned, active_faults, undeleted_writes};
+use super::reuse::ClearScope;
+use super::store::{Entry, OwnedObjects, RunFolder, active_faults, undeleted_writes};
 use super::workload::{foreign, owned};
 use crate::attach::api;
 
@@ -40,15 +40,15 @@ const TIDY: &str = "rmdir /etc/kubernetes/quorate-stopped /run/quorate 2> /dev/n
 
 /// What became of all that a run left, in sentences.
 #[derive(Debug, Default)]
-pub(super) struct Restored {
+pub(super) struct RestorationNotes {
     /// What was done, and what is left to the user.
     pub(super) notes: Vec<String>,
     /// What another attempt may still remove.
     pub(super) remains: Vec<String>,
 }
 
-impl Restored {
-    fn add(&mut self, ended: Ended) {
+impl RestorationNotes {
+    fn add(&mut self, ended: RevertedFaults) {
         self.notes
             .extend(ended.reverted.iter().map(|it| format!("reverted {it}")));
         self.notes.extend(
@@ -63,7 +63,7 @@ impl Restored {
 
 /// The cluster of a run that has ended.
 pub(super) struct Restoration<'a> {
-    folder: &'a Folder,
+    folder: &'a RunFolder,
     ledger: Vec<Entry>,
     topology: Topology,
     attachment: Attachment,
@@ -75,7 +75,7 @@ pub(super) struct Restoration<'a> {
 
 impl<'a> Restoration<'a> {
     /// Finds the cluster that `file` described when the run began. None if it no longer exists.
-    pub(super) fn open(folder: &'a Folder, file: &Path) -> Result<Option<Self>, Error> {
+    pub(super) fn open(folder: &'a RunFolder, file: &Path) -> Result<Option<Self>, Error> {
         let copy = folder.cluster_file();
         let text = std::fs::read_to_string(&copy).map_err(|error| {
             format!(
@@ -92,7 +92,7 @@ impl<'a> Restoration<'a> {
         };
         folder.restore_sockets()?;
         let fleet = Fleet::attached(
-            Attached::new(&attachment)?,
+            AttachedMachines::new(&attachment)?,
             &topology,
             folder.path(),
             folder.sockets(),
@@ -116,7 +116,7 @@ impl<'a> Restoration<'a> {
     }
 
     /// Reverts the faults, and removes what the run created. Fails if another run has the cluster.
-    pub(super) async fn run(self) -> Result<Restored, Error> {
+    pub(super) async fn run(self) -> Result<RestorationNotes, Error> {
         let lock = self.lock().await;
         let restored = match lock.take_back().await {
             Ok(()) => lock.keep_during(self.restore().boxed_local()).await,
@@ -135,7 +135,7 @@ impl<'a> Restoration<'a> {
         Lock::of(self.folder.run(), &self.fleet, &self.cancel).await
     }
 
-    async fn restore(&self) -> Restored {
+    async fn restore(&self) -> RestorationNotes {
         let mut restored = self.revert_faults().await;
         match self.remove_workload().await {
             Ok(kept) => restored.notes.extend(kept),
@@ -154,7 +154,7 @@ impl<'a> Restoration<'a> {
         restored
     }
 
-    async fn revert_faults(&self) -> Restored {
+    async fn revert_faults(&self) -> RestorationNotes {
         let faults = active_faults(&self.ledger);
         let context = FaultContext {
             fleet: &self.fleet,
@@ -168,7 +168,7 @@ impl<'a> Restoration<'a> {
         };
         let machines = self.topology.machines.keys();
         let hit = machines.filter(|machine| faults.iter().any(|(it, _)| it == *machine));
-        let mut restored = Restored::default();
+        let mut restored = RestorationNotes::default();
         for ended in join_all(hit.map(|it| self.switch_on(&context, it))).await {
             restored.add(ended);
         }
@@ -181,7 +181,7 @@ impl<'a> Restoration<'a> {
     }
 
     /// Reverts the faults of a machine's power.
-    async fn switch_on(&self, context: &FaultContext<'_>, machine: &MachineName) -> Ended {
+    async fn switch_on(&self, context: &FaultContext<'_>, machine: &MachineName) -> RevertedFaults {
         // It may still be booting or shutting down. If it stays silent, its faults will say so.
         if self.is_running(machine).await {
             _ = self.fleet.connect_to(machine, LIMIT, &self.cancel).await;
@@ -199,7 +199,7 @@ impl<'a> Restoration<'a> {
     /// Returns a sentence for each namespace that has to stay.
     async fn remove_namespaces(&self) -> Result<Vec<String>, Error> {
         let obstacle = RefCell::new("Kubernetes has not deleted them yet".to_owned());
-        let cleared = reuse::clear_until_done(self.client().await?, Clear::Namespace, |it| {
+        let cleared = reuse::clear_until_done(self.client().await?, ClearScope::Namespace, |it| {
             _ = obstacle.replace(it);
         });
         timeout(LIMIT, cleared).await.map_err(|_| obstacle.take())?
@@ -210,7 +210,7 @@ impl<'a> Restoration<'a> {
         let client = self.client().await?;
         let ended = self.end_of_run()?;
         let ended = foreign::cluster_time(&client, ended).await.unwrap_or(ended);
-        let owned = Owned::in_ledger(&self.ledger);
+        let owned = OwnedObjects::in_ledger(&self.ledger);
         let obstacle = RefCell::new(String::new());
         let removed = owned::remove(&client, &owned, Some(ended), |it| {
             _ = obstacle.replace(it);

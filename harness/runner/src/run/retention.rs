@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use quorate_syntax::size::parse_size;
 
-use super::store::{Folder, StoreError, runs};
+use super::store::{RunFolder, StoreError, runs};
 
 /// The default limit for the age of a run, as [`age`] reads it.
 pub const AGE: &str = "90d";
@@ -59,7 +59,7 @@ fn tidy_in(
     needed: &[PathBuf],
     now: Timestamp,
 ) -> Result<Vec<String>, StoreError> {
-    let mut folders = Folder::all_in(runs)?;
+    let mut folders = RunFolder::all_in(runs)?;
     let mut total = size_of(runs);
     folders.pop();
     folders.retain(|folder| !needed.iter().any(|it| it == folder.path()));

@@ -30,7 +30,7 @@ const AT_ONCE: usize = 16;
 
 /// How much of what the observers wrote is deleted.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Clear {
+pub(super) enum ClearScope {
     /// Only the objects. Kubernetes takes five seconds to begin deleting a namespace.
     Writes,
     /// Their namespace too, unless it holds the work of somebody else.
@@ -48,7 +48,7 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
             .map_err(broken)?;
         forget_restarts(testbed).await?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
-        clear_until_done(client, Clear::Writes, |error| span.progress(error))
+        clear_until_done(client, ClearScope::Writes, |error| span.progress(error))
             .await
             .map(drop)
             .map_err(broken)
@@ -74,7 +74,7 @@ async fn forget_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
 /// Returns a sentence for each namespace that has to stay.
 pub(super) async fn clear_until_done(
     client: Client,
-    what: Clear,
+    what: ClearScope,
     report: impl Fn(String),
 ) -> Result<Vec<String>, Error> {
     loop {
@@ -100,12 +100,12 @@ pub(super) async fn clear_until_done(
 }
 
 /// Deletes the namespaces of tests, and what the observers wrote.
-async fn clear(client: &Client, what: Clear) -> Result<Vec<String>, Error> {
+async fn clear(client: &Client, what: ClearScope) -> Result<Vec<String>, Error> {
     let mut names = code::left_namespaces(client).await?;
     names.push(NAMESPACE.to_owned());
     let mut kept = Vec::new();
     for name in names {
-        if what == Clear::Namespace
+        if what == ClearScope::Namespace
             && let Some(note) = foreign::occupied(client, &name).boxed_local().await?
         {
             kept.push(note);
@@ -119,13 +119,13 @@ async fn clear(client: &Client, what: Clear) -> Result<Vec<String>, Error> {
     Ok(kept)
 }
 
-async fn clear_writes(client: Client, what: Clear) -> Result<(), Error> {
+async fn clear_writes(client: Client, what: ClearScope) -> Result<(), Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let Some(namespace) = namespaces.get_opt(NAMESPACE).await? else {
         return Ok(());
     };
     if namespace.metadata.deletion_timestamp.is_none() {
-        if what == Clear::Writes {
+        if what == ClearScope::Writes {
             // A run that was killed may have left the pod of a health check.
             let pods = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
             let canaries = ListParams::default().labels(CANARY);

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::cluster::HeldCluster;
 use super::render::Workloads;
 use super::standing::BorrowedCluster;
-use super::store::{Entry, Folder, StoreError};
+use super::store::{Entry, RunFolder, StoreError};
 use super::{Ending, Link, Options, images};
 
 /// A run of a scenario.
@@ -75,7 +75,7 @@ impl Session {
         options: Options,
         cancel: CancellationToken,
     ) -> Result<Self, StoreError> {
-        let (folder, alive) = Folder::create()?;
+        let (folder, alive) = RunFolder::create()?;
         if options.test.is_some() {
             folder.mark_as_test()?;
         }
@@ -204,7 +204,7 @@ impl Session {
     }
 
     /// Removes the machines of the run in `folder`, or restores the cluster that it attached to.
-    pub(super) async fn remove(&self, folder: &Folder, phase: Phase, title: &str) -> Result<()> {
+    pub(super) async fn remove(&self, folder: &RunFolder, phase: Phase, title: &str) -> Result<()> {
         let span = self.recorder.span(phase, title);
         let removed = folder.remove().await;
         for note in removed.iter().flatten() {

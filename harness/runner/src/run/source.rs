@@ -6,8 +6,8 @@ use quorate_machines::artifact::NodeImage;
 use quorate_model::{Attachment, Recipe};
 
 use super::session::{Outcome, Session};
-use super::standing::{self, BorrowedCluster, Record};
-use super::store::Folder;
+use super::standing::{self, BorrowedCluster, ClusterRecord};
+use super::store::RunFolder;
 use super::testbed::{ClusterCondition, StandingCluster, Testbed};
 use super::{Ending, attach, build, reuse, workload};
 
@@ -21,7 +21,7 @@ pub(super) enum ClusterSource<'a> {
         provider: &'a str,
     },
     /// The run in this folder has left one.
-    Left(&'a Folder),
+    Left(&'a RunFolder),
     /// `quorate up` has built one.
     Standing {
         recipe: &'a Recipe,
@@ -50,7 +50,7 @@ impl Attempt {
 
 impl<'a> ClusterSource<'a> {
     /// The folder with the credentials and the ledger of the cluster.
-    pub(super) fn folder(self, session: &'a Session) -> &'a Folder {
+    pub(super) fn folder(self, session: &'a Session) -> &'a RunFolder {
         match self {
             Self::New { .. } | Self::Attached(_) => &session.own.folder,
             Self::Left(folder) => folder,
@@ -98,7 +98,11 @@ impl<'a> ClusterSource<'a> {
                     .boxed_local()
                     .await?;
                 if is_up {
-                    return update(recipe, Record::new(testbed, options, provider, image)).await;
+                    return update(
+                        recipe,
+                        ClusterRecord::new(testbed, options, provider, image),
+                    )
+                    .await;
                 }
                 workload::install_shared(testbed, recipe, &[])
                     .boxed_local()

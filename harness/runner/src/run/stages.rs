@@ -10,17 +10,17 @@ use quorate_engine::{Engine, Monitor};
 use quorate_machines::access::Access;
 use quorate_machines::artifact;
 use quorate_machines::artifact::{NodeImage, Programs};
-use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::attached::AttachedMachines;
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::providers::ChosenProvider;
-use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::site::{MachineSite, VmBox};
 use quorate_machines::machine::{Fleet, network, providers};
 use quorate_model::event::{EventKind, FileRole, Phase, REMOVE_MACHINES};
 use quorate_model::problem::Problem;
 use quorate_model::{Attachment, Kubernetes, Origin, Recipe, event};
 use quorate_observe::probe::Observers;
-use quorate_steps::fault::active::Active;
+use quorate_steps::fault::active::FaultTracker;
 
 use super::clients::Applications;
 use super::cluster::{HeldCluster, fingerprint};
@@ -29,7 +29,7 @@ use super::render::Workloads;
 use super::session::{Outcome, Session};
 use super::source::{Attempt, ClusterSource};
 use super::standing::Standing;
-use super::store::Folder;
+use super::store::RunFolder;
 use super::testbed::{ClusterCondition, Testbed};
 use super::volumes::Volumes;
 use super::workload::{Inventory, names, versions};
@@ -68,7 +68,7 @@ impl Session {
     /// Checks the machines of a cluster that somebody else built, and locks them for this run.
     async fn check(&self, attachment: &Attachment) -> Result<(Fleet, Lock)> {
         let folder = &self.own.folder;
-        let attached = Attached::new(attachment).map_err(broken)?;
+        let attached = AttachedMachines::new(attachment).map_err(broken)?;
         let all_run = attached.all_run(&self.cancel).await;
         folder.create_sockets().map_err(broken)?;
         let fleet = Fleet::attached(
@@ -125,8 +125,8 @@ impl Session {
             && self.options.test.is_some()
             && self.options.ending == Ending::Leave
         {
-            let mut folders = Folder::all().map_err(broken)?;
-            folders.retain(Folder::is_test);
+            let mut folders = RunFolder::all().map_err(broken)?;
+            folders.retain(RunFolder::is_test);
             self.left = HeldCluster::find(folders, &self.own.fingerprint, chosen)
                 .await
                 .map_err(broken)?;
@@ -197,7 +197,7 @@ impl Session {
         }
         self.render(Some(&image.software.kubernetes.programs))
             .await?;
-        if provider.form(false) == artifact::Form::Image
+        if provider.form(false) == artifact::ImageFormat::Image
             && let Some(warning) = self.workloads.check_for_containers().map_err(broken)?
         {
             self.recorder.notice(warning);
@@ -391,11 +391,11 @@ impl Session {
     }
 
     /// The machines that the run in `folder` creates or has created.
-    fn fleet(&self, provider: &str, folder: &Folder, vm_box: VmBox) -> Result<Fleet> {
+    fn fleet(&self, provider: &str, folder: &RunFolder, vm_box: VmBox) -> Result<Fleet> {
         let topology = &self.scenario.topology;
         let recorder = self.recorder.clone();
         recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
-        let site = Site {
+        let site = MachineSite {
             run: folder.run().to_owned(),
             folder: folder.path().to_owned(),
             log: self.path().join(VAGRANT_LOG),
@@ -424,7 +424,7 @@ impl Session {
             (ClusterSource::Attached(_), _) | (_, Some(_)) => {
                 attach::active(folder.clone(), Vec::new())
             }
-            _ => Active::default(),
+            _ => FaultTracker::default(),
         };
         Testbed {
             standing,

@@ -41,7 +41,7 @@ const STARTED: &str = "%Y%m%d-%H%M%S";
 pub enum Entry {
     /// Machines and their network.
     Machines { provider: String },
-    /// The folder of the run's sockets: see `Folder::sockets`.
+    /// The folder of the run's sockets: see `RunFolder::sockets`.
     #[serde(rename = "folder")]
     Sockets,
     /// The lock on the machines of a cluster that somebody else built, by its cluster file. The ids
@@ -102,7 +102,7 @@ pub enum StoreError {
         /// The name of that host.
         host: String,
         /// The folder of the run.
-        folder: Folder,
+        folder: RunFolder,
     },
     /// Any other problem, as a message.
     #[error("{0}")]
@@ -124,14 +124,14 @@ impl StoreError {
 
 /// The folder of a run.
 #[derive(Debug, Clone)]
-pub struct Folder {
+pub struct RunFolder {
     path: PathBuf,
     run: String,
 }
 
 /// The lock of a run in progress. The kernel releases it even if the run is killed.
 #[derive(Debug)]
-pub struct Alive {
+pub struct RunLock {
     _lock: File,
 }
 
@@ -153,9 +153,9 @@ named! {
     }
 }
 
-impl Folder {
+impl RunFolder {
     /// Creates the folder of a new run and locks it.
-    pub fn create() -> Result<(Self, Alive), StoreError> {
+    pub fn create() -> Result<(Self, RunLock), StoreError> {
         let run = format!(
             "{}-{:04x}",
             Timestamp::now().strftime(STARTED),
@@ -184,7 +184,7 @@ impl Folder {
         let lock = folder.lock_file(LOCK)?;
         // `quorate runs --machines` may hold the lock for a moment.
         lock.lock().map_err(StoreError::file(&folder.path))?;
-        Ok((folder, Alive { _lock: lock }))
+        Ok((folder, RunLock { _lock: lock }))
     }
 
     /// All runs on this host, oldest first.
@@ -452,15 +452,15 @@ impl Folder {
     }
 
     /// Locks the run until the result is dropped. Returns `None` if it is in progress.
-    pub(super) fn hold(&self) -> Result<Option<Alive>, StoreError> {
+    pub(super) fn hold(&self) -> Result<Option<RunLock>, StoreError> {
         self.try_lock(LOCK)
     }
 
     /// The same for any lock in the run's folder.
-    pub(super) fn try_lock(&self, name: &str) -> Result<Option<Alive>, StoreError> {
+    pub(super) fn try_lock(&self, name: &str) -> Result<Option<RunLock>, StoreError> {
         let lock = self.lock_file(name)?;
         match lock.try_lock() {
-            Ok(()) => Ok(Some(Alive { _lock: lock })),
+            Ok(()) => Ok(Some(RunLock { _lock: lock })),
             Err(TryLockError::WouldBlock) => Ok(None),
             Err(TryLockError::Error(error)) => Err(StoreError::file(&self.path)(error)),
         }
@@ -515,14 +515,14 @@ pub(super) fn active_faults(ledger: &[Entry]) -> Vec<(MachineName, FaultAction)>
 
 /// Objects that Quorate has created, or is about to create.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Owned {
+pub(super) struct OwnedObjects {
     /// In the order of their creation.
     pub(super) objects: Vec<Object>,
     /// The UIDs of those that are known to exist, by their descriptions.
     pub(super) uids: BTreeMap<String, String>,
 }
 
-impl Owned {
+impl OwnedObjects {
     /// The objects that runs have created since the cluster was last clean.
     pub(super) fn in_ledger(ledger: &[Entry]) -> Self {
         let mut owned = Self::default();
@@ -583,7 +583,7 @@ mod tests {
 
     use super::*;
 
-    fn folder() -> (tempfile::TempDir, Folder) {
+    fn folder() -> (tempfile::TempDir, RunFolder) {
         let temp = trust::private_folder();
         let run = temp
             .path()
@@ -593,7 +593,7 @@ mod tests {
             .unwrap()
             .trim_start_matches('.')
             .to_owned();
-        let folder = Folder {
+        let folder = RunFolder {
             path: temp.path().join(&run),
             run,
         };
@@ -607,7 +607,7 @@ mod tests {
         }
     }
 
-    fn append(folder: &Folder, text: &str) {
+    fn append(folder: &RunFolder, text: &str) {
         let mut file = File::options()
             .create(true)
             .append(true)
@@ -810,8 +810,8 @@ mod tests {
             }
             assert!(!folder.path().join(LOCK).exists());
         }
-        assert!(Folder::all_in(temp.path()).is_ok());
+        assert!(RunFolder::all_in(temp.path()).is_ok());
         mode(temp.path(), 0o777);
-        assert!(Folder::all_in(temp.path()).is_err());
+        assert!(RunFolder::all_in(temp.path()).is_err());
     }
 }

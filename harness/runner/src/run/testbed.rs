@@ -17,14 +17,14 @@ use quorate_model::record::Recorder;
 use quorate_model::{MachineName, Object};
 use quorate_steps::fault;
 use quorate_steps::fault::FaultContext;
-use quorate_steps::fault::active::Active;
+use quorate_steps::fault::active::FaultTracker;
 use quorate_syntax::command::{quote, variable};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::render::Workloads;
-use super::store::{Folder, Owned};
+use super::store::{OwnedObjects, RunFolder};
 
 /// How long [`Testbed::list`] waits for an answer.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -35,7 +35,7 @@ const HEAD_START: Duration = Duration::from_millis(300);
 pub(super) struct Testbed {
     pub(super) scenario: Scenario,
     /// The folder of this run.
-    pub(super) folder: Folder,
+    pub(super) folder: RunFolder,
     /// Present if the cluster is that of `quorate up`.
     pub(super) standing: Option<StandingCluster>,
     pub(super) access: Access,
@@ -43,11 +43,11 @@ pub(super) struct Testbed {
     pub(super) recorder: Recorder,
     pub(super) monitor: Monitor,
     pub(super) cancel: CancellationToken,
-    pub(super) active: Active,
+    pub(super) active: FaultTracker,
     pub(super) seed: u64,
     pub(super) workloads: Workloads,
     /// The objects that the workload of the scenario has created, or is about to create.
-    pub(super) owned: RefCell<Owned>,
+    pub(super) owned: RefCell<OwnedObjects>,
     pub(super) condition: Cell<ClusterCondition>,
     /// Whether the faults could be reverted, once the steps are over.
     pub(super) reverted: OnceCell<Result<()>>,
@@ -70,7 +70,7 @@ pub(super) enum ClusterCondition {
 /// What a run must know about the cluster of `quorate up`.
 pub(super) struct StandingCluster {
     /// The folder of the run that built it.
-    pub(super) folder: Folder,
+    pub(super) folder: RunFolder,
     /// The objects that `quorate up` has installed.
     pub(super) objects: Vec<Object>,
 }
@@ -82,7 +82,7 @@ impl Testbed {
     }
 
     /// The folder whose ledger lists the run's objects, unless they go with the machines.
-    pub(super) fn ledger(&self) -> Option<&Folder> {
+    pub(super) fn ledger(&self) -> Option<&RunFolder> {
         match &self.standing {
             Some(standing) => Some(&standing.folder),
             None => (!self.fleet.is_built()).then_some(&self.folder),

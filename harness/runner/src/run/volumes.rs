@@ -26,7 +26,7 @@ use quorate_model::slowness::slowness;
 use quorate_observe::probe;
 use tokio::time::{sleep, timeout};
 
-use super::store::Folder;
+use super::store::RunFolder;
 
 /// Its name in the storage class.
 const PROVISIONER: &str = "quorate/disk";
@@ -47,7 +47,7 @@ const UNREACHABLE: i32 = 255;
 
 /// Creates and deletes the volumes of a cluster that Quorate has built.
 pub(super) struct Volumes {
-    folder: Folder,
+    folder: RunFolder,
     access: Access,
     /// The API servers to ask.
     masters: Vec<Ipv4Addr>,
@@ -57,7 +57,7 @@ pub(super) struct Volumes {
 
 impl Volumes {
     /// For the cluster that the run in `folder` builds or built.
-    pub(super) fn new(folder: &Folder, access: &Access, masters: Vec<Ipv4Addr>) -> Self {
+    pub(super) fn new(folder: &RunFolder, access: &Access, masters: Vec<Ipv4Addr>) -> Self {
         Self {
             folder: folder.clone(),
             access: access.clone(),

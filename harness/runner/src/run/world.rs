@@ -16,7 +16,7 @@ use quorate_observe::client::ClientSpec;
 use quorate_observe::probe::locate::{Holder, RunningPod};
 use quorate_observe::probe::{Observers, locate};
 use quorate_steps::check::{Check, TestContext, Tested};
-use quorate_steps::fault::{Ended, FaultError};
+use quorate_steps::fault::{FaultError, RevertedFaults};
 use quorate_steps::procedure::{Procedure, Snapshot};
 use tokio_util::sync::CancellationToken;
 
@@ -120,7 +120,7 @@ impl World for RealWorld<'_> {
         faults.restore(on, only, spared).await.map_err(failure_of)
     }
 
-    async fn revert(&self, on: &[MachineName]) -> Ended {
+    async fn revert(&self, on: &[MachineName]) -> RevertedFaults {
         self.testbed
             .faults(None, &self.testbed.cancel)
             .end_all(|machine, _| on.contains(machine))

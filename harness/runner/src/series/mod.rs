@@ -20,13 +20,13 @@ use quorate_reports::report::html::PAGE;
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_reports::report::{Summary, html, json, junit, markdown, regression};
 use quorate_reports::series::{
-    Conclusion, Done, Finished, Goal, Ledger, Page, Partition, Plan, Task,
+    CompletedTask, Conclusion, Finished, Goal, Ledger, Page, Partition, Plan, Task,
 };
 use store::Store;
 pub use store::{all, newest_runs, tidy};
 use tokio_util::sync::CancellationToken;
 
-use crate::run::store::{Folder, Owner};
+use crate::run::store::{Owner, RunFolder};
 use crate::run::{HeldCluster, Session};
 
 /// The runs of one command or test.
@@ -35,7 +35,7 @@ pub struct Series {
     ledger: Ledger,
     /// A single run needs no folder but its own.
     store: Option<Store>,
-    done: Vec<Done>,
+    done: Vec<CompletedTask>,
     /// The baseline to compare the runs with.
     pub baselines: Baselines,
     /// No run begins once all runs together have taken this long.
@@ -67,13 +67,13 @@ impl Series {
         ledger.resumed = ledger.runs.len();
         store.save(&ledger)?;
         let done = ledger.done(&store.folder);
-        for Done { run, .. } in &done {
+        for CompletedTask { run, .. } in &done {
             write_reports(&run.folder)?;
         }
         Ok(Self::new(ledger, Some(store), done))
     }
 
-    fn new(ledger: Ledger, store: Option<Store>, done: Vec<Done>) -> Self {
+    fn new(ledger: Ledger, store: Option<Store>, done: Vec<CompletedTask>) -> Self {
         Self {
             ledger,
             store,
@@ -170,7 +170,7 @@ impl Series {
         }
         written.map_err(|error| format!("cannot write the report: {error}"))?;
         let run = Finished::read(&folder)?;
-        self.done.push(Done { task, run });
+        self.done.push(CompletedTask { task, run });
         self.write_page().map(drop)
     }
 
@@ -251,7 +251,7 @@ impl Series {
 
     /// Adds a comparison to the logs and the reports of its runs.
     fn record(&mut self, comparison: &Comparison) -> Result<(), Box<dyn Error>> {
-        for Done { run, .. } in &mut self.done {
+        for CompletedTask { run, .. } in &mut self.done {
             let path = run.folder.join(EVENTS);
             if comparison.after.runs.contains(&run.summary.run.id)
                 && let Some(end) = log::read(&path)?.events.last()
@@ -278,7 +278,7 @@ impl Series {
                 .filter(|_| page.is_some())
                 .map(regression::markdown),
         );
-        for Done { task, run } in &self.done {
+        for CompletedTask { task, run } in &self.done {
             let has_passed = run.summary.headline() == Verdict::Passed.as_str();
             if page.is_none() || matches!(task, Task::Listed(_)) && !has_passed {
                 let log = log::read(&run.folder.join(EVENTS))?;
@@ -327,8 +327,8 @@ impl Series {
 }
 
 /// Reverts the faults of these runs if they were killed, and removes their machines.
-pub async fn clean_up(is_meant: impl Fn(&Folder) -> bool) -> Result<(), Box<dyn Error>> {
-    for folder in Folder::all()? {
+pub async fn clean_up(is_meant: impl Fn(&RunFolder) -> bool) -> Result<(), Box<dyn Error>> {
+    for folder in RunFolder::all()? {
         if is_meant(&folder) && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
             say(&format!("cleaning up after run {}", folder.run()));
             folder.remove_orphan().await?.iter().for_each(|it| say(it));

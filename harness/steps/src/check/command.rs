@@ -6,14 +6,14 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_machines::process::ProcessError;
 use quorate_model::{Judgement, MachineName, Obstacle, Role, Target};
-use quorate_syntax::command::{HOST, Runs};
+use quorate_syntax::command::{CommandLocation, HOST};
 use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, command, target};
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
-use super::key::{CheckFields, Key};
+use super::key::{CheckReader, Key};
 use super::statement::Check;
 use crate::constructors;
 
@@ -36,10 +36,10 @@ pub(super) static KEY: Key = Key {
     decode,
 };
 
-fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
     let machines = given.get("on").filter(|node| node.scalar() != Some(HOST));
     let on = machines.and_then(|_| given.machines("on", &Role::ALL, problems));
-    let runs = machines.map_or(Runs::OnHost, |_| Runs::OnMachines);
+    let runs = machines.map_or(CommandLocation::OnHost, |_| CommandLocation::OnMachines);
     let command = given.read("command", problems, |node, problems| {
         command::decode(node, runs, &[], given.scope, problems)
     })?;

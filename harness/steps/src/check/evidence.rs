@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_model::history::{History, Request, Seen, between};
+use quorate_model::history::{History, LastSeen, Request, between};
 use quorate_model::slowness::slowness;
 use quorate_model::{App, Doubt, Moment, Obstacle};
 
@@ -26,11 +26,11 @@ pub(super) fn is_older(at: Moment, seconds: f64, history: &History) -> bool {
 /// seconds old.
 pub(super) fn latest<'a, T>(
     what: &str,
-    seen: Option<&'a Seen<T>>,
+    seen: Option<&'a LastSeen<T>>,
     lifetime: f64,
     history: &History,
     since: Moment,
-) -> Result<&'a Seen<T>, Doubt> {
+) -> Result<&'a LastSeen<T>, Doubt> {
     match seen.filter(|seen| seen.at >= since) {
         None => Err(Doubt::new(
             Obstacle::TooEarly,

@@ -33,7 +33,7 @@ fn period(topology: &Topology) -> f64 {
 }
 
 /// A kubelet has not confirmed what the API says.
-pub(super) struct Unconfirmed {
+pub(super) struct KubeletSilence {
     /// The time of its last report that counts.
     pub(super) since: Moment,
     /// When it last showed that it works.
@@ -41,7 +41,7 @@ pub(super) struct Unconfirmed {
     pub(super) obstacle: Obstacle,
 }
 
-impl Unconfirmed {
+impl KubeletSilence {
     pub(super) fn judgement(&self, reason: String) -> Judgement {
         self.doubt(reason).into()
     }
@@ -56,7 +56,7 @@ pub(super) fn confirms_node(
     machine: &str,
     topology: &Topology,
     history: &History,
-) -> Result<(), Unconfirmed> {
+) -> Result<(), KubeletSilence> {
     has_renewed(machine, 1, topology, history)
 }
 
@@ -70,7 +70,7 @@ pub(super) fn confirms_pod(
     machine: &str,
     topology: &Topology,
     history: &History,
-) -> Result<(), Unconfirmed> {
+) -> Result<(), KubeletSilence> {
     sees_containers(machine, history)?;
     let is_new = is_after_last_step(started, machine, topology, history);
     let within_period = (0..).take_while(|n| f64::from(*n) * renewal(topology) < PERIOD);
@@ -79,9 +79,9 @@ pub(super) fn confirms_pod(
 }
 
 /// Fails while a kubelet cannot see its containers.
-pub(super) fn sees_containers(machine: &str, history: &History) -> Result<(), Unconfirmed> {
+pub(super) fn sees_containers(machine: &str, history: &History) -> Result<(), KubeletSilence> {
     blind_since(machine, history).map_or(Ok(()), |since| {
-        Err(Unconfirmed {
+        Err(KubeletSilence {
             since,
             alive: since,
             obstacle: Obstacle::Cluster,
@@ -183,13 +183,13 @@ pub(super) fn has_reported_since(
     since: Moment,
     topology: &Topology,
     history: &History,
-) -> Result<(), Unconfirmed> {
+) -> Result<(), KubeletSilence> {
     let last = history.nodes.get(machine).and_then(|it| it.renewals.last());
     let alive = last.map_or(Moment::START, |(at, _)| at.max(Moment::START));
     if alive >= since {
         return Ok(());
     }
-    Err(Unconfirmed {
+    Err(KubeletSilence {
         since: alive,
         alive,
         obstacle: obstacle(machine, alive, topology, history),
@@ -221,7 +221,7 @@ fn has_renewed(
     needed: usize,
     topology: &Topology,
     history: &History,
-) -> Result<(), Unconfirmed> {
+) -> Result<(), KubeletSilence> {
     let renewals = history
         .nodes
         .get(machine)
@@ -232,7 +232,7 @@ fn has_renewed(
             .map_or(Moment::START, |(at, _)| at.max(Moment::START))
     };
     let alive = last(renewals);
-    let unconfirmed = |since| Unconfirmed {
+    let unconfirmed = |since| KubeletSilence {
         since,
         alive,
         obstacle: obstacle(machine, alive, topology, history),

@@ -17,10 +17,10 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};
-use super::key::{CheckFields, Key};
+use super::key::{CheckReader, Key};
 use super::kubelet;
 use super::statement::Check;
-use super::wanted::Wanted;
+use super::wanted::WaitCondition;
 use crate::constructors;
 
 const MOST_OBJECTS: u32 = 10_000;
@@ -51,14 +51,14 @@ pub(super) static KEY: Key = Key {
     decode,
 };
 
-fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
     let object = given.read("object", problems, |node, problems| {
         let fix = "write `KIND/NAME`, such as `deployment/web`, or a kind and labels, such as `pods app=db`; a namespace goes into `namespace`";
         node.parse("an object", fix, problems, parse)
     });
     let wanted = given.read("has", problems, |node, problems| {
         let fix = "write `condition=Ready`, `condition=Ready=False`, `\"jsonpath={.status.phase}=Running\"`, `create` or `delete`";
-        node.parse("something to wait for", fix, problems, Wanted::parse)
+        node.parse("something to wait for", fix, problems, WaitCondition::parse)
     });
     let namespace = given.read("namespace", problems, |node, problems| {
         name::decode_label(node, "a namespace", problems)
@@ -66,7 +66,7 @@ fn decode(given: &CheckFields<'_>, problems: &mut Problems) -> Option<Check> {
     let at_most = given.read("at-most", problems, |n, p| number(n, 0, MOST_OBJECTS, p));
     let (kind, which) = object?;
     if let Some(node) = given.get("at-most")
-        && (matches!(which, ObjectSelector::Named(_)) || wanted == Some(Wanted::Delete))
+        && (matches!(which, ObjectSelector::Named(_)) || wanted == Some(WaitCondition::Delete))
     {
         problems
             .error(
@@ -110,7 +110,7 @@ struct ObjectHas {
     kind: String,
     which: ObjectSelector,
     namespace: String,
-    wanted: Wanted,
+    wanted: WaitCondition,
     /// How many may have it, unless all must.
     at_most: Option<u32>,
     /// Discovery takes dozens of requests, so it is not repeated once it has found the kind.
@@ -233,7 +233,7 @@ impl ObjectHas {
             ..
         } = readings;
         let Some(most) = self.at_most else {
-            if listed.is_empty() && self.wanted != Wanted::Delete {
+            if listed.is_empty() && self.wanted != WaitCondition::Delete {
                 return Judgement::False(format!("the API has no {}", self.subject()));
             }
             return Judgement::all(
@@ -245,7 +245,10 @@ impl ObjectHas {
         // Otherwise, a typo would satisfy the check. If a healthy cluster has no match, only the labels
         // can be shown to be right.
         let (is_spelled_right, proof) = if most == 0 || self.wanted.claims_life() == Some(false) {
-            (!listed.is_empty() || !gone.is_empty(), &Wanted::Create)
+            (
+                !listed.is_empty() || !gone.is_empty(),
+                &WaitCondition::Create,
+            )
         } else {
             (*has_matched, &self.wanted)
         };
@@ -623,7 +626,7 @@ pub(super) mod tests {
                 kind,
                 which,
                 namespace: "shop".to_owned(),
-                wanted: Wanted::parse(wanted).unwrap(),
+                wanted: WaitCondition::parse(wanted).unwrap(),
                 at_most: None,
                 discovered: OnceLock::new(),
             };
@@ -683,7 +686,7 @@ pub(super) mod tests {
             kind,
             which,
             namespace: "shop".to_owned(),
-            wanted: Wanted::parse(wanted).unwrap(),
+            wanted: WaitCondition::parse(wanted).unwrap(),
             at_most: Some(at_most),
             discovered: OnceLock::new(),
         }

@@ -7,7 +7,7 @@ use quorate_model::history::{History, Liveness};
 use quorate_model::{Judgement, Topology};
 
 use super::kubelet;
-use super::kubelet::Unconfirmed;
+use super::kubelet::KubeletSilence;
 
 /// Judges pods that should run on some machines. `missing` is what is wrong besides.
 pub(super) fn run_on(
@@ -17,7 +17,7 @@ pub(super) fn run_on(
     topology: &Topology,
     history: &History,
 ) -> Judgement {
-    let mut silent: BTreeMap<&str, (Unconfirmed, Vec<&str>)> = BTreeMap::new();
+    let mut silent: BTreeMap<&str, (KubeletSilence, Vec<&str>)> = BTreeMap::new();
     for (name, pod) in pods {
         let Some(machine) = pod.node.as_deref() else {
             missing.push(format!("{name} is not scheduled to a node"));

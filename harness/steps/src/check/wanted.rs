@@ -12,7 +12,7 @@ const MOST_BRACKETS: usize = 12;
 
 /// What an object must have.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Wanted {
+pub(super) enum WaitCondition {
     /// It exists.
     Create,
     /// It does not exist.
@@ -31,7 +31,7 @@ pub(super) enum Wanted {
     },
 }
 
-impl Wanted {
+impl WaitCondition {
     /// What this says about the processes of a pod: `true` that they run, `false` that they do not
     /// serve, and `None` if it is about something else.
     pub(super) fn claims_life(&self) -> Option<bool> {
@@ -135,7 +135,7 @@ impl Wanted {
     }
 }
 
-impl fmt::Display for Wanted {
+impl fmt::Display for WaitCondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create => f.write_str("present"),
@@ -243,7 +243,9 @@ mod tests {
                 ],
             },
         });
-        Wanted::parse(wanted).unwrap().judge("db", &object, false)
+        WaitCondition::parse(wanted)
+            .unwrap()
+            .judge("db", &object, false)
     }
 
     #[test]
@@ -305,7 +307,7 @@ mod tests {
 
     #[test]
     fn the_value_of_a_secret_is_not_shown() {
-        let wanted = Wanted::parse("jsonpath={.data.key}=a").unwrap();
+        let wanted = WaitCondition::parse("jsonpath={.data.key}=a").unwrap();
         assert_eq!(
             wanted.judge("tls", &json!({ "data": { "key": "b" } }), true),
             Judgement::False("tls has another value in .data.key".to_owned())
@@ -325,7 +327,7 @@ mod tests {
             "jsonpath={.a[?(]}",
             "jsonpath={.a}b",
         ] {
-            assert_eq!(Wanted::parse(bad), None, "{bad}");
+            assert_eq!(WaitCondition::parse(bad), None, "{bad}");
         }
     }
 }

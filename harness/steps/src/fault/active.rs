@@ -106,7 +106,7 @@ type Save = Box<dyn Fn(&[(MachineName, FaultAction)]) -> Result<(), String> + Se
 
 /// The active faults of a run.
 #[derive(Default)]
-pub struct Active {
+pub struct FaultTracker {
     known: Mutex<Known>,
     save: Option<Save>,
 }
@@ -124,7 +124,7 @@ struct Known {
     hit: Vec<(MachineName, FaultAction, Vec<Pod>)>,
 }
 
-impl Active {
+impl FaultTracker {
     /// Saves the active faults whenever they change. `faults` are active already.
     pub fn saved(
         faults: Vec<(MachineName, FaultAction)>,
@@ -310,7 +310,7 @@ impl Active {
     }
 }
 
-impl OtherFaults for Active {
+impl OtherFaults for FaultTracker {
     fn lacks_etcd(&self, machine: &MachineName) -> bool {
         self.any(machine, |fault| fault.spec().takes_etcd())
     }
@@ -370,7 +370,7 @@ mod tests {
 
     #[test]
     fn a_fault_has_missed_only_if_it_had_no_effect_on_any_machine() {
-        let active = Active::default();
+        let active = FaultTracker::default();
         let machines = ["a", "b"].map(|it| MachineName(it.to_owned()));
         for missed_first in [false, true] {
             machines
@@ -388,7 +388,7 @@ mod tests {
 
     #[test]
     fn active_faults_are_reverted_once_and_the_latest_first() {
-        let active = Active::default();
+        let active = FaultTracker::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
         let stop = FaultAction::StopService {
             service: Service::Etcd,
@@ -441,7 +441,7 @@ mod tests {
 
     #[test]
     fn a_wiped_member_is_replaced_after_the_other_members_are_back() {
-        let active = Active::default();
+        let active = FaultTracker::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
         active.begin(&one, &FaultAction::Kill).unwrap();
         active.begin(&two, &FaultAction::Wipe).unwrap();
@@ -453,7 +453,7 @@ mod tests {
 
     #[test]
     fn a_pod_has_a_fault_from_its_hit_until_the_revert() {
-        let active = Active::default();
+        let active = FaultTracker::default();
         let node = MachineName("worker1".to_owned());
         let isolate = FaultAction::InPods {
             pods: Selector {
@@ -479,7 +479,7 @@ mod tests {
 
     #[test]
     fn a_fault_that_cannot_be_recorded_is_not_active() {
-        let active = Active::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
+        let active = FaultTracker::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
         active
             .begin(&MachineName("master1".to_owned()), &FaultAction::Kill)
             .unwrap_err();
@@ -488,7 +488,7 @@ mod tests {
 
     #[test]
     fn a_fault_that_is_reverted_alone_leaves_all_others_active() {
-        let active = Active::default();
+        let active = FaultTracker::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
         for (machine, verb) in [
             (&one, &FaultAction::Isolate),
@@ -507,7 +507,7 @@ mod tests {
     #[test]
     fn a_machine_that_boots_starts_its_units_but_not_its_stopped_static_pods() {
         for starts in [FaultAction::Start, FaultAction::Reboot] {
-            let active = Active::default();
+            let active = FaultTracker::default();
             let one = MachineName("master1".to_owned());
             let [kubelet, etcd] = [Service::Kubelet, Service::Etcd]
                 .map(|service| FaultAction::StopService { service });
@@ -538,7 +538,7 @@ mod tests {
 
     #[test]
     fn a_machine_is_expected_to_be_off_only_if_a_step_did_it() {
-        let active = Active::default();
+        let active = FaultTracker::default();
         let one = MachineName("master1".to_owned());
         assert!(
             !active.switched_off(&one)

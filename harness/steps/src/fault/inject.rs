@@ -18,7 +18,7 @@ use quorate_model::{FaultAction, Layout, MachineName};
 use quorate_observe::probe::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::active::Active;
+use super::active::FaultTracker;
 use super::definition::Confirmation;
 use super::error::{FaultError, Result};
 use super::network;
@@ -55,7 +55,7 @@ pub struct FaultContext<'a> {
     /// The step of the scenario; none at the end of a run.
     pub step: Option<usize>,
     /// The faults that are active now.
-    pub active: &'a Active,
+    pub active: &'a FaultTracker,
     /// Where Kubernetes keeps its services.
     pub layout: &'static Layout,
     /// For each machine, Bash that sets the variables of the user's commands. Reverts need none.
@@ -64,7 +64,7 @@ pub struct FaultContext<'a> {
 
 /// What happened to each active fault at the end, in sentences.
 #[derive(Debug, Default)]
-pub struct Ended {
+pub struct RevertedFaults {
     /// Quorate reverted these.
     pub reverted: Vec<String>,
     /// Why some of those have tested nothing.
@@ -315,8 +315,11 @@ impl FaultContext<'_> {
     /// Brings machines back to what they were, whatever has happened to their faults, the latest
     /// fault first. Each may take as long as a step. `chosen` gets each machine with the step that
     /// would revert a fault of it.
-    pub async fn end_all(&self, chosen: impl Fn(&MachineName, &FaultAction) -> bool) -> Ended {
-        let mut ended = Ended::default();
+    pub async fn end_all(
+        &self,
+        chosen: impl Fn(&MachineName, &FaultAction) -> bool,
+    ) -> RevertedFaults {
+        let mut ended = RevertedFaults::default();
         for (machine, verb) in self
             .active
             .inverses()

@@ -39,7 +39,7 @@ mod wipe;
 
 pub use definition::Changes;
 pub use error::FaultError;
-pub use inject::{Ended, FaultContext};
+pub use inject::{FaultContext, RevertedFaults};
 pub use lease::LEASE;
 pub use registry::{FaultActionExt, KEYS};
 pub use rules::{conflict, describe, impossible, inverse, reverts, short_name};

@@ -10,12 +10,12 @@ use std::time::Duration;
 use quorate_model::source::Source;
 use quorate_model::text::quoted;
 use quorate_model::{FaultAction, OwnFault};
-use quorate_syntax::command::Runs;
+use quorate_syntax::command::CommandLocation;
 use quorate_syntax::{Field, Node, Problems, command, name, target, text_schema};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{FaultFields, Key, Shape};
+use super::key::{FaultReader, Key, Shape};
 use crate::constructors;
 
 /// The time limit of `inject` and of `revert`.
@@ -85,14 +85,20 @@ fn input(fault: &OwnFault, exports: &str) -> String {
     format!("exports={exports}\nfiles=({})\n", words.join(" "))
 }
 
-fn decode(given: &FaultFields<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = given.fields.read("name", problems, |node, problems| {
         name::decode_label(node, "a fault", problems)
     });
     let mut files = BTreeMap::new();
     let [inject, verify, revert] = ["inject", "verify", "revert"].map(|key| {
         let node = given.fields.get(key)?;
-        let text = command::decode(node, Runs::OnMachines, &[], given.scope, problems)?;
+        let text = command::decode(
+            node,
+            CommandLocation::OnMachines,
+            &[],
+            given.scope,
+            problems,
+        )?;
         for word in command::words(&text).filter(|word| word.starts_with("./")) {
             add_file(word, node, &mut files, problems);
         }

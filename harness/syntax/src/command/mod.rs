@@ -34,7 +34,7 @@ const RESERVED: &str =
 
 /// Where a command runs, which decides what variables it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Runs {
+pub enum CommandLocation {
     /// On this host, with the environment of Quorate.
     OnHost,
     /// On machines.
@@ -70,7 +70,7 @@ pub fn strict(command: &str, pipefail: bool) -> String {
 /// variables of `run` steps, and those in `more`.
 pub fn decode(
     node: &Node,
-    runs: Runs,
+    runs: CommandLocation,
     more: &[&str],
     scope: &Scope,
     problems: &mut Problems,
@@ -204,14 +204,14 @@ impl Code<'_> {
 
 /// The variables that a command gets.
 struct Environment<'a> {
-    runs: Runs,
+    runs: CommandLocation,
     more: &'a [&'a str],
     scope: &'a Scope,
 }
 
 impl Environment<'_> {
     fn has(&self, name: &str) -> bool {
-        let is_inherited = self.runs == Runs::OnHost && std::env::var_os(name).is_some();
+        let is_inherited = self.runs == CommandLocation::OnHost && std::env::var_os(name).is_some();
         is_inherited
             || name.starts_with("BASH")
             || OF_THE_SHELL.split(' ').any(|it| it == name)
@@ -223,8 +223,8 @@ impl Environment<'_> {
     /// The variables whose names do not depend on the scenario.
     fn fixed(&self) -> impl Iterator<Item = &str> {
         let own = match self.runs {
-            Runs::OnHost => "SSH_CONFIG",
-            Runs::OnMachines => "INTERFACE",
+            CommandLocation::OnHost => "SSH_CONFIG",
+            CommandLocation::OnMachines => "INTERFACE",
         };
         let more = self.more.iter().copied();
         COMMON.into_iter().chain([own]).chain(more)
@@ -282,8 +282,10 @@ impl Environment<'_> {
             return format!("did you mean `${similar}`?");
         }
         let set = match self.runs {
-            Runs::OnHost => "set it in the command or in the environment of Quorate",
-            Runs::OnMachines => "set it in the command: machines do not get this host's variables",
+            CommandLocation::OnHost => "set it in the command or in the environment of Quorate",
+            CommandLocation::OnMachines => {
+                "set it in the command: machines do not get this host's variables"
+            }
         };
         format!("{set}. If it may be empty, write `${{{name}-}}`")
     }

@@ -20,7 +20,13 @@ fn problems(command: &str) -> Vec<String> {
         value: Value::Scalar(command.to_owned()),
     };
     let mut problems = Problems::default();
-    decode(&node, Runs::OnMachines, &["ADDRESS"], &scope, &mut problems);
+    decode(
+        &node,
+        CommandLocation::OnMachines,
+        &["ADDRESS"],
+        &scope,
+        &mut problems,
+    );
     let describe = |problem: &crate::Diagnostic| {
         let (line, column) = problem.position().unwrap();
         format!("{line}:{column} {}", problem.message())

@@ -12,7 +12,7 @@ use super::{PROGRAMS, Wanted, require_files};
 use crate::artifact::context::Context;
 use crate::artifact::download::architecture;
 use crate::artifact::error::{ArtifactError, Result};
-use crate::artifact::release::Remote;
+use crate::artifact::release::RemoteRelease;
 use crate::artifact::{download, parse_version};
 
 /// The space that a release needs, rounded up.
@@ -48,7 +48,7 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
         }
         Ok(())
     };
-    let release = Remote {
+    let release = RemoteRelease {
         component: "Kubernetes",
         url,
         version: &version,

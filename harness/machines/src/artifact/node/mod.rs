@@ -122,7 +122,7 @@ fn tree_key() -> String {
 
 /// How the software gets onto machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum ImageFormat {
     /// A container image.
     Image,
     /// A Vagrant box for this provider.
@@ -132,7 +132,7 @@ pub enum Form {
     Bundle,
 }
 
-impl Form {
+impl ImageFormat {
     pub(super) fn title(self) -> &'static str {
         match self {
             Self::Image => "node image",
@@ -405,7 +405,7 @@ mod tests {
 
     #[test]
     fn the_name_of_an_image_depends_only_on_its_content() {
-        let name = Form::Image.reference(&software(|_| {}));
+        let name = ImageFormat::Image.reference(&software(|_| {}));
         assert!(
             name.starts_with("quorate/node:") && name.len() == "quorate/node:".len() + KEY,
             "{name}"
@@ -415,7 +415,7 @@ mod tests {
             it.kubernetes.programs.source = "elsewhere".into();
             it.etcd.folder = Some("/e".into());
         });
-        assert_eq!(Form::Image.reference(&elsewhere), name);
+        assert_eq!(ImageFormat::Image.reference(&elsewhere), name);
         let coredns = |version| {
             software(|it| {
                 it.kubernetes
@@ -449,7 +449,7 @@ mod tests {
         assert!(
             others
                 .iter()
-                .all(|other| Form::Image.reference(other) != name)
+                .all(|other| ImageFormat::Image.reference(other) != name)
         );
     }
 

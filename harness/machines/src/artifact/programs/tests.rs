@@ -11,8 +11,8 @@ use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{context, obtain_from, refusal};
 use crate::process::Command;
 
-fn needed_by(kubernetes_version: &str, tag: &str) -> Needed {
-    Needed::etcd(&kubernetes(
+fn needed_by(kubernetes_version: &str, tag: &str) -> RequiredVersion {
+    RequiredVersion::etcd(&kubernetes(
         kubernetes_version,
         &[&format!("r.k8s.io/etcd:{tag}")],
     ))
@@ -134,7 +134,7 @@ async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
         install(&temp.path().join("containerd").join(name), text.to_owned());
     }
     for (kubernetes_version, version) in [("1.37.2", "1.7.24"), ("1.38.0", "2.3.8")] {
-        let needed = Needed::containerd(&kubernetes(kubernetes_version, &[]));
+        let needed = RequiredVersion::containerd(&kubernetes(kubernetes_version, &[]));
         let containerd = obtain_from(&[SoftwareSource::Debian, folder.clone()], &needed, &cache)
             .await
             .unwrap();
@@ -220,7 +220,8 @@ fn coredns_program(version: &str) -> String {
 #[tokio::test]
 async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     let (_temp, cache) = cache();
-    let needed = Needed::coredns(&kubernetes("1.34.3", &["r.k8s.io/coredns/coredns:v1.12.1"]));
+    let needed =
+        RequiredVersion::coredns(&kubernetes("1.34.3", &["r.k8s.io/coredns/coredns:v1.12.1"]));
     let version = async |source: SoftwareSource| {
         obtain_from(&[source], &needed, &cache)
             .await
@@ -265,7 +266,7 @@ async fn a_cluster_can_do_without_dns_unless_the_scenario_needs_it() {
     );
     let context = context(&cache);
     // No source had it a moment ago, so this does not wait for the network.
-    Needed::coredns(&kubernetes)
+    RequiredVersion::coredns(&kubernetes)
         .miss(&context)
         .record()
         .unwrap();
@@ -342,7 +343,10 @@ async fn debians_etcd_is_only_a_substitute_for_that_of_kubeadm() {
     let (_temp, cache) = cache();
     let context = context(&cache);
     let kubernetes = kubernetes("1.33.4", &["r.k8s.io/etcd:3.5.21-0"]);
-    Needed::etcd(&kubernetes).miss(&context).record().unwrap();
+    RequiredVersion::etcd(&kubernetes)
+        .miss(&context)
+        .record()
+        .unwrap();
     let found = etcd(&kubernetes, None, &[], &context).await.unwrap();
     assert_eq!(found.version, Version::new(3, 5, 16));
     fake_etcd(&cache.folder("etcd").join("test-v3.5.21"), "3.5.21");

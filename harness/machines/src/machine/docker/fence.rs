@@ -10,14 +10,14 @@ use minijinja::value::Serde;
 use quorate_model::fence::Destination;
 
 use super::network::Network;
-use crate::machine::site::Site;
+use crate::machine::site::MachineSite;
 use crate::machine::{MachineError, cannot};
 use crate::process::Command;
 use crate::template::render;
 
 /// Saves and loads the rules. The networks need not exist yet.
 pub(in crate::machine) async fn raise(
-    site: &Site,
+    site: &MachineSite,
     allowed: &[Destination],
 ) -> Result<(), MachineError> {
     let values = context! {
@@ -32,7 +32,7 @@ pub(in crate::machine) async fn raise(
 }
 
 /// Loads the saved rules, for example after a reboot of the host.
-pub(in crate::machine) async fn load(site: &Site) -> Result<(), MachineError> {
+pub(in crate::machine) async fn load(site: &MachineSite) -> Result<(), MachineError> {
     let rules = std::fs::read_to_string(file(&site.folder)).map_err(cannot("read the fence"))?;
     let loaded = Command::as_root("nft")
         .arg(rules)

@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 
 use super::{LABEL, docker};
 use crate::machine::MachineError;
-use crate::machine::site::Site;
+use crate::machine::site::MachineSite;
 
 /// A network that all machines of a run are on, and no other container.
 #[derive(Debug, Clone, Copy)]
@@ -18,7 +18,7 @@ pub(super) enum Network {
 
 impl Network {
     /// Its name, as in Vagrantfile.tmpl. Docker gives the default route to the name that sorts first.
-    pub(super) fn name(self, site: &Site) -> String {
+    pub(super) fn name(self, site: &MachineSite) -> String {
         match self {
             Self::Login => format!("{}-login", site.prefix()),
             Self::Private => format!("{}-private", site.prefix()),
@@ -26,11 +26,15 @@ impl Network {
     }
 
     /// The name of its interface on this host.
-    pub(super) fn bridge(self, site: &Site) -> String {
+    pub(super) fn bridge(self, site: &MachineSite) -> String {
         format!("br-{:.12x}", Sha256::digest(self.name(site)))
     }
 
-    pub(super) async fn create(self, site: &Site, subnet: Ipv4Net) -> Result<(), MachineError> {
+    pub(super) async fn create(
+        self,
+        site: &MachineSite,
+        subnet: Ipv4Net,
+    ) -> Result<(), MachineError> {
         let create = docker(["network", "create", "--driver=bridge"]).args([
             format!("--label={LABEL}={}", site.prefix()),
             format!("--subnet={subnet}"),

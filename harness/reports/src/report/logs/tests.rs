@@ -94,7 +94,7 @@ fn journal_pods_and_events_are_merged_by_time() {
         &log,
         temp.path(),
         "master2",
-        &window(&log, Around::At(70.5), 1.0).unwrap(),
+        &window(&log, LogFocus::At(70.5), 1.0).unwrap(),
     )
     .unwrap();
     insta::assert_snapshot!(text(&found));
@@ -105,7 +105,7 @@ fn a_step_lasts_from_its_start_to_its_end() {
     let log = Log {
         events: testing::interrupted(),
     };
-    let of = |step| window(&log, Around::Step(step), 5.0);
+    let of = |step| window(&log, LogFocus::Step(step), 5.0);
     let step = &Summary::of(&log.events).steps[2];
     let (from, to) = of(3).unwrap().into_inner();
     assert!((from - (step.start.unwrap() - 5.0)).abs() < 1e-9);
@@ -123,14 +123,14 @@ fn a_step_lasts_from_its_start_to_its_end() {
 #[test]
 fn a_moment_is_a_step_or_a_time() {
     for (text, expected) in [
-        ("4", Some(Around::Step(4))),
-        ("81.2s", Some(Around::At(81.2))),
+        ("4", Some(LogFocus::Step(4))),
+        ("81.2s", Some(LogFocus::At(81.2))),
         ("0", None),
         ("x", None),
         ("1.5", None),
         ("", None),
     ] {
-        assert_eq!(text.parse::<Around>().ok(), expected, "{text}");
+        assert_eq!(text.parse::<LogFocus>().ok(), expected, "{text}");
     }
 }
 

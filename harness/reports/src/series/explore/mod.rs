@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 pub use schedule::Schedule;
-use schedule::{Aim, FaultKind, Hit, LONG, SHORT, Shape};
+use schedule::{FaultKind, FaultTarget, LONG, SHORT, ScheduledFault, Shape};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -109,7 +109,7 @@ impl Exploration {
     }
 
     fn allows(&self, schedule: &Schedule) -> bool {
-        let is_excluded = |hit: &Hit| self.excluded.contains(&hit.kind);
+        let is_excluded = |hit: &ScheduledFault| self.excluded.contains(&hit.kind);
         schedule.fits(self.shape) && !schedule.0.iter().any(is_excluded)
     }
 
@@ -227,9 +227,9 @@ impl Exploration {
 }
 
 /// Every kind of fault at every aim.
-fn hits(seconds: u32, overlaps: bool) -> impl Iterator<Item = Hit> {
-    Aim::ALL.into_iter().flat_map(move |aim| {
-        FaultKind::ALL.map(|kind| Hit {
+fn hits(seconds: u32, overlaps: bool) -> impl Iterator<Item = ScheduledFault> {
+    FaultTarget::ALL.into_iter().flat_map(move |aim| {
+        FaultKind::ALL.map(|kind| ScheduledFault {
             kind,
             aim,
             seconds,

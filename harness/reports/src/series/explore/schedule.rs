@@ -43,7 +43,7 @@ pub(super) enum FaultKind {
 /// The machine that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Aim {
+pub(super) enum FaultTarget {
     EtcdLeader,
     EtcdFollower,
     ControllerManagerLeader,
@@ -55,9 +55,9 @@ pub(super) enum Aim {
 
 /// A fault in a schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Hit {
+pub(super) struct ScheduledFault {
     pub(super) kind: FaultKind,
-    pub(super) aim: Aim,
+    pub(super) aim: FaultTarget,
     /// The time until its repair, or until a fault that overlaps it.
     pub(super) seconds: u32,
     /// Whether the fault before is still active. Otherwise, that has just been repaired.
@@ -66,7 +66,7 @@ pub(super) struct Hit {
 
 /// A sequence of up to four faults. One without any shows whether a failure needs a fault at all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Schedule(pub(super) Vec<Hit>);
+pub struct Schedule(pub(super) Vec<ScheduledFault>);
 
 /// What decides which faults a cluster claims to survive, and how they are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,7 +149,7 @@ impl FaultKind {
     }
 }
 
-impl Aim {
+impl FaultTarget {
     pub(super) const ALL: [Self; 6] = [
         Self::EtcdLeader,
         Self::EtcdFollower,
@@ -176,21 +176,21 @@ impl Aim {
     }
 }
 
-impl Hit {
+impl ScheduledFault {
     /// Whether its machine may still be this leader when the next fault begins. That fault would
     /// then hit the same machine.
-    fn spares(self, leader: Aim) -> bool {
+    fn spares(self, leader: FaultTarget) -> bool {
         match leader {
-            Aim::EtcdLeader => self.kind == FaultKind::BlockApiServer,
-            Aim::ControllerManagerLeader => {
+            FaultTarget::EtcdLeader => self.kind == FaultKind::BlockApiServer,
+            FaultTarget::ControllerManagerLeader => {
                 self.kind == FaultKind::BlockApiServer || self.seconds < LONG
             }
-            Aim::VipHolder => !matches!(
+            FaultTarget::VipHolder => !matches!(
                 self.kind,
                 FaultKind::Kill | FaultKind::Pause | FaultKind::Isolate
             ),
             // These choices skip machines with a fault.
-            Aim::EtcdFollower | Aim::Worker | Aim::Same => false,
+            FaultTarget::EtcdFollower | FaultTarget::Worker | FaultTarget::Same => false,
         }
     }
 
@@ -218,41 +218,45 @@ impl Shape {
     }
 
     /// The role of the machine that a fault is aimed at.
-    fn role(self, aim: Aim) -> Role {
+    fn role(self, aim: FaultTarget) -> Role {
         match aim {
-            Aim::EtcdLeader | Aim::EtcdFollower if self.has_external_etcd => Role::Etcd,
-            Aim::VipHolder if !self.has_balancers_on_masters => Role::Balancer,
-            Aim::Worker => Role::Worker,
+            FaultTarget::EtcdLeader | FaultTarget::EtcdFollower if self.has_external_etcd => {
+                Role::Etcd
+            }
+            FaultTarget::VipHolder if !self.has_balancers_on_masters => Role::Balancer,
+            FaultTarget::Worker => Role::Worker,
             _ => Role::Master,
         }
     }
 
     /// Whether a fault is worth aiming there. Others would repeat what one of these does.
-    fn offers(self, kind: FaultKind, aim: Aim) -> bool {
+    fn offers(self, kind: FaultKind, aim: FaultTarget) -> bool {
         match aim {
             _ if kind == FaultKind::FreezeEtcd && !self.is_etcd_in_pods => false,
-            Aim::EtcdLeader | Aim::EtcdFollower => kind != FaultKind::BlockApiServer,
-            Aim::ControllerManagerLeader => {
+            FaultTarget::EtcdLeader | FaultTarget::EtcdFollower => {
+                kind != FaultKind::BlockApiServer
+            }
+            FaultTarget::ControllerManagerLeader => {
                 matches!(kind, FaultKind::Kill | FaultKind::BlockApiServer)
             }
-            Aim::VipHolder => {
+            FaultTarget::VipHolder => {
                 self.holders > 1 && matches!(kind, FaultKind::Kill | FaultKind::Isolate)
             }
-            Aim::Worker => matches!(
+            FaultTarget::Worker => matches!(
                 kind,
                 FaultKind::Kill | FaultKind::Pause | FaultKind::Isolate
             ),
-            Aim::Same => false,
+            FaultTarget::Same => false,
         }
     }
 
     /// Whether the cluster claims to survive these faults at once, each on another machine.
-    fn survives(self, faults: &[(FaultKind, Aim)]) -> bool {
+    fn survives(self, faults: &[(FaultKind, FaultTarget)]) -> bool {
         let count = |is_lost: &dyn Fn(FaultKind, Role) -> bool| {
             let lost = faults.iter().filter(|it| is_lost(it.0, self.role(it.1)));
             lost.count()
         };
-        let etcd = self.role(Aim::EtcdLeader);
+        let etcd = self.role(FaultTarget::EtcdLeader);
         let members = count(&|kind, role| role == etcd && kind != FaultKind::BlockApiServer);
         let has_spare = |role, all| {
             let lost = count(&|_, its| its == role);
@@ -268,7 +272,7 @@ impl Shape {
 impl Schedule {
     /// The index of the fault that has chosen the machine of this one.
     fn chooser(&self, index: usize) -> usize {
-        let chooses = |hit: &Hit| hit.aim != Aim::Same;
+        let chooses = |hit: &ScheduledFault| hit.aim != FaultTarget::Same;
         self.0[..=index].iter().rposition(chooses).unwrap_or(0)
     }
 
@@ -283,7 +287,7 @@ impl Schedule {
             let earlier = hits[index - 1];
             let later = hits[index];
             let aim = hits[self.chooser(index - 1)].aim;
-            let is_possible = if later.aim == Aim::Same {
+            let is_possible = if later.aim == FaultTarget::Same {
                 match later.kind {
                     FaultKind::FreezeEtcd | FaultKind::RestartEtcd => earlier.kind.cuts_network(),
                     // That would end the frozen process.
@@ -315,7 +319,7 @@ impl Schedule {
             let removed = hits.remove(index);
             if let Some(next) = hits.get_mut(index) {
                 next.overlaps = false;
-                if next.aim == Aim::Same {
+                if next.aim == FaultTarget::Same {
                     next.aim = removed.aim;
                 }
             }
@@ -381,7 +385,7 @@ impl Schedule {
             }
             let name = NAMES[self.chooser(index)];
             let on = match hit.aim {
-                Aim::Same => name.to_owned(),
+                FaultTarget::Same => name.to_owned(),
                 aim => format!("{} as {name}", aim.words().0),
             };
             steps.push(hit.kind.inject(&on, shape));

@@ -62,9 +62,9 @@ fn fails_if(condition: bool) -> Outcome {
 fn reconnects_late(schedule: &Schedule) -> bool {
     schedule.0.windows(2).any(|pair| {
         matches!(pair[0].kind, FaultKind::Partition | FaultKind::Isolate)
-            && pair[0].aim == Aim::EtcdFollower
+            && pair[0].aim == FaultTarget::EtcdFollower
             && pair[0].seconds >= LONG
-            && pair[1].aim == Aim::EtcdLeader
+            && pair[1].aim == FaultTarget::EtcdLeader
     })
 }
 
@@ -88,15 +88,15 @@ fn schedules_are_valid_scenarios_on_every_kind_of_topology() {
 
 #[test]
 fn two_members_are_lost_at_once_only_if_a_quorum_remains() {
-    let hit = |aim, seconds, overlaps| Hit {
+    let hit = |aim, seconds, overlaps| ScheduledFault {
         kind: FaultKind::Kill,
         aim,
         seconds,
         overlaps,
     };
     let both = Schedule(vec![
-        hit(Aim::EtcdFollower, LONG, false),
-        hit(Aim::EtcdLeader, SHORT, true),
+        hit(FaultTarget::EtcdFollower, LONG, false),
+        hit(FaultTarget::EtcdLeader, SHORT, true),
     ]);
     assert!(!exploration("stacked-3").pairs().contains(&both));
     assert!(exploration("stacked-5").pairs().contains(&both));
@@ -108,12 +108,12 @@ fn no_fault_is_aimed_at_a_leader_that_an_active_fault_may_have_hit() {
     let overlaps_block =
         |it: &&Schedule| it.0[0].kind == FaultKind::BlockApiServer && it.0[1].overlaps;
     let pairs = exploration("stacked-3").pairs();
-    let aims: Vec<Aim> = pairs
+    let aims: Vec<FaultTarget> = pairs
         .iter()
         .filter(overlaps_block)
         .map(|it| it.0[1].aim)
         .collect();
-    assert_eq!(aims, [Aim::EtcdFollower; 6]);
+    assert_eq!(aims, [FaultTarget::EtcdFollower; 6]);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn an_accident_is_reported_as_rare_and_the_search_goes_on() {
 #[test]
 fn an_accident_does_not_hide_a_real_failure() {
     let exploration = exploration("stacked-3");
-    let hits_leader = |it: &Schedule| it.0.iter().any(|hit| hit.aim == Aim::EtcdLeader);
+    let hits_leader = |it: &Schedule| it.0.iter().any(|hit| hit.aim == FaultTarget::EtcdLeader);
     let accident = exploration.singles(SHORT).find(hits_leader).unwrap();
     let mut tried = vec![Tried {
         reached: accident.clone(),

@@ -15,8 +15,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::explore::Coverage;
-use super::picture::Picture;
-use super::plan::{Done, Goal, Plan, Task, by_variant, tried};
+use super::picture::OutageChart;
+use super::plan::{CompletedTask, Goal, Plan, Task, by_variant, tried};
 use super::variants::Answer;
 use super::weakness;
 use super::weakness::Weakness;
@@ -78,12 +78,12 @@ pub struct Row {
     /// The path of its report, relative to the page.
     pub link: String,
     /// What clients felt.
-    pub picture: Picture,
+    pub picture: OutageChart,
 }
 
 impl Page {
     /// `base` is the folder that links start from.
-    pub fn of(plan: &Plan, done: &[Done], base: &Path) -> Self {
+    pub fn of(plan: &Plan, done: &[CompletedTask], base: &Path) -> Self {
         let plan = &quorate_model::secret::masked(plan);
         let mut rows: Vec<Row> = done.iter().map(|it| Row::of(plan, it, base)).collect();
         rows.sort_by_key(|row| {
@@ -168,7 +168,7 @@ fn file_of(name: &str) -> String {
 }
 
 impl Row {
-    fn of(plan: &Plan, Done { task, run }: &Done, base: &Path) -> Self {
+    fn of(plan: &Plan, CompletedTask { task, run }: &CompletedTask, base: &Path) -> Self {
         let summary = &run.summary;
         let name = match task {
             Task::Variant(_) => plan.describe(task),
@@ -236,7 +236,7 @@ fn clusters(runs: &[&Summary]) -> Vec<String> {
     all.into_iter().collect()
 }
 
-fn notes(plan: &Plan, done: &[Done]) -> Vec<String> {
+fn notes(plan: &Plan, done: &[CompletedTask]) -> Vec<String> {
     let mut notes = Vec::new();
     if let Goal::List(names) = &plan.goal {
         let is_missing = |index: &usize| done.iter().all(|it| it.task != Task::Listed(*index));

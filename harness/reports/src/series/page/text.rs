@@ -11,7 +11,7 @@ use crate::report::paint;
 use crate::report::table::{aligned, block};
 use crate::report::text::wrapped;
 use crate::series::explore::Finding;
-use crate::series::picture::{Lane, Picture};
+use crate::series::picture::{Lane, OutageChart};
 use crate::series::variants::{Answer, Sample};
 use crate::series::weakness::Weakness;
 
@@ -173,7 +173,7 @@ fn finding(finding: &Finding, number: usize, folder: Option<&Path>) -> Section {
     }
 }
 
-fn strip(picture: &Picture, lane: &Lane, scale: f64) -> String {
+fn strip(picture: &OutageChart, lane: &Lane, scale: f64) -> String {
     let cell = |index: usize| {
         let start = scale * index as f64 / CELLS as f64;
         let end = start + scale / CELLS as f64;

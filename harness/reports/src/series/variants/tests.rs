@@ -56,7 +56,7 @@ fn simulate(
 
 fn different(answer: &Answer) -> Vec<&str> {
     let figures = answer.figures.iter();
-    let different = figures.filter(|it| it.shown() == Shown::Different);
+    let different = figures.filter(|it| it.shown() == Significance::Different);
     different.map(|it| it.name.as_str()).collect()
 }
 

@@ -26,7 +26,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 
 /// A part of a workload with its objects.
 #[derive(Debug, Clone)]
-pub(super) struct Rendered {
+pub(super) struct RenderedPart {
     pub(super) part: WorkloadPart,
     /// Empty for a command.
     pub(super) manifest: Manifest,
@@ -38,9 +38,9 @@ pub(super) struct Rendered {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Workloads {
     /// The parts of the topology's, which stay on the cluster.
-    pub(super) shared: Vec<Rendered>,
+    pub(super) shared: Vec<RenderedPart>,
     /// The parts of the scenario's, which are removed at its end.
-    pub(super) own: Vec<Rendered>,
+    pub(super) own: Vec<RenderedPart>,
     /// The folder with the `kubectl` that fits the cluster, if this host has one.
     pub(super) programs: Option<PathBuf>,
 }
@@ -62,7 +62,7 @@ impl Workloads {
             own: renderer.all(&scenario.workload).await?,
             programs: kubernetes.and_then(|programs| programs.folder.clone()),
         };
-        let parts: Vec<&Rendered> = workloads.parts().collect();
+        let parts: Vec<&RenderedPart> = workloads.parts().collect();
         preflight::refuse_conflicts(&parts)?;
         if let Some((recipe, kubernetes)) = recipe.zip(kubernetes) {
             preflight::refuse_unmet_claims(&parts)?;
@@ -78,7 +78,7 @@ impl Workloads {
 
     /// Identifies what the topology installs. A cluster can be reused only with the same.
     pub(super) fn fingerprint(&self) -> String {
-        let has_command = self.shared.iter().any(Rendered::is_command);
+        let has_command = self.shared.iter().any(RenderedPart::is_command);
         // A command can read any file, and files may change between two calls of Quorate.
         let call = has_command.then(|| {
             std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string())
@@ -87,7 +87,7 @@ impl Workloads {
     }
 
     /// The parts of the topology's workload, and then those of the scenario's.
-    pub(super) fn parts(&self) -> impl Iterator<Item = &Rendered> {
+    pub(super) fn parts(&self) -> impl Iterator<Item = &RenderedPart> {
         self.shared.iter().chain(&self.own)
     }
 
@@ -97,7 +97,7 @@ impl Workloads {
         &self,
         is_on_machines: impl Fn(&ImageName) -> bool,
     ) -> Result<Vec<Placed<ImageName>>, Problem> {
-        let parts: Vec<&Rendered> = self.parts().collect();
+        let parts: Vec<&RenderedPart> = self.parts().collect();
         preflight::images(&parts, is_on_machines)
     }
 
@@ -110,7 +110,7 @@ impl Workloads {
 
     /// What the workloads add to the settings of a run.
     pub(super) fn settings(&self) -> impl Iterator<Item = (String, String)> {
-        let describe = |parts: &[Rendered]| match parts {
+        let describe = |parts: &[RenderedPart]| match parts {
             [only] if only.part.is_shipped() => only.part.name.clone(),
             parts => format!("sha256 {:.16}", digest(parts)),
         };
@@ -121,7 +121,7 @@ impl Workloads {
     }
 }
 
-impl Rendered {
+impl RenderedPart {
     /// The same for parts that install the same.
     pub(super) fn digest(&self) -> String {
         digest(std::slice::from_ref(self))
@@ -137,7 +137,7 @@ impl Rendered {
     }
 }
 
-fn digest(parts: &[Rendered]) -> String {
+fn digest(parts: &[RenderedPart]) -> String {
     let identities: String = parts.iter().map(|it| it.identity.as_str()).collect();
     format!("{:x}", Sha256::digest(identities))
 }
@@ -148,7 +148,7 @@ struct Renderer<'a> {
 }
 
 impl Renderer<'_> {
-    async fn all(&self, workload: &Workload) -> Result<Vec<Rendered>, Error> {
+    async fn all(&self, workload: &Workload) -> Result<Vec<RenderedPart>, Error> {
         let mut all = Vec::new();
         for part in &workload.parts {
             let rendered = self.one(part).await;
@@ -158,7 +158,7 @@ impl Renderer<'_> {
         Ok(all)
     }
 
-    async fn one(&self, part: &WorkloadPart) -> Result<Rendered, Error> {
+    async fn one(&self, part: &WorkloadPart) -> Result<RenderedPart, Error> {
         let read = |text: &str| manifest::rendered(text, part.namespace.as_deref());
         let manifest = match &part.source {
             WorkloadSource::Shipped(it) | WorkloadSource::Manifest(it) => it.clone(),
@@ -172,7 +172,7 @@ impl Renderer<'_> {
             WorkloadSource::Command { command, folder } => identify_command(command, folder),
             _ => manifest.text.clone(),
         };
-        Ok(Rendered {
+        Ok(RenderedPart {
             identity: content + part.namespace.as_deref().unwrap_or_default(),
             part: part.clone(),
             manifest,

@@ -9,7 +9,7 @@ use quorate_model::{
     Claim, ImageName, Object, Request, STORAGE_CLASS, Storage, Topology, WorkloadSource, exceeds,
 };
 
-use super::Rendered;
+use super::RenderedPart;
 
 /// Parts of the names of provisioners that get their volumes from a cloud or a hypervisor.
 const CLOUDS: [&str; 13] = [
@@ -30,9 +30,9 @@ const CLOUDS: [&str; 13] = [
 
 /// Fails if two charts have the same release, or if `kubectl` would refuse the namespace of an
 /// object.
-pub(super) fn refuse_conflicts(parts: &[&Rendered]) -> Result<(), Problem> {
+pub(super) fn refuse_conflicts(parts: &[&RenderedPart]) -> Result<(), Problem> {
     let mut releases = BTreeSet::new();
-    for Rendered { part, manifest, .. } in parts {
+    for RenderedPart { part, manifest, .. } in parts {
         let name = &part.name;
         if let WorkloadSource::Chart(chart) = &part.source {
             if !releases.insert((part.namespace(), &chart.release)) {
@@ -63,10 +63,10 @@ pub(super) fn refuse_conflicts(parts: &[&Rendered]) -> Result<(), Problem> {
 
 /// Fails if a container requests more than any node has.
 pub(super) fn refuse_large_requests(
-    parts: &[&Rendered],
+    parts: &[&RenderedPart],
     topology: &Topology,
 ) -> Result<(), Problem> {
-    for Rendered { part, manifest, .. } in parts {
+    for RenderedPart { part, manifest, .. } in parts {
         for Placed { value, place } in &manifest.requests {
             let Request { resource, amount } = value;
             let mut nodes = topology.nodes();
@@ -86,7 +86,7 @@ pub(super) fn refuse_large_requests(
 }
 
 /// Fails if a claim would wait forever, because nothing can give it a volume.
-pub(super) fn refuse_unmet_claims(parts: &[&Rendered]) -> Result<(), Problem> {
+pub(super) fn refuse_unmet_claims(parts: &[&RenderedPart]) -> Result<(), Problem> {
     if parts.iter().any(|it| it.is_command()) {
         return Ok(());
     }
@@ -94,7 +94,7 @@ pub(super) fn refuse_unmet_claims(parts: &[&Rendered]) -> Result<(), Problem> {
     for rendered in parts {
         storage.append(rendered.manifest.storage.clone());
     }
-    for Rendered { part, manifest, .. } in parts {
+    for RenderedPart { part, manifest, .. } in parts {
         for claim in &manifest.storage.claims {
             if let Some(Problem { what, fix }) = unmet(&claim.value, &storage) {
                 let place = part.locate(&claim.place);
@@ -146,7 +146,7 @@ fn unmet(claim: &Claim, storage: &Storage) -> Option<Problem> {
 }
 
 /// Fails if an object has a kind that nothing before it can have defined.
-pub(super) fn refuse_undefined_kinds(parts: &[&Rendered]) -> Result<(), Problem> {
+pub(super) fn refuse_undefined_kinds(parts: &[&RenderedPart]) -> Result<(), Problem> {
     let mut defined: Vec<&(String, String)> = Vec::new();
     // An operator can define kinds when it starts.
     let mut has_operator = false;
@@ -188,8 +188,10 @@ pub(super) fn refuse_undefined_kinds(parts: &[&Rendered]) -> Result<(), Problem>
 }
 
 /// A warning about the first container that can change the kernel.
-pub(super) fn danger_to_host<'a>(parts: impl IntoIterator<Item = &'a Rendered>) -> Option<String> {
-    parts.into_iter().find_map(|Rendered { part, manifest, .. }| {
+pub(super) fn danger_to_host<'a>(
+    parts: impl IntoIterator<Item = &'a RenderedPart>,
+) -> Option<String> {
+    parts.into_iter().find_map(|RenderedPart { part, manifest, .. }| {
         let Placed { value, place } = manifest.privileged.first()?;
         Some(format!(
             "{}: the container `{value}` is privileged, and these machines share the kernel of this host. \
@@ -201,7 +203,7 @@ pub(super) fn danger_to_host<'a>(parts: impl IntoIterator<Item = &'a Rendered>) 
 
 /// Fails if a pod asks for a capability that Vagrantfile.tmpl does not give to containers.
 pub(super) fn refuse_missing_capabilities<'a>(
-    parts: impl IntoIterator<Item = &'a Rendered>,
+    parts: impl IntoIterator<Item = &'a RenderedPart>,
 ) -> Result<(), Problem> {
     const MISSING: [&str; 11] = [
         "BLOCK_SUSPEND",
@@ -216,7 +218,7 @@ pub(super) fn refuse_missing_capabilities<'a>(
         "SYS_TIME",
         "WAKE_ALARM",
     ];
-    for Rendered { part, manifest, .. } in parts {
+    for RenderedPart { part, manifest, .. } in parts {
         let mut added = manifest.capabilities.iter();
         if let Some(Placed { value, place }) = added.find(|it| MISSING.contains(&it.value.as_str()))
         {
@@ -235,11 +237,11 @@ pub(super) fn refuse_missing_capabilities<'a>(
 /// The images to download, each with the first place that names it. Fails if a pod could not get
 /// its image.
 pub(super) fn images(
-    parts: &[&Rendered],
+    parts: &[&RenderedPart],
     is_on_machines: impl Fn(&ImageName) -> bool,
 ) -> Result<Vec<Placed<ImageName>>, Problem> {
     let mut names: Vec<Placed<ImageName>> = Vec::new();
-    for Rendered { part, manifest, .. } in parts {
+    for RenderedPart { part, manifest, .. } in parts {
         let pulled = manifest.images.iter().map(|it| (it, true));
         let unpulled = manifest.unpulled_images.iter().map(|it| (it, false));
         for (Placed { value, place }, is_pulled) in pulled.chain(unpulled) {
@@ -280,9 +282,9 @@ mod tests {
 
     use super::*;
 
-    fn part(text: &str) -> Rendered {
+    fn part(text: &str) -> RenderedPart {
         let manifest = manifest::rendered(text, None).unwrap();
-        Rendered {
+        RenderedPart {
             part: WorkloadPart {
                 name: "shop.yaml".to_owned(),
                 source: WorkloadSource::Manifest(manifest.clone()),
@@ -416,7 +418,7 @@ mod tests {
             "apiVersion: apps/v1beta1\nkind: StatefulSet\nmetadata: { name: a }\nspec:\n  \
              volumeClaimTemplates: [spec: { storageClassName: a }]\n  containers: [image: A B]",
         );
-        let places = |set: &Rendered| {
+        let places = |set: &RenderedPart| {
             let problems = [
                 refuse_undefined_kinds(&[set]).unwrap_err(),
                 refuse_unmet_claims(&[set]).unwrap_err(),

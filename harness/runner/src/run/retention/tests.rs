@@ -30,7 +30,7 @@ fn now() -> Timestamp {
 
 /// Fails unless exactly the runs with these ages in days are left.
 fn assert_left(temp: &tempfile::TempDir, ages: &[i64]) {
-    let left: Vec<_> = Folder::all_in(temp.path())
+    let left: Vec<_> = RunFolder::all_in(temp.path())
         .unwrap()
         .iter()
         .map(|folder| folder.run().to_owned())
@@ -72,7 +72,7 @@ fn the_oldest_runs_are_deleted_when_the_total_size_exceeds_the_limit() {
 #[test]
 fn runs_that_are_in_progress_or_may_have_left_machines_are_not_touched() {
     let temp = runs(&[100, 99, 98, 97, 1]);
-    let folders = Folder::all_in(temp.path()).unwrap();
+    let folders = RunFolder::all_in(temp.path()).unwrap();
     std::fs::write(folders[0].path().join(LEDGER), "damaged\n").unwrap();
     let _alive = folders[1].hold().unwrap().unwrap();
     folders[2]
@@ -92,9 +92,9 @@ fn folders_that_are_not_runs_are_not_deleted() {
         std::fs::create_dir(temp.path().join(name)).unwrap();
     }
     tidy_in(temp.path(), DAY, 0, &[], now()).unwrap();
-    let left = Folder::all_in(temp.path()).unwrap();
+    let left = RunFolder::all_in(temp.path()).unwrap();
     assert_eq!(
-        left.iter().map(Folder::run).collect::<Vec<_>>(),
+        left.iter().map(RunFolder::run).collect::<Vec<_>>(),
         ["0", "20200101-old", &run(1)]
     );
 }

@@ -6,7 +6,9 @@ use std::sync::mpsc;
 use futures::future::join3;
 use jiff::Timestamp;
 use quorate_diagnosis::logs::new_errors;
-use quorate_model::snapshot::{Call, LoggedError, MachineSnapshot, ProgramFile, UnitSnapshot};
+use quorate_model::snapshot::{
+    LoggedError, MachineSnapshot, ProgramFile, UnansweredConnection, UnitSnapshot,
+};
 use quorate_model::{MachineName, Moment};
 use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
@@ -126,7 +128,7 @@ fn add_calls(machine: &mut MachineSnapshot, printed: &Printed) {
                     .backends
                     .insert(address.to_owned(), status.to_owned());
             }
-            ["call", program, pod, to] => machine.calls.push(Call {
+            ["call", program, pod, to] => machine.calls.push(UnansweredConnection {
                 program: program.to_owned(),
                 pod: pod.to_owned(),
                 to: to.to_owned(),

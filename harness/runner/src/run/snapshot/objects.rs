@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Endpoints, Node, PersistentVolume, P
 use kube::ResourceExt;
 use quorate_model::event::FileRole;
 use quorate_model::secret;
-use quorate_model::snapshot::{PodSnapshot, ServiceSnapshot, Snapshot, Tie};
+use quorate_model::snapshot::{NodeConstraint, PodSnapshot, ServiceSnapshot, Snapshot};
 use quorate_observe::probe::{self, watch};
 use serde_json::{Map, Value, json};
 
@@ -181,7 +181,7 @@ fn local_claims(volumes: &Value) -> Vec<String> {
         .collect()
 }
 
-fn tie(pod: &Pod, local_claims: &[String]) -> Option<Tie> {
+fn tie(pod: &Pod, local_claims: &[String]) -> Option<NodeConstraint> {
     let spec = json!(pod.spec);
     let namespace = pod.namespace().unwrap_or_default();
     let claim = items(&spec["volumes"])
@@ -190,11 +190,11 @@ fn tie(pod: &Pod, local_claims: &[String]) -> Option<Tie> {
     let required =
         &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
     if let Some(claim) = claim {
-        Some(Tie::Claim(claim))
+        Some(NodeConstraint::Claim(claim))
     } else if spec["nodeSelector"].get(HOSTNAME).is_some() {
-        Some(Tie::Field("nodeSelector".to_owned()))
+        Some(NodeConstraint::Field("nodeSelector".to_owned()))
     } else {
-        selects_one_node(required).then(|| Tie::Field("nodeAffinity".to_owned()))
+        selects_one_node(required).then(|| NodeConstraint::Field("nodeAffinity".to_owned()))
     }
 }
 
@@ -285,9 +285,12 @@ mod tests {
         let mounts =
             |claim| json!({ "volumes": [{ "persistentVolumeClaim": { "claimName": claim } }] });
         let requires = |nodes| json!({ "affinity": { "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": on(nodes) } } });
-        let field = |name: &str| Some(Tie::Field(name.to_owned()));
+        let field = |name: &str| Some(NodeConstraint::Field(name.to_owned()));
         for (spec, expected) in [
-            (mounts("local"), Some(Tie::Claim("local".to_owned()))),
+            (
+                mounts("local"),
+                Some(NodeConstraint::Claim("local".to_owned())),
+            ),
             (mounts("shared"), None),
             (
                 json!({ "nodeSelector": { HOSTNAME: "a" } }),

@@ -8,7 +8,7 @@ use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
 use tokio::time::sleep;
 
-use super::{Record, SERVING, Standing, is_clean};
+use super::{ClusterRecord, SERVING, Standing, is_clean};
 use crate::run::images;
 use crate::run::store::{LEDGER, StoreError};
 use crate::run::volumes::Volumes;
@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 impl Standing {
     /// Whether the cluster should have a caretaker, but has none.
     pub fn needs_caretaker(&self) -> Result<bool, StoreError> {
-        Ok(Record::exists(&self.folder) && self.folder.try_lock(RUNNING)?.is_some())
+        Ok(ClusterRecord::exists(&self.folder) && self.folder.try_lock(RUNNING)?.is_some())
     }
 
     /// Serves images and volumes whenever no run does, and cleans up after runs that were killed. Ends
@@ -42,7 +42,7 @@ impl Standing {
     }
 
     /// Serves until the ledger gets another entry.
-    async fn serve(&self, record: &Record) -> Result<(), Error> {
+    async fn serve(&self, record: &ClusterRecord) -> Result<(), Error> {
         let folder = &self.folder;
         let before = self.ledger_size();
         // A run that holds the cluster now may have written its entry already.
@@ -63,12 +63,12 @@ impl Standing {
         );
         let volumes = Volumes::new(
             folder,
-            &Record::access(folder),
+            &ClusterRecord::access(folder),
             topology.masters().map(|it| it.ip).collect(),
         );
         let fleet = record.fleet(folder)?;
         let unchanged = async {
-            while self.ledger_size() == before && Record::exists(folder) {
+            while self.ledger_size() == before && ClusterRecord::exists(folder) {
                 sleep(INTERVAL).await;
             }
         };

@@ -16,10 +16,10 @@ mod update;
 use std::time::Duration;
 
 use quorate_model::problem::{Error, Problem};
-pub use record::Record;
+pub use record::ClusterRecord;
 pub(super) use update::{apply, renew_images};
 
-use super::store::{Alive, Entry, Folder, StoreError};
+use super::store::{Entry, RunFolder, RunLock, StoreError};
 
 /// Held by the process that serves images and volumes.
 const SERVING: &str = "serving.lock";
@@ -31,40 +31,40 @@ const QUIET_ATTEMPTS: u32 = 10;
 /// The cluster of `quorate up`.
 #[derive(Debug)]
 pub struct Standing {
-    folder: Folder,
+    folder: RunFolder,
 }
 
 /// The cluster while no other command can use it.
 #[derive(Debug)]
-pub struct Held {
-    folder: Folder,
-    _alive: Alive,
+pub struct LockedCluster {
+    folder: RunFolder,
+    _alive: RunLock,
 }
 
 /// The cluster while a run uses it.
 #[derive(Debug)]
 pub(super) struct BorrowedCluster {
-    held: Held,
-    pub(super) record: Record,
-    _serving: Alive,
+    held: LockedCluster,
+    pub(super) record: ClusterRecord,
+    _serving: RunLock,
 }
 
 impl Standing {
     /// The cluster, if one is up on this host.
     pub fn find() -> Result<Option<Self>, StoreError> {
         // `quorate runs --machines` reports ledgers that cannot be read.
-        let mut folders = Folder::all()?.into_iter();
+        let mut folders = RunFolder::all()?.into_iter();
         let found = folders.rfind(|it| it.ledger().is_ok_and(|it| it.contains(&Entry::Up)));
         Ok(found.map(|folder| Self { folder }))
     }
 
     /// What it was built from. `None` if Kubernetes could not be installed on its machines.
-    pub fn record(&self) -> Option<Record> {
-        Record::read(&self.folder)
+    pub fn record(&self) -> Option<ClusterRecord> {
+        ClusterRecord::read(&self.folder)
     }
 
     /// Waits until no other command uses it. Says so if that takes a while.
-    pub async fn hold(self, say: impl Fn(&str)) -> Result<Held, StoreError> {
+    pub async fn hold(self, say: impl Fn(&str)) -> Result<LockedCluster, StoreError> {
         let mut attempts = 0;
         loop {
             if let Some(held) = self.try_hold()? {
@@ -80,8 +80,8 @@ impl Standing {
         }
     }
 
-    fn try_hold(&self) -> Result<Option<Held>, StoreError> {
-        Ok(self.folder.hold()?.map(|_alive| Held {
+    fn try_hold(&self) -> Result<Option<LockedCluster>, StoreError> {
+        Ok(self.folder.hold()?.map(|_alive| LockedCluster {
             folder: self.folder.clone(),
             _alive,
         }))
@@ -99,14 +99,14 @@ impl Standing {
     }
 }
 
-impl Held {
-    pub(super) fn record(&self) -> Option<Record> {
-        Record::read(&self.folder)
+impl LockedCluster {
+    pub(super) fn record(&self) -> Option<ClusterRecord> {
+        ClusterRecord::read(&self.folder)
     }
 
     /// Removes the cluster, and waits until its caretaker has ended.
     pub async fn remove(self) -> Result<(), StoreError> {
-        Record::forget(&self.folder)?;
+        ClusterRecord::forget(&self.folder)?;
         lock(&self.folder, caretaker::RUNNING).await?;
         self.folder.remove().await.map(drop)
     }
@@ -131,7 +131,7 @@ impl Held {
 }
 
 impl BorrowedCluster {
-    pub(super) fn folder(&self) -> &Folder {
+    pub(super) fn folder(&self) -> &RunFolder {
         &self.held.folder
     }
 
@@ -156,12 +156,12 @@ impl BorrowedCluster {
     }
 }
 
-fn is_clean(folder: &Folder) -> Result<bool, StoreError> {
+fn is_clean(folder: &RunFolder) -> Result<bool, StoreError> {
     Ok(folder.ledger()?.last() == Some(&Entry::Up))
 }
 
 /// Waits for a lock that the caretaker is about to release.
-async fn lock(folder: &Folder, name: &str) -> Result<Alive, StoreError> {
+async fn lock(folder: &RunFolder, name: &str) -> Result<RunLock, StoreError> {
     loop {
         if let Some(lock) = folder.try_lock(name)? {
             return Ok(lock);

@@ -9,7 +9,7 @@ use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario::{Scenario, load_topology};
 use quorate_machines::access::Access;
 use quorate_machines::artifact::NodeImage;
-use quorate_machines::machine::site::{Site, VmBox};
+use quorate_machines::machine::site::{MachineSite, VmBox};
 use quorate_machines::machine::{Fleet, providers};
 use quorate_machines::proxy;
 use quorate_model::event::EventKind;
@@ -19,15 +19,15 @@ use quorate_model::{API_PORT, DEFAULT_NETWORK, Machine, MachineName, Role, Topol
 use quorate_syntax::command::quote;
 use serde::{Deserialize, Serialize};
 
-use crate::run::render::{HELM_OVERRIDES, Rendered, Workloads};
-use crate::run::store::{Folder, Owned, StoreError};
+use crate::run::render::{HELM_OVERRIDES, RenderedPart, Workloads};
+use crate::run::store::{OwnedObjects, RunFolder, StoreError};
 use crate::run::testbed::Testbed;
 use crate::run::workload::owned;
 use crate::run::{Options, balancer, settings};
 
 /// What the cluster of `quorate up` was built from.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Record {
+pub struct ClusterRecord {
     /// The latest `up` with its arguments.
     pub command: Vec<String>,
     /// Lines for a shell that point `kubectl` at the cluster.
@@ -35,7 +35,7 @@ pub struct Record {
     pub(in crate::run) provider: String,
     pub(in crate::run) network: Ipv4Net,
     /// The objects of its workload, and those that earlier workloads have left.
-    pub(in crate::run) owned: Owned,
+    pub(in crate::run) owned: OwnedObjects,
     /// The parts of its workload that are known to be installed: their names by their digests.
     pub(super) parts: BTreeMap<String, String>,
     /// Whether an `up` has begun to change the workload, and has not finished.
@@ -48,7 +48,7 @@ pub struct Record {
     settings: BTreeMap<String, String>,
 }
 
-impl Record {
+impl ClusterRecord {
     /// The record of a new cluster, before its workload is installed.
     pub(in crate::run) fn new(
         testbed: &Testbed,
@@ -62,7 +62,7 @@ impl Record {
             exports: Vec::new(),
             provider: provider.to_owned(),
             network: topology.network,
-            owned: Owned::default(),
+            owned: OwnedObjects::default(),
             parts: BTreeMap::new(),
             is_half_updated: false,
             server: balancer::servers(testbed).map(|it| it[0]),
@@ -84,19 +84,19 @@ impl Record {
     }
 
     /// It is among the credentials, because the command may contain passwords.
-    fn path(folder: &Folder) -> PathBuf {
+    fn path(folder: &RunFolder) -> PathBuf {
         folder.credentials().join("up.json")
     }
 
-    pub(super) fn exists(folder: &Folder) -> bool {
+    pub(super) fn exists(folder: &RunFolder) -> bool {
         Self::path(folder).exists()
     }
 
-    pub(super) fn read(folder: &Folder) -> Option<Self> {
+    pub(super) fn read(folder: &RunFolder) -> Option<Self> {
         serde_json::from_slice(&std::fs::read(Self::path(folder)).ok()?).ok()
     }
 
-    pub(super) fn write(&self, folder: &Folder) -> Result<(), Error> {
+    pub(super) fn write(&self, folder: &RunFolder) -> Result<(), Error> {
         let file = tempfile::NamedTempFile::new_in(folder.credentials())?;
         serde_json::to_writer(&file, self)?;
         file.as_file().sync_all()?;
@@ -104,7 +104,7 @@ impl Record {
         Ok(())
     }
 
-    pub(super) fn forget(folder: &Folder) -> Result<(), StoreError> {
+    pub(super) fn forget(folder: &RunFolder) -> Result<(), StoreError> {
         let path = Self::path(folder);
         if path.exists() {
             std::fs::remove_file(&path).map_err(StoreError::file(&path))?;
@@ -112,13 +112,13 @@ impl Record {
         Ok(())
     }
 
-    pub(super) fn access(folder: &Folder) -> Access {
+    pub(super) fn access(folder: &RunFolder) -> Access {
         Access::new(folder.credentials(), API_PORT)
     }
 
     /// Its machines.
-    pub(super) fn fleet(&self, folder: &Folder) -> Result<Fleet, Error> {
-        let site = Site {
+    pub(super) fn fleet(&self, folder: &RunFolder) -> Result<Fleet, Error> {
+        let site = MachineSite {
             run: folder.run().to_owned(),
             folder: folder.path().to_owned(),
             log: folder.path().join("logs/repair.log"),
@@ -206,7 +206,7 @@ impl Record {
         ))
     }
 
-    fn has(&self, rendered: &Rendered) -> bool {
+    fn has(&self, rendered: &RenderedPart) -> bool {
         self.parts.contains_key(&rendered.digest())
     }
 

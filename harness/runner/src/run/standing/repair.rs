@@ -12,29 +12,29 @@ use quorate_steps::fault::FaultContext;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::Record;
+use super::ClusterRecord;
 use crate::run::attach;
-use crate::run::reuse::{Clear, clear_until_done};
-use crate::run::store::{Folder, Owned, active_faults};
+use crate::run::reuse::{ClearScope, clear_until_done};
+use crate::run::store::{OwnedObjects, RunFolder, active_faults};
 use crate::run::workload::owned;
 
 /// How long a run tries to delete its writes. Otherwise, the next one does that.
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Starts all machines, reverts the faults in the ledger, and removes its objects. Returns what was done.
-pub(super) async fn run(folder: &Folder, record: &Record) -> Result<Vec<String>, Error> {
+pub(super) async fn run(folder: &RunFolder, record: &ClusterRecord) -> Result<Vec<String>, Error> {
     let fleet = record.fleet(folder)?;
     if let Some(server) = record.server {
-        Record::access(folder).use_server(server)?;
+        ClusterRecord::access(folder).use_server(server)?;
     }
     let repaired = repair(&fleet, folder).await;
     fleet.close().await;
     repaired
 }
 
-async fn repair(fleet: &Fleet, folder: &Folder) -> Result<Vec<String>, Error> {
+async fn repair(fleet: &Fleet, folder: &RunFolder) -> Result<Vec<String>, Error> {
     let cancel = &CancellationToken::new();
-    let access = &Record::access(folder);
+    let access = &ClusterRecord::access(folder);
     let ledger = folder.ledger()?;
     let switched = try_join_all(
         fleet
@@ -64,7 +64,7 @@ async fn repair(fleet: &Fleet, folder: &Folder) -> Result<Vec<String>, Error> {
         notes.extend(ended.reverted.iter().map(|it| format!("reverted {it}")));
     }
 
-    let owned = Owned::in_ledger(&ledger);
+    let owned = OwnedObjects::in_ledger(&ledger);
     if !owned.objects.is_empty() {
         let client = access.through_balancer().await?;
         let removed = timeout(
@@ -105,8 +105,12 @@ async fn switch_on(
 }
 
 /// Deletes what the observers and a test have written, so that the next run can begin at once.
-pub(super) async fn clear_writes(folder: &Folder) {
-    if let Ok(client) = Record::access(folder).through_balancer().await {
-        let _ = timeout(CLEAR_TIMEOUT, clear_until_done(client, Clear::Writes, drop)).await;
+pub(super) async fn clear_writes(folder: &RunFolder) {
+    if let Ok(client) = ClusterRecord::access(folder).through_balancer().await {
+        let _ = timeout(
+            CLEAR_TIMEOUT,
+            clear_until_done(client, ClearScope::Writes, drop),
+        )
+        .await;
     }
 }

@@ -8,7 +8,7 @@ use quorate_machines::machine::{Fleet, disk};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::run::store::Folder;
+use crate::run::store::RunFolder;
 use crate::run::watchdog::lack_of_space;
 
 /// The free bytes that are left to the host's other programs.
@@ -18,14 +18,14 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Trims the disks of the machines, and pauses the machines if the host runs out of space anyway.
 /// The next command that uses the cluster resumes them.
-pub(super) async fn guard(fleet: &Fleet, folder: &Folder) -> Infallible {
+pub(super) async fn guard(fleet: &Fleet, folder: &RunFolder) -> Infallible {
     tokio::select! {
         never = keep_trimming(fleet, folder) => never,
         never = pause_when_full(fleet, folder) => never,
     }
 }
 
-async fn pause_when_full(fleet: &Fleet, folder: &Folder) -> Infallible {
+async fn pause_when_full(fleet: &Fleet, folder: &RunFolder) -> Infallible {
     if let Ok(built) = fleet.as_built()
         && let Some(storage) = built.provider.storage().await
     {
@@ -43,7 +43,7 @@ async fn pause_when_full(fleet: &Fleet, folder: &Folder) -> Infallible {
     std::future::pending().await
 }
 
-async fn keep_trimming(fleet: &Fleet, folder: &Folder) -> Infallible {
+async fn keep_trimming(fleet: &Fleet, folder: &RunFolder) -> Infallible {
     loop {
         sleep(TRIM_INTERVAL).await;
         for machine in fleet.machines() {

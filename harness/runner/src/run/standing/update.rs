@@ -13,9 +13,9 @@ use quorate_model::event::Phase;
 use quorate_model::problem::Error;
 use quorate_model::{ImageName, Object, Recipe};
 
-use super::Record;
+use super::ClusterRecord;
 use super::configuration::Configuration;
-use crate::run::store::{Folder, Owned};
+use crate::run::store::{OwnedObjects, RunFolder};
 use crate::run::testbed::Testbed;
 use crate::run::workload::{owned, versions};
 use crate::run::{images, workload};
@@ -34,8 +34,8 @@ const STATELESS: [&str; 5] = [
 pub(in crate::run) async fn apply(
     testbed: &Testbed,
     recipe: &Recipe,
-    mut record: Record,
-    folder: &Folder,
+    mut record: ClusterRecord,
+    folder: &RunFolder,
 ) -> Result<()> {
     let parts = &testbed.workloads.shared;
     let objects = Vec::from_iter(
@@ -63,7 +63,7 @@ pub(in crate::run) async fn apply(
             "the workload no longer has {object}, so it is removed"
         ));
         let removal = async {
-            let one = Owned {
+            let one = OwnedObjects {
                 objects: vec![object.clone()],
                 uids: record.owned.uids.clone(),
             };
@@ -104,9 +104,9 @@ pub(in crate::run) async fn apply(
     forget_unused_images(testbed, &client, folder)
         .await
         .map_err(broken)?;
-    record.owned = Owned {
+    record.owned = OwnedObjects {
         objects: [obsolete, objects].concat(),
-        ..Owned::default()
+        ..OwnedObjects::default()
     };
     owned::identify(&client, &mut record.owned).await;
     record.parts = parts
@@ -133,7 +133,7 @@ fn is_same(one: &Object, other: &Object) -> bool {
 pub(in crate::run) async fn renew_images(
     testbed: &Testbed,
     images: &Images,
-    folder: &Folder,
+    folder: &RunFolder,
 ) -> Result<()> {
     let used = images::used(folder).map_err(broken)?;
     let mut changed = images.digests();
@@ -157,7 +157,7 @@ pub(in crate::run) async fn renew_images(
 async fn forget_unused_images(
     testbed: &Testbed,
     client: &Client,
-    folder: &Folder,
+    folder: &RunFolder,
 ) -> Result<(), Error> {
     let pods = running_pods(client).await?;
     let mut unused = images::used(folder)?;

@@ -14,7 +14,7 @@ use quorate_model::{DEFAULT_NAMESPACE, Object};
 use tokio::time::{Instant, sleep};
 
 use super::{PAUSE, objects};
-use crate::run::store::Owned;
+use crate::run::store::OwnedObjects;
 
 /// How long a part of the API may fail, for example because a master has just started.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ const TOOLS: [&str; 10] = [
 /// Tells what stems from a run.
 pub(super) struct Footprint<'a> {
     /// The objects in its ledger.
-    pub(super) owned: &'a Owned,
+    pub(super) owned: &'a OwnedObjects,
     /// When it ended, by the clock of the cluster.
     pub(super) ended: Timestamp,
 }
@@ -141,7 +141,7 @@ pub(in crate::run) async fn occupied(client: &Client, name: &str) -> kube::Resul
     }
     // Any run may have left it, also one on another host.
     let footprint = Footprint {
-        owned: &Owned::default(),
+        owned: &OwnedObjects::default(),
         ended: Timestamp::MAX,
     };
     let namespace = Object::core("Namespace", DEFAULT_NAMESPACE, name);
@@ -239,12 +239,12 @@ mod tests {
     /// Whether a run that ended at 12:00 includes an object. It has installed the Secret `ours`, and one more object.
     fn includes(installed: &str, kind: &str, name: &str, time: &str, manager: &str) -> bool {
         let footprint = Footprint {
-            owned: &Owned {
+            owned: &OwnedObjects {
                 objects: vec![
                     Object::core("Secret", "shop", "ours"),
                     Object::core(installed, "shop", "more"),
                 ],
-                ..Owned::default()
+                ..OwnedObjects::default()
             },
             ended: "2026-01-01T12:00:00Z".parse().unwrap(),
         };

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::ready::Pods;
 use super::{CHANGE_TIMEOUT, PAUSE, ready};
-use crate::run::render::{Rendered, chart_arguments, explain};
+use crate::run::render::{RenderedPart, chart_arguments, explain};
 use crate::run::testbed::Testbed;
 use crate::run::{procedure, render, secrets};
 
@@ -90,7 +90,7 @@ impl<'a> Installer<'a> {
     }
 
     /// Installs a part, and waits until it is ready. `name` is that of its log.
-    pub(super) async fn install(&self, name: &str, rendered: &Rendered) -> Result<()> {
+    pub(super) async fn install(&self, name: &str, rendered: &RenderedPart) -> Result<()> {
         let Testbed { fleet, cancel, .. } = self.testbed;
         let part = &rendered.part;
         let title = match part.source {
@@ -121,7 +121,7 @@ impl<'a> Installer<'a> {
         end(&span, installed).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))
     }
 
-    async fn create(&self, name: &str, rendered: &Rendered, span: &Span) -> Result<()> {
+    async fn create(&self, name: &str, rendered: &RenderedPart, span: &Span) -> Result<()> {
         let part = &rendered.part;
         for namespace in missing_namespaces(rendered) {
             while let Err(error) = self.create_namespace(namespace).await {
@@ -150,8 +150,8 @@ impl<'a> Installer<'a> {
 
     /// What a chart would install in this cluster, including its hooks. This creates the definitions
     /// in its folder `crds`, because Helm cannot check their objects otherwise.
-    pub(super) async fn dry_run(&self, chart: &Chart, rendered: &Rendered) -> Result<Manifest> {
-        let Rendered { part, manifest, .. } = rendered;
+    pub(super) async fn dry_run(&self, chart: &Chart, rendered: &RenderedPart) -> Result<Manifest> {
+        let RenderedPart { part, manifest, .. } = rendered;
         let files = manifest.text.split("\n# Source: ").skip(1);
         for (path, text) in files.filter_map(|it| it.split_once('\n')) {
             if path.contains("crds/") && !path.contains("/templates/") {
@@ -310,7 +310,7 @@ impl<'a> Installer<'a> {
             .envs(proxy::bypass(&self.testbed.scenario.topology))
     }
 
-    async fn await_ready(&self, rendered: &Rendered, span: &Span) -> Result<()> {
+    async fn await_ready(&self, rendered: &RenderedPart, span: &Span) -> Result<()> {
         // The health check waits for these pods while it checks the rest of the cluster.
         let recipe = self.testbed.scenario.topology.recipe();
         if !self.testbed.was_healthy() && recipe.is_some_and(|it| it.workload.is_default()) {
@@ -341,7 +341,7 @@ impl<'a> Installer<'a> {
 }
 
 /// The namespaces that a part uses, but does not create in time.
-pub(super) fn missing_namespaces(rendered: &Rendered) -> BTreeSet<&str> {
+pub(super) fn missing_namespaces(rendered: &RenderedPart) -> BTreeSet<&str> {
     let objects = &rendered.manifest.objects;
     let mut used: BTreeSet<&str> = objects.iter().map(|it| it.namespace.as_str()).collect();
     for created in objects.iter().filter(|it| it.kind == "Namespace") {

@@ -16,8 +16,8 @@ use quorate_observe::probe::{ANSWER_TIMEOUT, within};
 use super::foreign::{Footprint, stays};
 use super::install::{Installer, missing_namespaces};
 use super::{PAUSE, objects};
-use crate::run::render::Rendered;
-use crate::run::store::{Entry, Owned};
+use crate::run::render::RenderedPart;
+use crate::run::store::{Entry, OwnedObjects};
 use crate::run::testbed::Testbed;
 
 /// The time limit for removing the workload. Databases take their time to shut down.
@@ -34,7 +34,7 @@ const RELEASE_PREFIX: &str = "sh.helm.release.v1.";
 const FIRST_REVISION: &str = ".v1";
 
 /// What a part creates, in words.
-pub(in crate::run) fn describe(rendered: &Rendered) -> Vec<String> {
+pub(in crate::run) fn describe(rendered: &RenderedPart) -> Vec<String> {
     let namespaces = missing_namespaces(rendered)
         .into_iter()
         .filter(|it| *it != DEFAULT_NAMESPACE);
@@ -64,7 +64,7 @@ async fn exists(installer: &Installer<'_>, object: &Object) -> Result<bool> {
 }
 
 /// Records the objects that a part is about to create. Fails if one of them exists.
-pub(super) async fn claim(installer: &Installer<'_>, rendered: &Rendered) -> Result<()> {
+pub(super) async fn claim(installer: &Installer<'_>, rendered: &RenderedPart) -> Result<()> {
     let mut new = created_by(&rendered.part, &rendered.manifest);
     refuse_existing(installer, &rendered.part, &new).await?;
     for name in missing_namespaces(rendered) {
@@ -80,9 +80,9 @@ pub(super) async fn claim(installer: &Installer<'_>, rendered: &Rendered) -> Res
 /// deletes any object with its name.
 pub(super) async fn claim_rest_of_chart(
     installer: &Installer<'_>,
-    rendered: &Rendered,
+    rendered: &RenderedPart,
 ) -> Result<()> {
-    let Rendered { part, manifest, .. } = rendered;
+    let RenderedPart { part, manifest, .. } = rendered;
     let WorkloadSource::Chart(chart) = &part.source else {
         return Ok(());
     };
@@ -150,7 +150,7 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
 }
 
 /// Learns the UIDs of those objects that exist by now.
-pub(in crate::run) async fn identify(client: &Client, owned: &mut Owned) {
+pub(in crate::run) async fn identify(client: &Client, owned: &mut OwnedObjects) {
     let unknown = owned
         .objects
         .iter()
@@ -219,7 +219,7 @@ fn rank(object: &Object) -> u8 {
 /// newer counts as theirs.
 pub(in crate::run) async fn remove(
     client: &Client,
-    owned: &Owned,
+    owned: &OwnedObjects,
     ended: Option<Timestamp>,
     report: impl Fn(String),
 ) -> Vec<String> {

@@ -11,7 +11,7 @@ use quorate_model::{Object, WorkloadSource};
 use serde_json::Value as Json;
 
 use super::objects;
-use crate::run::render::Rendered;
+use crate::run::render::RenderedPart;
 use crate::run::testbed::Testbed;
 
 /// How many pods a message names.
@@ -32,7 +32,7 @@ pub(super) enum Pods {
 }
 
 impl Pods {
-    pub(super) fn of(testbed: &Testbed, rendered: &Rendered) -> Self {
+    pub(super) fn of(testbed: &Testbed, rendered: &RenderedPart) -> Self {
         if !rendered.has_unknown_pods() {
             Self::OfObjects
         } else if testbed.fleet.is_built() {
@@ -43,7 +43,7 @@ impl Pods {
     }
 
     /// Whether a pod is one of these, besides those that objects ask for.
-    pub(super) fn include(self, pod: &Pod, rendered: &Rendered) -> bool {
+    pub(super) fn include(self, pod: &Pod, rendered: &RenderedPart) -> bool {
         match self {
             Self::OfObjects => false,
             // The control plane and the DNS have checks of their own, and the DNS cannot start
@@ -85,7 +85,7 @@ impl fmt::Display for NotReadyReason {
 /// What a part lacks, if anything. With `may_be_gone`, the caller looks for missing objects itself.
 pub(super) async fn lack(
     client: &Client,
-    rendered: &Rendered,
+    rendered: &RenderedPart,
     pods: Pods,
     may_be_gone: bool,
 ) -> kube::Result<Option<NotReadyReason>> {
@@ -123,7 +123,7 @@ pub(super) async fn lack(
 }
 
 /// The warnings and the last words of the pods of a part that are not ready, each on a new line.
-pub(super) async fn details(client: &Client, rendered: &Rendered, pods: Pods) -> String {
+pub(super) async fn details(client: &Client, rendered: &RenderedPart, pods: Pods) -> String {
     let manifest = &rendered.manifest;
     let is_meant = |pod: &Pod| {
         let mut objects = manifest.objects.iter().chain(&manifest.companions);

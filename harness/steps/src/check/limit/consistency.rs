@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::event::names::STALENESS;
 use quorate_model::event::{StaleRead, Unit, Window};
-use quorate_model::history::{Request, Seen, SplitBrain, between};
+use quorate_model::history::{LastSeen, Request, SplitBrain, between};
 use quorate_model::text::{format_duration, time};
 use quorate_model::{Doubt, Moment, Obstacle};
 
@@ -18,7 +18,7 @@ impl Limit<'_> {
         &self,
         reader: &Client<'_>,
         since: Moment,
-    ) -> impl Iterator<Item = &Seen<StaleRead>> {
+    ) -> impl Iterator<Item = &LastSeen<StaleRead>> {
         let name = reader.traffic.to_string();
         let recent = self
             .history

@@ -1,4 +1,4 @@
-use quorate_machines::machine::attached::Attached;
+use quorate_machines::machine::attached::AttachedMachines;
 use quorate_machines::process::{Command, ProcessError};
 use quorate_model::Service;
 
@@ -25,7 +25,7 @@ machines:
     let topology =
         quorate_cluster::topology::attached::load(&file, &std::fs::read_to_string(&file).unwrap())
             .unwrap();
-    let attached = Attached::new(topology.attachment().unwrap()).unwrap();
+    let attached = AttachedMachines::new(topology.attachment().unwrap()).unwrap();
     let recorder = Recorder::unwritten();
     let context = FaultContext {
         fleet: &Fleet::attached(attached, &topology, path, path.to_owned(), recorder.clone()),
@@ -33,7 +33,7 @@ machines:
         recorder: &recorder,
         cancel,
         step: Some(0),
-        active: &Active::default(),
+        active: &FaultTracker::default(),
         layout: topology.layout,
         exports: BTreeMap::new(),
     };
