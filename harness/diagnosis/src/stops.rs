@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Range;
 
 use quorate_model::Moment;
+use quorate_model::event::names::STATIC_POD;
 use quorate_model::event::{Event, EventKind, Pod, Ready, rounded};
 use quorate_model::history::{History, Periods};
 use schemars::JsonSchema;
@@ -77,6 +78,7 @@ pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<St
     for event in events {
         if let EventKind::Pod(pod) = &event.what
             && !pod.is_meant_to_end()
+            && !pod.owner.starts_with(STATIC_POD)
             && !pod.owner.contains("/quorate-")
         {
             by_owner

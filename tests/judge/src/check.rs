@@ -263,7 +263,13 @@ impl Question<'_> {
         match word {
             "stopped" if latest.ok => self.is_fresh(latest).then_some(false),
             // It takes a while after the last acknowledgement, and requests overlap.
-            "stopped" if fresh.clone().any(|it| it.ok) => None,
+            "stopped"
+                if ended
+                    .iter()
+                    .any(|it| it.ok && it.time.end > self.time.start) =>
+            {
+                None
+            }
             "stopped" => (now - fresh.next()?.time.end > 2.5 && recent.iter().all(|it| !it.ok))
                 .then_some(true),
             "unreachable" if latest.ok => self.is_fresh(latest).then_some(false),

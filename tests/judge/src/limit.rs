@@ -480,12 +480,21 @@ impl Limit<'_> {
                 value += 1.0;
             }
         }
-        let evidence = if self.have_kubelets_reported() {
+        let evidence = if self.have_kubelets_reported()
+            && (self.is_lenient || !self.may_have_lost_a_report())
+        {
             Evidence::Complete
         } else {
             Evidence::Missing
         };
         Some(Measurement { value, evidence })
+    }
+
+    /// Whether a pod was deleted with running containers during a fault. Its kubelet may have had more to say.
+    fn may_have_lost_a_report(&self) -> bool {
+        let faults = self.faults.times(|_| true);
+        let mut pods = self.log.all("pod").iter();
+        pods.any(|it| it["phase"] == "absent" && !it["started"].is_null() && faults.contain(at(it)))
     }
 
     /// The lenient reading is content with any sign of the API, and the strict one needs all nodes.

@@ -25,16 +25,16 @@ use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
     Ci, OwnLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
-    AttachedMachines, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
-    AttachedMachines, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
-    AttachedMachines, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
-    AttachedMachines, OwnLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
-    AttachedMachines, OwnLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
-    AttachedMachines, OwnLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
-    AttachedMachines, OwnLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
-    AttachedMachines, OwnLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
-    AttachedMachines, OwnLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
-    AttachedMachines, OwnLarge: services_are_found_where_other_distributions_have_them;
+    Attached, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
+    Attached, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
+    Attached, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
+    Attached, OwnLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
+    Attached, OwnLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
+    Attached, OwnLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
+    Attached, OwnLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
+    Attached, OwnLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
+    Attached, OwnLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
+    Attached, OwnLarge: services_are_found_where_other_distributions_have_them;
 }
 
 /// The cluster of the tutorial, in a folder of its own.

@@ -51,6 +51,8 @@ crate::case::cases! {
     Verdicts, Workers: at_most_counts_the_labels_of_a_deleted_pod_that_still_runs;
     Verdicts, Workers: a_fault_of_the_users_cannot_hide_a_crash;
     Verdicts, Workers: a_hold_waits_for_the_timeout_of_a_write;
+    Verdicts, Workers: even_a_short_partition_can_hide_a_crash;
+    Verdicts, Workers: a_terminating_pod_does_not_stand_in_for_a_missing_one;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
 }
@@ -380,5 +382,23 @@ fn a_hold_waits_for_the_timeout_of_a_write(bench: Bench) {
         "patient-client-hangs",
         Failed,
         &["was not acknowledged"],
+    );
+}
+
+fn even_a_short_partition_can_hide_a_crash(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "crash-behind-a-short-partition",
+        Failed,
+        &["could not report"],
+    );
+}
+
+fn a_terminating_pod_does_not_stand_in_for_a_missing_one(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "terminating-pod-fills-the-gap",
+        Failed,
+        &["has not been replaced"],
     );
 }

@@ -230,7 +230,7 @@ pub enum RestartPolicy {
     Never,
 }
 
-/// Any pod but a static one.
+/// Any pod but the static ones of the control plane.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Pod {
     /// The DaemonSet it belongs to, or `KIND/NAME` of any other owner, such as `deployment/web`.

@@ -33,3 +33,6 @@ pub const KEEPALIVED_ALONE: &str = "keepalived.alone";
 
 /// The measurement of `staleness-below`.
 pub const STALENESS: &str = "oldest missed write";
+
+/// How the owner of a static pod begins. The name of the pod follows.
+pub const STATIC_POD: &str = "static-pod/";

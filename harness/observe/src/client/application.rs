@@ -19,7 +19,7 @@ use futures::future::join_all;
 use quorate_model::event::{EventKind, FileRole, Loss, WriteOutcome, WritesAudit};
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, MachineName, Obstacle};
+use quorate_model::{Doubt, MachineName, Moment, Obstacle};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -222,6 +222,23 @@ impl Application {
         &self,
         cut_off: impl Fn(&MachineName) -> bool,
     ) -> Result<WritesAudit, Doubt> {
+        self.audit_after(0, cut_off).await
+    }
+
+    /// The same for the last time in a run, so writes that may still appear get all their time.
+    pub async fn final_audit(
+        &self,
+        cut_off: impl Fn(&MachineName) -> bool,
+    ) -> Result<WritesAudit, Doubt> {
+        self.audit_after(LONGEST_LAG, cut_off).await
+    }
+
+    /// If a write may still appear, this reads again when that write is `lag` seconds old.
+    async fn audit_after(
+        &self,
+        lag: u64,
+        cut_off: impl Fn(&MachineName) -> bool,
+    ) -> Result<WritesAudit, Doubt> {
         if let Some(why) = self.crash.borrow().clone() {
             return Err(Doubt::new(Obstacle::Quorate, why));
         }
@@ -245,13 +262,30 @@ impl Application {
                 return Err(self.not_whole(writer, &audit));
             }
         }
-        if audit.lost > 0 {
-            sleep(SECOND_LOOK * slowness()).await;
+        let awaited = self.last_awaited_write(&ended, &found);
+        let left = awaited.map_or(0.0, |at| lag as f64 - (self.recorder.now() - at));
+        if audit.lost > 0 || left > 0.0 {
+            sleep(Duration::from_secs_f64(left.max(0.0)).max(SECOND_LOOK * slowness())).await;
             found = self.read_all(&readers).await?;
             audit = self.compare(&ended, &found);
         }
         self.recorder.record(EventKind::WritesAudit(audit.clone()));
         Ok(audit)
+    }
+
+    /// When the last write ended that reads may not have caught up with: an acknowledged one that is
+    /// missing, or a refused one that no acknowledgement follows.
+    fn last_awaited_write(&self, ended: &[usize], found: &Found) -> Option<Moment> {
+        let each = self.writers().zip(ended).filter_map(|(writer, ended)| {
+            let writes = writer.writes();
+            let mut newest_first = writes[..*ended].iter().rev();
+            let mut failed = newest_first.clone().take_while(|it| !is_acknowledged(it));
+            let refused = failed.find(|it| it.outcome == WriteOutcome::Refused);
+            let missing =
+                newest_first.find(|it| is_acknowledged(it) && !is_among(it, &found.by_all));
+            refused.or(missing).map(|it| it.at)
+        });
+        each.reduce(Moment::max)
     }
 
     /// Whether it is no use waiting for a later acknowledgement than this one.

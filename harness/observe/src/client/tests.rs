@@ -235,6 +235,32 @@ async fn a_store_whose_reads_lag_by_twenty_seconds_is_not_accused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_final_audit_waits_for_a_write_that_appears_late() {
+    let cases: [(Behavior, _); 2] = [
+        (|number| (number != 20, OK), 0),
+        (
+            |number| match number {
+                ..20 => (true, OK),
+                _ => (false, Some(Outcome::Refused(String::new()))),
+            },
+            1,
+        ),
+    ];
+    for (behavior, refused_present) in cases {
+        let numbers = Numbers::default();
+        let bench = Bench::new(&[store(&numbers, behavior)], 4);
+        bench.start().await.unwrap();
+        sleep(Duration::from_secs(10)).await;
+        tokio::spawn(async move {
+            sleep(Duration::from_secs(20)).await;
+            numbers.lock().unwrap().push(20);
+        });
+        let audit = bench.application.final_audit(|_| false).await.unwrap();
+        assert_eq!((audit.lost, audit.refused_present), (0, refused_present));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn clients_that_do_not_see_each_other_are_never_whole() {
     let apart = [(); 2].map(|()| store(&Numbers::default(), |_| (true, OK)));
     let bench = Bench::new(&apart, 4);

@@ -12,7 +12,7 @@ use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
 use quorate_model::event::names::{
     COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, DEPLOYMENTS, LEASES, NO_NETWORK_PLUGIN, NODES,
-    OTHER_LEASES, PODS, STATEFUL_SETS,
+    OTHER_LEASES, PODS, STATEFUL_SETS, STATIC_POD,
 };
 use quorate_model::event::{EventKind, Ready, RestartPolicy};
 use quorate_model::record::Recorder;
@@ -395,13 +395,30 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
     });
     let exits = states.filter_map(|(container, state)| {
         let end = state.as_ref()?.terminated.as_ref()?;
+        let mut init_containers = spec.init_containers.iter().flatten();
+        let is_meant_to_end = init_containers
+            .any(|it| it.name == container.name && it.restart_policy.as_deref() != Some("Always"));
+        if is_meant_to_end && end.exit_code == 0 {
+            return None;
+        }
+        let (started, ended) = match &end.finished_at {
+            Some(ended) => (&end.started_at, ended),
+            // The runtime has lost the container. It ran after its pod began, and before its successor did.
+            None => {
+                let successor = container.state.as_ref()?.running.as_ref()?;
+                (
+                    &pod.status.as_ref()?.start_time,
+                    successor.started_at.as_ref()?,
+                )
+            }
+        };
         Some(event::Exit {
             pod: key(pod),
             container: container.name.clone(),
             node: machine(spec.node_name.as_deref()?),
             code: end.exit_code,
-            started: end.started_at.as_ref().map(|it| it.0),
-            ended: end.finished_at.as_ref()?.0,
+            started: started.as_ref().map(|it| it.0),
+            ended: ended.0,
         })
     });
     exits.map(EventKind::Exit).collect()
@@ -448,7 +465,8 @@ pub(super) fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
 
 /// The application of a pod, unless the pod is meant to end or is a static pod.
 pub fn application(pod: &Pod) -> Option<String> {
-    owner(pod).filter(|_| restart_policy(pod) == RestartPolicy::Always)
+    owner(pod)
+        .filter(|it| restart_policy(pod) == RestartPolicy::Always && !it.starts_with(STATIC_POD))
 }
 
 fn restart_policy(pod: &Pod) -> RestartPolicy {
@@ -463,13 +481,17 @@ fn restart_policy(pod: &Pod) -> RestartPolicy {
     }
 }
 
-/// What a pod belongs to, unless it is a static pod.
+/// What a pod belongs to, unless it is a static pod of the control plane. Those have their own observers.
 fn owner(pod: &Pod) -> Option<String> {
     if let Some((kind, name)) = workload(pod) {
         return Some(kind.map_or_else(|| name.clone(), |kind| kind.owner(&name)));
     }
     match pod.owner_references().first() {
-        Some(owner) if owner.kind == "Node" => None,
+        Some(owner) if owner.kind == "Node" => {
+            let tier = pod.labels().get("tier");
+            tier.is_none_or(|it| it != "control-plane")
+                .then(|| format!("{STATIC_POD}{}", key(pod)))
+        }
         Some(owner) => Some(format!(
             "{}/{}",
             owner.kind.to_lowercase(),
@@ -641,7 +663,6 @@ mod tests {
             "replicaset/web"
         );
         assert_eq!(owner_of("Job", "web", None).unwrap(), "job/web");
-        assert_eq!(owner_of("Node", "master1", None), None);
     }
 
     #[test]
@@ -674,6 +695,38 @@ mod tests {
             serde_json::json!({ "initContainerStatuses": [a], "containerStatuses": [b, c] });
         let pod = serde_json::json!({ "spec": { "nodeName": "m1" }, "status": status });
         assert_eq!(exit(&serde_json::from_value(pod).unwrap(), false).len(), 3);
+    }
+
+    #[test]
+    fn a_lost_container_has_an_exit_but_an_init_container_that_succeeds_has_none() {
+        let time = "2026-01-01T00:00:00Z";
+        for (end, exits) in [
+            (serde_json::json!({ "exitCode": 137 }), 1),
+            (serde_json::json!({ "exitCode": 0, "finishedAt": time }), 0),
+        ] {
+            let status = serde_json::json!({ "name": "a", "lastState": { "terminated": end }, "state": { "running": { "startedAt": time } } });
+            let pod = serde_json::json!({
+                "spec": { "nodeName": "m1", "initContainers": [{ "name": "a" }] },
+                "status": { "initContainerStatuses": [status] },
+            });
+            assert_eq!(
+                exit(&serde_json::from_value(pod).unwrap(), false).len(),
+                exits
+            );
+        }
+    }
+
+    #[test]
+    fn a_static_pod_is_recorded_unless_it_belongs_to_the_control_plane() {
+        for (tier, expected) in [("edge", Some("static-pod/a")), ("control-plane", None)] {
+            let pod = serde_json::json!({ "metadata": {
+                "name": "a", "namespace": "default", "labels": { "tier": tier }, "ownerReferences": [{ "kind": "Node" }],
+            } });
+            assert_eq!(
+                owner(&serde_json::from_value(pod).unwrap()).as_deref(),
+                expected
+            );
+        }
     }
 
     #[test]

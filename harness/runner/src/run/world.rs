@@ -290,7 +290,7 @@ impl World for RealWorld<'_> {
             return self.observers.audit().await.map(drop);
         };
         let history = || self.testbed.monitor.history();
-        let audit = application.audit(|node| {
+        let audit = application.final_audit(|node| {
             history()
                 .cut_off(node.as_str(), &self.testbed.scenario.topology)
                 .is_ongoing()

@@ -57,9 +57,7 @@ pub(super) fn none_is_hidden(
             continue;
         };
         let is_left_out = left_out(node, except, topology, history).overlaps(*at, *at);
-        let could_not_report = kubelet::was_silent_at(node, *at, topology, history)
-            || kubelet::was_blind_at(node, *at, history);
-        if !is_left_out && could_not_report {
+        if !is_left_out && kubelet::could_not_report(node, *at, topology, history) {
             let reason = format!(
                 "{} was deleted while the kubelet of {node} could not report, so nobody knows whether it had crashed",
                 pod.pod

@@ -116,13 +116,7 @@ pub(super) fn has_missed(
         .iter()
         .rfind(|(at, _)| *at <= change)
         .is_some_and(|(_, it)| *it != Ready::True);
-    let was_disabled = history.injected().any(|it| {
-        it.machine == machine
-            && it.period().contains(&change)
-            && it.verb.spec().disables.contains(&Service::Kubelet)
-    });
-    let mut nodes = topology.nodes().filter(|it| it.name.as_str() == machine);
-    let was_cut_off = nodes.any(|it| lacks_api(it, change, topology, history));
+    let was_stopped = was_kept_from_reporting(machine, change, topology, history);
     let last = node.renewals.last().map_or(Moment::START, |(at, _)| *at);
     // Without a fault at that time, a silence that is noticed later may also have begun later.
     let had_fault = history
@@ -131,7 +125,33 @@ pub(super) fn has_missed(
     let silent_until = if had_fault { history.now } else { change };
     let was_silent = silent_until - last > SILENT * period(topology) * f64::from(slowness());
     let is_blind = blind_since(machine, history).is_some_and(|since| since <= change);
-    is_blind || (was_not_ready || was_disabled || was_cut_off || was_silent) && last < change
+    is_blind || (was_not_ready || was_stopped || was_silent) && last < change
+}
+
+/// Whether a fault had stopped a kubelet or cut it off, at this time of the run.
+fn was_kept_from_reporting(
+    machine: &str,
+    at: Moment,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    let was_disabled = history
+        .faults_of(machine)
+        .any(|it| it.period().contains(&at) && it.verb.spec().disables.contains(&Service::Kubelet));
+    let mut nodes = topology.nodes().filter(|it| it.name.as_str() == machine);
+    was_disabled || nodes.any(|it| lacks_api(it, at, topology, history))
+}
+
+/// Whether a kubelet was unable to report the state of its containers at this time of the run.
+pub(super) fn could_not_report(
+    machine: &str,
+    at: Moment,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    was_kept_from_reporting(machine, at, topology, history)
+        || was_silent_at(machine, at, topology, history)
+        || was_blind_at(machine, at, history)
 }
 
 /// Whether a fault kept a node from the API at this time of the run.
@@ -154,12 +174,7 @@ fn lacks_api(node: &Machine, at: Moment, topology: &Topology, history: &History)
 }
 
 /// Whether no report of a kubelet arrived for a while around this time of the run.
-pub(super) fn was_silent_at(
-    machine: &str,
-    at: Moment,
-    topology: &Topology,
-    history: &History,
-) -> bool {
+fn was_silent_at(machine: &str, at: Moment, topology: &Topology, history: &History) -> bool {
     let node = history.nodes.get(machine);
     let mut times = node.into_iter().flat_map(|it| &it.reports).copied();
     let before = times.clone().rfind(|it| *it <= at).unwrap_or(Moment::START);
@@ -290,7 +305,7 @@ fn blind_since(machine: &str, history: &History) -> Option<Moment> {
 }
 
 /// Whether a fault kept a kubelet from seeing its containers at this time of the run.
-pub(super) fn was_blind_at(machine: &str, at: Moment, history: &History) -> bool {
+fn was_blind_at(machine: &str, at: Moment, history: &History) -> bool {
     let mut faults = history.faults_of(machine);
     faults.any(|it| stops_runtime(it) && it.period().contains(&at))
 }

@@ -73,7 +73,7 @@ fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
                 &node.place,
                 "`at-most` counts objects with labels that exist",
             )
-            .fix("write for example `{ object: pods app=job, has: condition=Ready, at-most: 1 }`");
+            .fix("write for example `{ object: pods app=job, has: \"jsonpath={.status.phase}=Running\", at-most: 1 }`");
     }
     Some(Check::new(ObjectHas {
         kind,
@@ -472,7 +472,7 @@ impl constructors::Check {
 
     /// No more than `count` of the objects with some labels have a condition or a value.
     ///
-    /// YAML: `{ object: pods app=job, namespace: shop, has: condition=Ready, at-most: 1 }`
+    /// YAML: `{ object: pods app=job, namespace: shop, has: "jsonpath={.status.phase}=Running", at-most: 1 }`
     pub fn at_most(
         count: u32,
         namespace: impl Into<String>,
@@ -640,7 +640,12 @@ pub(super) mod tests {
         let values = [
             constructors::Check::object("deployment/web", "condition=Available"),
             constructors::Check::object_in("shop", "pods app=db", "delete"),
-            constructors::Check::at_most(1, "shop", "pods app=job", "condition=Ready"),
+            constructors::Check::at_most(
+                1,
+                "shop",
+                "pods app=job",
+                "jsonpath={.status.phase}=Running",
+            ),
         ];
         assert_documented(include_str!("object.rs"), &values);
     }

@@ -243,14 +243,17 @@ fn acknowledged(what: &str, _: &[Request], last: &Request, _: Moment) -> Judgeme
 /// Whether the latest writes since the step began have all failed, for long enough.
 fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Judgement {
     let mut writes = between(all, since, Moment::NEVER);
-    if let Some(write) = writes.clone().rfind(|write| write.ok) {
+    // The answer to an earlier write may be on its way when the step begins, but not for long.
+    let is_of_step = |it: &Request| it.sent >= since || it.done - since >= STOPPED;
+    let mut ended = all.iter().rev().take_while(|it| it.done >= since);
+    if let Some(write) = ended.find(|it| it.ok && is_of_step(it)) {
         let first_failure = writes.find(|it| it.sent > write.sent);
-        if first_failure.is_some_and(|it| last.done - it.sent >= STOPPED) {
+        if first_failure.is_some_and(|it| last.done - it.sent.max(write.done) >= STOPPED) {
             return Judgement::True;
         }
         return Judgement::False(format!(
-            "a {what} that was sent {:.1} s into the step was acknowledged",
-            write.sent - since
+            "a {what} was acknowledged {:.1} s into the step",
+            write.done - since
         ));
     }
     let tried = last.done - writes.next().unwrap_or(last).sent;

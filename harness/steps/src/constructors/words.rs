@@ -88,7 +88,12 @@ fn the_rust_on_the_page_equals_its_yaml() {
         Check::deployment_ready("web", 4),
         Check::statefulset_ready("db", 2),
         Check::object("deployment/web", "condition=Available"),
-        Check::at_most(1, "default", "pods app=job", "condition=Ready"),
+        Check::at_most(
+            1,
+            "default",
+            "pods app=job",
+            "jsonpath={.status.phase}=Running"
+        ),
         Check::lease_moved("kube-scheduler"),
         Check::pods_connected("sh-cgi"),
         Check::cluster_working(),

@@ -36,7 +36,7 @@ pub(super) fn may_lack_pods<'a>(
 ) -> BTreeMap<&'a str, usize> {
     applications(survivors, topology, history)
         .into_iter()
-        .filter(|(_, it)| it.has_removed_pod && it.pods.iter().all(|pod| pod.ready))
+        .filter(|(_, it)| it.has_shrunk() && it.pods.iter().all(|pod| pod.ready))
         .map(|(owner, it)| (owner, it.pods.len() + it.excused))
         .collect()
 }
@@ -46,7 +46,7 @@ pub(super) fn may_lack_pods<'a>(
 struct Application<'a> {
     /// The pods that count.
     pods: Vec<&'a Pod>,
-    /// How many of its present pods do not count.
+    /// How many of its pods do not count, but keep it from starting others.
     excused: usize,
     /// The names of the pods that the active faults have hit. Some may be gone by now.
     hit: BTreeSet<&'a str>,
@@ -54,6 +54,8 @@ struct Application<'a> {
     wanted: Option<usize>,
     /// Its highest count of ready pods.
     most_ready: usize,
+    /// The same since the active faults began, so they excuse none of these pods.
+    most_ready_since_faults: usize,
     /// How many ready pods the active faults have spared.
     spared: usize,
     /// Whether any pod is ready, even one that does not count.
@@ -65,14 +67,25 @@ struct Application<'a> {
 }
 
 impl Application<'_> {
+    /// How many of its pods the active faults account for.
+    fn forgiven(&self) -> usize {
+        self.excused.max(self.hit.len())
+    }
+
+    /// Whether a pod has left it. That pod may still exist, with another owner or none.
+    fn has_shrunk(&self) -> bool {
+        self.has_removed_pod || self.pods.len() + self.forgiven() < self.most_ready
+    }
+
     fn judge(&self, owner: &str) -> Judgement {
         let wanted = self.wanted.unwrap_or(usize::MAX);
         let spared = self.spared.min(wanted);
         let required = self
             .most_ready
             .min(wanted)
-            .saturating_sub(self.excused.max(self.hit.len()))
-            .max(spared);
+            .saturating_sub(self.forgiven())
+            .max(spared)
+            .max(self.most_ready_since_faults.min(wanted));
         // They need not be the same pods as before: in some applications, only the leader is ready.
         let ready = self.pods.iter().filter(|it| it.ready).count();
         if (ready < required || self.has_lost_last_pod)
@@ -110,7 +123,11 @@ fn applications<'a>(
         application.has_ready_pod |= pod.ready;
         application.pods.extend(counts(pod).then_some(pod));
     }
-    for pod in history.pods.values().filter(|it| !counts(it)) {
+    for pod in history
+        .pods
+        .values()
+        .filter(|it| !counts(it) && holds_its_place(it))
+    {
         all.entry(&pod.owner).or_default().excused += 1;
     }
     let before_faults = active.iter().flat_map(|at| history.pods_at(*at));
@@ -125,7 +142,15 @@ fn applications<'a>(
     for (owner, count) in highest_counts(spared) {
         all.entry(owner).or_default().spared = count;
     }
-    for (owner, count) in highest_counts(ready_before_actions(topology, history)) {
+    let ready = ready_before_actions(topology, history);
+    let since_faults = ready
+        .iter()
+        .filter(|(at, _)| active.iter().all(|begun| at > begun))
+        .map(|(_, pods)| pods.iter().copied().filter(|it| counts(it)).collect());
+    for (owner, count) in highest_counts(since_faults) {
+        all.entry(owner).or_default().most_ready_since_faults = count;
+    }
+    for (owner, count) in highest_counts(ready.into_iter().map(|(_, pods)| pods)) {
         all.entry(owner).or_default().most_ready = count;
     }
     for pod in history.pods_that_turned_unready() {
@@ -143,18 +168,29 @@ fn applications<'a>(
     all
 }
 
-/// The ready pods before the first step, before each fault, and before each command.
-fn ready_before_actions<'a>(topology: &Topology, history: &'a History) -> Vec<Vec<&'a Pod>> {
+/// Whether its owner waits for this pod. A ReplicaSet replaces a pod as soon as its deletion begins.
+fn holds_its_place(pod: &Pod) -> bool {
+    let kind = pod.owner.split('/').next();
+    pod.is_live() || !matches!(kind, Some("deployment" | "replicaset"))
+}
+
+/// The times of the first step, of each fault and of each command, with the pods that were ready then.
+fn ready_before_actions<'a>(
+    topology: &Topology,
+    history: &'a History,
+) -> Vec<(Moment, Vec<&'a Pod>)> {
     let faults = history
         .injected()
         .map(|it| it.begun)
         .chain(history.clock.first_step());
-    let before_faults = faults.map(|at| ready_without_fault(at, topology, history).collect());
+    let before_faults = faults.map(|at| (at, ready_without_fault(at, topology, history).collect()));
     // While commands hand over from one leader to another, both are ready for a moment.
     let before_commands = history.procedure_starts.iter().map(|at| {
-        ready_without_fault(*at, topology, history)
-            .filter(|it| !history.steps_down(it, *at))
-            .collect()
+        let ready = ready_without_fault(*at, topology, history);
+        (
+            *at,
+            ready.filter(|it| !history.steps_down(it, *at)).collect(),
+        )
     });
     before_faults.chain(before_commands).collect()
 }
@@ -387,6 +423,28 @@ mod tests {
             .deleted_pod("sh-cgi", 24.0, "b", "master3");
         let topology = topology();
         let asked = may_lack_pods(&survivors(&topology, &lacking.0), &topology, &lacking.0);
+        assert_eq!(asked, [("sh-cgi", 1)].into());
+    }
+
+    #[test]
+    fn the_replacement_of_a_pod_does_not_inherit_its_excuse() {
+        let mut story = two_ready_pods()
+            .fault(20.0, 21.0, FaultAction::Kill, "master2")
+            .pod(25.0, "c", Some("master1"), 25.0);
+        story.0.procedure_starts.push(Moment::from_secs(30.0));
+        assert_eq!(pods_stay_ready(&story.0), Judgement::True);
+        let story = story.pod_as(35.0, "c", Some("master1"), 33.0, "Running", false, false);
+        assert_ne!(pods_stay_ready(&story.0), Judgement::True);
+    }
+
+    #[test]
+    fn a_pod_that_has_lost_its_owner_is_missed() {
+        let story = two_ready_pods();
+        let mut orphan = story.0.pods["a"].clone();
+        orphan.owner = "pod/a".to_owned();
+        let story = story.add(15.0, EventKind::Pod(orphan));
+        let topology = topology();
+        let asked = may_lack_pods(&survivors(&topology, &story.0), &topology, &story.0);
         assert_eq!(asked, [("sh-cgi", 1)].into());
     }
 

@@ -333,10 +333,14 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
     acknowledged.misses(
         &check,
         10.0,
-        &["a write to the API that was sent 3.0 s into the step was acknowledged"],
+        &["a write to the API was acknowledged 3.1 s into the step"],
     );
     // An `expect` can wait for writes to stop.
     acknowledged.write(6, 14.0, 20.0, false).holds(&check, 10.0);
+    let late = Story::default()
+        .write(1, 9.0, 15.0, true)
+        .write(2, 15.0, 15.1, false);
+    late.misses(&check, 10.0, &["acknowledged 5.0 s into the step"]);
 }
 
 #[test]
