@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use quorate_model::event::{Event, Ready};
-use quorate_model::history::{ActiveFault, History};
+use quorate_model::history::{FaultRecord, History};
 use quorate_model::snapshot::{PodSnapshot, Snapshot};
 use quorate_model::{App, Moment};
 
@@ -49,15 +49,15 @@ pub fn weaknesses(
 }
 
 /// Whether no other fault was active at the same time. Otherwise, nobody knows which one did the harm.
-fn is_alone(fault: &ActiveFault, history: &History) -> bool {
+fn is_alone(fault: &FaultRecord, history: &History) -> bool {
     let Range { start, end } = fault.period();
-    let overlaps = |it: &&ActiveFault| it.begun < end && it.period().end > start;
+    let overlaps = |it: &&FaultRecord| it.begun < end && it.period().end > start;
     history.injected().filter(overlaps).count() == 1
 }
 
 /// The stops of the applications that had all their pods on the machine of a fault, the shortest first.
 /// `before` is the history up to that fault.
-fn stranded_by<'a>(fault: &ActiveFault, stops: &'a [Stop], before: &History) -> Vec<&'a Stop> {
+fn stranded_by<'a>(fault: &FaultRecord, stops: &'a [Stop], before: &History) -> Vec<&'a Stop> {
     let pods = before.pods.values().filter(|it| it.is_live());
     let elsewhere = pods.filter(|it| it.node.as_ref() != Some(&fault.machine));
     let spread = BTreeSet::from_iter(elsewhere.map(|it| &it.owner));

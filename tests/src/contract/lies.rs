@@ -12,7 +12,7 @@ use quorate_machines::machine::MachineError;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::finding::Finding;
 use quorate_machines::machine::host::Host;
-use quorate_machines::machine::power::{Link, MachineState, Power, PowerCutBarrier, Switch};
+use quorate_machines::machine::power::{Link, Power, PowerCutBarrier, PowerReport, Switch};
 use quorate_machines::machine::provider::Provider;
 use quorate_machines::machine::site::MachineSite;
 use quorate_machines::machine::vagrant::Vagrant;
@@ -287,16 +287,16 @@ impl Power for Liar {
         self.honest.lacks(capability).await
     }
 
-    async fn state(&self, id: &str) -> Result<MachineState, MachineError> {
+    async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
         let observed = self.honest.state(id).await?;
         Ok(if self.tells(Lie::ReportsRunning) {
-            MachineState {
+            PowerReport {
                 state: State::Running,
                 since: None,
                 ..observed
             }
         } else if self.tells(Lie::HidesRestarts) {
-            MachineState {
+            PowerReport {
                 proof: format!("container is {}", observed.state),
                 ..observed
             }

@@ -53,6 +53,7 @@ crate::case::cases! {
     Verdicts, Workers: a_hold_waits_for_the_timeout_of_a_write;
     Verdicts, Workers: even_a_short_partition_can_hide_a_crash;
     Verdicts, Workers: a_terminating_pod_does_not_stand_in_for_a_missing_one;
+    Verdicts, Workers: a_container_that_its_runtime_has_lost_has_crashed;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
 }
@@ -401,4 +402,8 @@ fn a_terminating_pod_does_not_stand_in_for_a_missing_one(bench: Bench) {
         Failed,
         &["has not been replaced"],
     );
+}
+
+fn a_container_that_its_runtime_has_lost_has_crashed(bench: Bench) {
+    assert_verdict(&bench, "lost-container", Failed, &["exited with 137"]);
 }

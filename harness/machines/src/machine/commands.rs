@@ -7,7 +7,7 @@ use quorate_model::{PowerCommands, State};
 
 use super::MachineError;
 use super::capability::Capability;
-use super::power::{Link, MachineState, Power, Switch};
+use super::power::{Link, Power, PowerReport, Switch};
 use crate::process::Command;
 
 /// Commands that switch a machine. Without them, the machine cannot be switched.
@@ -52,9 +52,9 @@ impl Power for Commands {
         }
     }
 
-    async fn state(&self, id: &str) -> Result<MachineState, MachineError> {
+    async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
         if self.0.is_none() {
-            return Ok(MachineState::new(
+            return Ok(PowerReport::new(
                 State::Running,
                 "unknown: the cluster file has no `power` for it",
             ));
@@ -65,7 +65,7 @@ impl Power for Commands {
             let problem = format!("the `state` command in the cluster file printed `{proof}`");
             MachineError::new(problem, "make it print `on` or `off`")
         })?;
-        Ok(MachineState::new(state, proof))
+        Ok(PowerReport::new(state, proof))
     }
 
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::capability::Capability;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Link, MachineState, Power, PowerCutBarrier, Switch};
+use super::power::{Link, Power, PowerCutBarrier, PowerReport, Switch};
 use super::provider::{Provider, ResourceKind};
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
@@ -64,7 +64,7 @@ impl Power for Docker {
         Ok(Interface::find(id, network).await?.link())
     }
 
-    async fn state(&self, id: &str) -> Result<MachineState, MachineError> {
+    async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
         let format = "{{.State.Status}}, exit code {{.State.ExitCode}}, started {{.State.StartedAt}}, finished {{.State.FinishedAt}}";
         match docker(["inspect", "--type", "container", "--format", format, id])
             .output()
@@ -72,7 +72,7 @@ impl Power for Docker {
         {
             Ok(output) => Ok(observed(output.stdout.trim())),
             Err(error) if error.mentions("No such") => {
-                Ok(MachineState::new(State::Absent, "no such container"))
+                Ok(PowerReport::new(State::Absent, "no such container"))
             }
             Err(error) => Err(error.into()),
         }
@@ -237,7 +237,7 @@ fn address(settings: &str, network: &str) -> Option<Ipv4Addr> {
 }
 
 /// Parses the state of a container. Docker does not report when it was paused.
-fn observed(status: &str) -> MachineState {
+fn observed(status: &str) -> PowerReport {
     let time = |of: &str| {
         status
             .split(", ")
@@ -249,7 +249,7 @@ fn observed(status: &str) -> MachineState {
         _ => (State::Stopped, time("finished ")),
     };
     let killed = state == State::Stopped && status.split(", ").any(|part| part == "exit code 137");
-    MachineState {
+    PowerReport {
         state,
         proof: format!("status of its container: {status}"),
         since,

@@ -8,7 +8,7 @@ use quorate_model::Topology;
 
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{MachineState, Switch};
+use super::power::{PowerReport, Switch};
 use super::provider::ResourceKind;
 use super::vm::{Hypervisor, observed, value};
 use crate::process::Command;
@@ -79,7 +79,7 @@ impl Hypervisor for Libvirt {
     }
 
     /// A domain gets a new id whenever it starts.
-    fn read_state(&self, printed: &str) -> MachineState {
+    fn read_state(&self, printed: &str) -> PowerReport {
         let status = value(printed, "State");
         let id = value(printed, "Id");
         observed(status, format!("domain is {status}, id {id}"), None)
@@ -158,7 +158,7 @@ mod tests {
         assert_eq!(Libvirt.read_storage(pool), Some("/var/lib/libvirt/images"));
         let running = "Id:             7\nName:           quorate-1-master1\nState:          running\nCPU(s):         1\n";
         let state = |printed| {
-            let MachineState { state, proof, .. } = Libvirt.read_state(printed);
+            let PowerReport { state, proof, .. } = Libvirt.read_state(printed);
             (proof, state)
         };
         assert_eq!(

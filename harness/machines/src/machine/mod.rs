@@ -40,7 +40,7 @@ use capability::Capability;
 use clock::Clock;
 use finding::Finding;
 use jiff::Timestamp;
-use power::{Link, MachineState, Power, PowerCutBarrier, Switch};
+use power::{Link, Power, PowerCutBarrier, PowerReport, Switch};
 use provider::Provider;
 use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
@@ -426,7 +426,7 @@ impl Fleet {
                 .await
                 .map_err(MachineError::from),
             Control::Attached(_) => match self.state(name, cancel).await {
-                Ok(MachineState {
+                Ok(PowerReport {
                     state: State::Running,
                     ..
                 }) => Ok(()),
@@ -598,9 +598,9 @@ impl Fleet {
         &self,
         name: &MachineName,
         cancel: &CancellationToken,
-    ) -> Result<MachineState, MachineError> {
+    ) -> Result<PowerReport, MachineError> {
         let Ok((power, id)) = self.switch(name) else {
-            return Ok(MachineState::new(
+            return Ok(PowerReport::new(
                 State::Absent,
                 "Vagrant has not created it",
             ));
@@ -611,8 +611,8 @@ impl Fleet {
     }
 
     /// Records the state of a machine in the run's log.
-    pub fn record_state(&self, name: &MachineName, observed: MachineState) {
-        let MachineState {
+    pub fn record_state(&self, name: &MachineName, observed: PowerReport) {
+        let PowerReport {
             state,
             proof,
             since,

@@ -22,7 +22,7 @@ pub trait Power: std::fmt::Debug + Send + Sync {
     }
 
     /// Reads the state of a machine. The proof must change when the machine is restarted.
-    async fn state(&self, id: &str) -> Result<MachineState, MachineError>;
+    async fn state(&self, id: &str) -> Result<PowerReport, MachineError>;
 
     /// Switches a machine.
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError>;
@@ -70,7 +70,7 @@ pub enum Switch {
 
 /// The state of a machine, as the provider reported it.
 #[derive(Debug, Clone)]
-pub struct MachineState {
+pub struct PowerReport {
     /// The state of the machine.
     pub state: State,
     /// The provider's own words.
@@ -81,7 +81,7 @@ pub struct MachineState {
     pub killed: bool,
 }
 
-impl MachineState {
+impl PowerReport {
     /// A state about which nothing else is known.
     pub fn new(state: State, proof: impl Into<String>) -> Self {
         Self {

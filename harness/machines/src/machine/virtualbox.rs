@@ -9,7 +9,7 @@ use quorate_model::Topology;
 
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{MachineState, Switch};
+use super::power::{PowerReport, Switch};
 use super::provider::ResourceKind;
 use super::vm::{Hypervisor, observed, value};
 use crate::process::Command;
@@ -77,7 +77,7 @@ impl Hypervisor for VirtualBox {
     }
 
     /// The time of the last change, in UTC, shows whether a machine was restarted.
-    fn read_state(&self, printed: &str) -> MachineState {
+    fn read_state(&self, printed: &str) -> PowerReport {
         let status = value(printed, "VMState");
         let changed = value(printed, "VMStateChangeTime");
         let since = format!("{}Z", changed.trim_end_matches('Z')).parse().ok();

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Link, MachineState, Power, Switch};
+use super::power::{Link, Power, PowerReport, Switch};
 use super::provider::{Provider, ResourceKind};
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
@@ -46,7 +46,7 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     /// Prints a VM's state.
     fn state(&self, vm: &str) -> Command;
     /// Parses the output of [`Hypervisor::state`].
-    fn read_state(&self, printed: &str) -> MachineState;
+    fn read_state(&self, printed: &str) -> PowerReport;
     /// Prints the folder with the disks of the VMs.
     fn storage(&self) -> Command;
     /// Finds that folder in the output of [`Hypervisor::storage`].
@@ -88,15 +88,15 @@ pub(super) fn value<'a>(printed: &'a str, key: &str) -> &'a str {
 }
 
 /// A state, for which all tools have the same words.
-pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) -> MachineState {
+pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) -> PowerReport {
     let state = match status {
         "running" => State::Running,
         "paused" => State::Paused,
         _ => State::Stopped,
     };
-    MachineState {
+    PowerReport {
         since,
-        ..MachineState::new(state, proof)
+        ..PowerReport::new(state, proof)
     }
 }
 
@@ -127,11 +127,11 @@ impl<H: Hypervisor> Power for Vms<H> {
         Ok(Link { up, proof })
     }
 
-    async fn state(&self, id: &str) -> Result<MachineState, MachineError> {
+    async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
         let output = match self.run(&self.0.state(id)).await {
             Ok(output) => output,
             Err(error) => match error.tail().iter().find(|line| says(line, &ABSENT)) {
-                Some(line) => return Ok(MachineState::new(State::Absent, line.clone())),
+                Some(line) => return Ok(PowerReport::new(State::Absent, line.clone())),
                 None => return Err(error.into()),
             },
         };

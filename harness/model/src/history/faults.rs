@@ -11,7 +11,7 @@ use crate::{FaultAction, Machine, Moment, State, Topology};
 
 /// A fault that a step injected.
 #[derive(Debug, Clone)]
-pub struct ActiveFault {
+pub struct FaultRecord {
     /// The fault. This can also be a revert that found no active fault.
     pub verb: FaultAction,
     /// The machine that it acts on.
@@ -34,7 +34,7 @@ pub struct ActiveFault {
     pub restored: Option<Moment>,
 }
 
-/// A step that is injecting or reverting a fault. That becomes an [`ActiveFault`] once it is verified.
+/// A step that is injecting or reverting a fault. That becomes a [`FaultRecord`] once it is verified.
 #[derive(Debug, Clone)]
 pub struct Injection {
     /// When it began.
@@ -45,7 +45,7 @@ pub struct Injection {
     pub halts: bool,
 }
 
-impl ActiveFault {
+impl FaultRecord {
     /// The time from the start of its injection to the end of its revert.
     pub fn period(&self) -> Range<Moment> {
         self.begun..self.restored.or(self.over).unwrap_or(Moment::NEVER)
@@ -64,12 +64,12 @@ impl ActiveFault {
 
 impl History {
     /// All faults, without the reverts that found nothing to revert.
-    pub fn injected(&self) -> impl Iterator<Item = &ActiveFault> + Clone {
+    pub fn injected(&self) -> impl Iterator<Item = &FaultRecord> + Clone {
         self.faults.iter().filter(|it| !it.verb.reverts())
     }
 
     /// The faults of a machine itself, without those that hit only some of its pods.
-    pub fn faults_of(&self, machine: &str) -> impl Iterator<Item = &ActiveFault> {
+    pub fn faults_of(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
         self.injected()
             .filter(move |it| it.machine == machine && !it.verb.hits_only_pods())
     }
@@ -91,7 +91,7 @@ impl History {
     pub fn off(&self, machine: &str) -> Periods {
         self.injected()
             .filter(|it| it.machine == machine && (it.verb.halts() || it.verb.powers_off()))
-            .map(ActiveFault::period)
+            .map(FaultRecord::period)
             .collect()
     }
 
@@ -125,7 +125,7 @@ impl History {
             .injected()
             .filter(|it| it.machine == machine && it.verb == FaultAction::Isolate);
         unplugged
-            .map(ActiveFault::period)
+            .map(FaultRecord::period)
             .chain(self.off(machine).iter())
             .collect()
     }
@@ -142,7 +142,7 @@ impl History {
         &self,
         machine: &str,
         topology: &Topology,
-        is_meant: impl Fn(&ActiveFault) -> bool,
+        is_meant: impl Fn(&FaultRecord) -> bool,
     ) -> Periods {
         let Some(own) = topology
             .machines
@@ -158,7 +158,7 @@ impl History {
                     .injected()
                     .filter(|it| is_meant(it))
                     .filter(|it| it.separates(own, member) || it.separates(member, own));
-                faults.map(ActiveFault::period).collect()
+                faults.map(FaultRecord::period).collect()
             })
             .collect();
         let mut changes: Vec<Moment> = separated
@@ -179,17 +179,17 @@ impl History {
     /// When a machine had a fault. A partition has two sides, and belongs to the one that is cut
     /// off.
     pub fn faulty(&self, machine: &str, topology: &Topology) -> Periods {
-        let is_partition = |it: &ActiveFault| matches!(it.verb, FaultAction::Partition { .. });
+        let is_partition = |it: &FaultRecord| matches!(it.verb, FaultAction::Partition { .. });
         self.faults_of(machine)
             .filter(|it| !is_partition(it))
-            .map(ActiveFault::period)
+            .map(FaultRecord::period)
             .chain(self.without_quorum(machine, topology, is_partition).iter())
             .collect()
     }
 }
 
 /// Adds a step that acted on a machine.
-pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
+pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
     let EventKind::Fault {
         verb,
         machine,
@@ -216,7 +216,7 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
     let verb = verb.clone();
     let machine = machine.clone();
     let proof = proof.clone();
-    faults.push(ActiveFault {
+    faults.push(FaultRecord {
         verb,
         machine,
         pods: BTreeMap::new(),
@@ -232,11 +232,11 @@ pub(super) fn apply(faults: &mut Vec<ActiveFault>, event: &Event) {
 
 /// A machine that runs again is no longer off or paused, even if the step that starts it takes
 /// longer or fails.
-pub(super) fn machine_is(faults: &mut [ActiveFault], machine: &str, state: State, since: Moment) {
+pub(super) fn machine_is(faults: &mut [FaultRecord], machine: &str, state: State, since: Moment) {
     if state != State::Running {
         return;
     }
-    let off = |fault: &&mut ActiveFault| {
+    let off = |fault: &&mut FaultRecord| {
         fault.verb.halts()
             && fault.machine == machine
             && fault.begun < since

@@ -16,7 +16,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
-pub use faults::{ActiveFault, Injection};
+pub use faults::{FaultRecord, Injection};
 use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
 pub use objects::{ObjectReading, ObjectReadings};
@@ -91,7 +91,7 @@ pub struct History {
     /// All requests to the API through the balancer, in the order in which they ended.
     pub requests: Vec<Request>,
     /// All faults, in the order in which they were confirmed.
-    pub faults: Vec<ActiveFault>,
+    pub faults: Vec<FaultRecord>,
     /// When the user's last procedure ended, by the host's clock.
     pub last_procedure: Option<Timestamp>,
     /// When each of the user's procedures began.
@@ -417,7 +417,7 @@ impl History {
     }
 
     /// The faults on a machine that are not over.
-    pub fn active_faults(&self, machine: &str) -> impl Iterator<Item = &ActiveFault> {
+    pub fn active_faults(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
         self.faults
             .iter()
             .filter(move |fault| fault.machine == machine && fault.over.is_none())

@@ -402,15 +402,11 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
             return None;
         }
         let (started, ended) = match &end.finished_at {
-            Some(ended) => (&end.started_at, ended),
-            // The runtime has lost the container. It ran after its pod began, and before its successor did.
-            None => {
-                let successor = container.state.as_ref()?.running.as_ref()?;
-                (
-                    &pod.status.as_ref()?.start_time,
-                    successor.started_at.as_ref()?,
-                )
-            }
+            Some(ended) => (&end.started_at, ended.0),
+            None => (
+                &pod.status.as_ref()?.start_time,
+                missed_since(pod, container)?,
+            ),
         };
         Some(event::Exit {
             pod: key(pod),
@@ -418,10 +414,25 @@ fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
             node: machine(spec.node_name.as_deref()?),
             code: end.exit_code,
             started: started.as_ref().map(|it| it.0),
-            ended: ended.0,
+            ended,
         })
     });
     exits.map(EventKind::Exit).collect()
+}
+
+/// Since when kubelet has missed a container that its runtime has lost. It reports such an end without
+/// any time, and forgets it as soon as the container runs again.
+fn missed_since(pod: &Pod, container: &ContainerStatus) -> Option<jiff::Timestamp> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let unready = conditions.find(|it| it.type_ == "ContainersReady" && it.status == "False")?;
+    let is_missed = should_run(pod) && container.state.as_ref()?.running.is_none();
+    is_missed.then_some(unready.last_transition_time.as_ref()?.0)
+}
+
+/// Whether a pod has started, and is neither done nor being deleted.
+fn should_run(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+    phase == Some("Running") && pod.metadata.deletion_timestamp.is_none()
 }
 
 /// Whether a container has ended, and kubelet will start it again after a back-off. The first restart
@@ -431,7 +442,7 @@ fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
         .state
         .as_ref()
         .and_then(|it| it.terminated.as_ref());
-    let (Some(spec), Some(status), Some(end)) = (&pod.spec, &pod.status, end) else {
+    let (Some(spec), Some(end)) = (&pod.spec, end) else {
         return false;
     };
     let mut init_containers = spec.init_containers.iter().flatten();
@@ -444,10 +455,7 @@ fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
         Some("OnFailure") => end.exit_code != 0,
         _ => false,
     };
-    restarts
-        && container.restart_count > 0
-        && status.phase.as_deref() == Some("Running")
-        && pod.metadata.deletion_timestamp.is_none()
+    restarts && container.restart_count > 0 && should_run(pod)
 }
 
 /// The status of each container of a pod, including init containers and sidecars.
@@ -704,10 +712,11 @@ mod tests {
             (serde_json::json!({ "exitCode": 137 }), 1),
             (serde_json::json!({ "exitCode": 0, "finishedAt": time }), 0),
         ] {
-            let status = serde_json::json!({ "name": "a", "lastState": { "terminated": end }, "state": { "running": { "startedAt": time } } });
+            let status = serde_json::json!({ "name": "a", "lastState": { "terminated": end }, "state": { "waiting": {} } });
+            let unready = serde_json::json!({ "type": "ContainersReady", "status": "False", "lastTransitionTime": time });
             let pod = serde_json::json!({
                 "spec": { "nodeName": "m1", "initContainers": [{ "name": "a" }] },
-                "status": { "initContainerStatuses": [status] },
+                "status": { "phase": "Running", "conditions": [unready], "initContainerStatuses": [status] },
             });
             assert_eq!(
                 exit(&serde_json::from_value(pod).unwrap(), false).len(),

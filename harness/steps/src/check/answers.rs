@@ -7,7 +7,7 @@ use quorate_syntax::table::Field;
 
 use super::clients::{IS_REACHABLE, Shape};
 use super::definition::{CheckSpec, Definition, targeted};
-use super::key::{CheckReader, Key, NODES};
+use super::key::{CheckYaml, Key, NODES};
 use super::statement::Check;
 use super::{app, clients, evidence};
 
@@ -42,7 +42,7 @@ pub(super) static LOOKUP: Key = Key {
     decode,
 };
 
-fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let shape = Shape::of(given.key)?;
     shape.read(given, problems, |given, problems| {
         let probe = app::decode(&shape.check, &given.fields, given.scope, problems)?;
@@ -51,7 +51,7 @@ fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
 }
 
 /// The check of a probe, with the keys `from` and `is`.
-pub(super) fn check_of(probe: Probe, given: &CheckReader<'_>, problems: &mut Problems) -> Check {
+pub(super) fn check_of(probe: Probe, given: &CheckYaml<'_>, problems: &mut Problems) -> Check {
     let from = given.machines("from", NODES, problems);
     let (name, clients) = match &from {
         None => (probe.to_string(), vec![App::Probe(probe)]),

@@ -11,7 +11,7 @@ use quorate_syntax::{Problems, Scope};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement, targeted};
-use super::key::{CheckReader, Key};
+use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use super::{answers, app, clients, evidence, key};
 use crate::constructors;
@@ -53,7 +53,7 @@ pub(super) static KEY: Key = Key {
     decode: |given, problems| clients::API.read(given, problems, decode),
 };
 
-fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let probe = app::decode(&clients::API.check, &given.fields, given.scope, problems)?;
     if probe != Probe::to(Destination::Api) || given.get("from").is_some() {
         if let Some(on) = given.get("on") {

@@ -9,7 +9,7 @@ use quorate_syntax::{
 };
 use serde_json::{Value as Json, json};
 
-use super::key::CheckReader;
+use super::key::CheckYaml;
 
 /// The most requests that a client sends in a second.
 pub(super) const MOST_REQUESTS: u32 = 20;
@@ -264,9 +264,9 @@ impl Shape {
     /// Checks the value of a check, and lets `decode` read its keys.
     pub(super) fn read<T>(
         &self,
-        given: &CheckReader<'_>,
+        given: &CheckYaml<'_>,
         problems: &mut Problems,
-        decode: impl FnOnce(&CheckReader<'_>, &mut Problems) -> Option<T>,
+        decode: impl FnOnce(&CheckYaml<'_>, &mut Problems) -> Option<T>,
     ) -> Option<T> {
         let node = given.get(given.key)?.or_value_of(self.check.fields[0].name);
         let mut entries = node.entries()?.iter();
@@ -281,7 +281,7 @@ impl Shape {
             return None;
         }
         let fields = self.check.open(&node, problems)?;
-        decode(&CheckReader { fields, ..*given }, problems)
+        decode(&CheckYaml { fields, ..*given }, problems)
     }
 }
 

@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
-use super::key::{CheckReader, Key};
+use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
 
@@ -36,7 +36,7 @@ pub(super) static KEY: Key = Key {
     decode,
 };
 
-fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let machines = given.get("on").filter(|node| node.scalar() != Some(HOST));
     let on = machines.and_then(|_| given.machines("on", &Role::ALL, problems));
     let runs = machines.map_or(CommandLocation::OnHost, |_| CommandLocation::OnMachines);

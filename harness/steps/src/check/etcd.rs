@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::definition::{CheckSpec, Definition};
 use super::evidence;
-use super::key::{CheckReader, Key};
+use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
 
@@ -43,7 +43,7 @@ pub(super) static KEY: Key = Key {
     decode,
 };
 
-fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let state = given.word("etcd", &STATES, problems);
     let all = given.scope.members();
     let members = given.read("members", problems, |node, problems| {

@@ -12,11 +12,11 @@ use super::statement::Check;
 /// reads them.
 pub(crate) struct Key {
     pub(super) fields: &'static [Field],
-    pub(super) decode: fn(&CheckReader<'_>, &mut Problems) -> Option<Check>,
+    pub(super) decode: fn(&CheckYaml<'_>, &mut Problems) -> Option<Check>,
 }
 
 /// The mapping of a check.
-pub(super) struct CheckReader<'a> {
+pub(super) struct CheckYaml<'a> {
     /// The key that names the check.
     pub(super) key: &'static str,
     pub(super) scope: &'a Scope,
@@ -27,7 +27,7 @@ pub(super) const MASTERS: &[Role] = &[Role::Master];
 /// The roles of nodes.
 pub(super) const NODES: &[Role] = &[Role::Master, Role::Worker];
 
-impl<'a> CheckReader<'a> {
+impl<'a> CheckYaml<'a> {
     /// The value of a key.
     pub(super) fn get(&self, key: &'static str) -> Option<&'a Node> {
         self.fields.get(key)

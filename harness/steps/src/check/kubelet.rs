@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NO_NETWORK_PLUGIN};
-use quorate_model::history::{ActiveFault, History};
+use quorate_model::history::{FaultRecord, History};
 use quorate_model::slowness::slowness;
 use quorate_model::{
     Direction, Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
@@ -310,6 +310,6 @@ fn was_blind_at(machine: &str, at: Moment, history: &History) -> bool {
     faults.any(|it| stops_runtime(it) && it.period().contains(&at))
 }
 
-fn stops_runtime(fault: &ActiveFault) -> bool {
+fn stops_runtime(fault: &FaultRecord) -> bool {
     fault.hits_runtime || fault.verb.spec().disables == [Service::Containerd]
 }

@@ -12,7 +12,7 @@ use quorate_syntax::{Node, Problems, name};
 use serde_json::{Value as Json, json};
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement};
-use super::key::{CheckReader, Key};
+use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
 use crate::fault::FaultActionExt;
@@ -55,7 +55,7 @@ fn schema() -> Json {
     schema
 }
 
-fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let check = given.read("lease", problems, decode_lease);
     given.word("is", &MOVED, problems)?;
     check

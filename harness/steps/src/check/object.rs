@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};
-use super::key::{CheckReader, Key};
+use super::key::{CheckYaml, Key};
 use super::kubelet;
 use super::statement::Check;
 use super::wanted::WaitCondition;
@@ -51,7 +51,7 @@ pub(super) static KEY: Key = Key {
     decode,
 };
 
-fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let object = given.read("object", problems, |node, problems| {
         let fix = "write `KIND/NAME`, such as `deployment/web`, or a kind and labels, such as `pods app=db`; a namespace goes into `namespace`";
         node.parse("an object", fix, problems, parse)

@@ -8,7 +8,7 @@ use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, Scope, duration};
 
 use super::clients;
-use super::key::{CheckReader, Key};
+use super::key::{CheckYaml, Key};
 use super::statement::Check;
 
 /// The checks in the order of the reference. `not` is the last.
@@ -116,13 +116,13 @@ fn open<'a>(
     node: &'a Node,
     scope: &'a Scope,
     problems: &mut Problems,
-) -> Option<CheckReader<'a>> {
+) -> Option<CheckYaml<'a>> {
     clients::check_nesting(node, problems)?;
     let (key, fields) = choice.open(node, problems)?;
-    Some(CheckReader { key, scope, fields })
+    Some(CheckYaml { key, scope, fields })
 }
 
-fn decode_given(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode_given(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let key = KEYS.iter().find(|key| key.fields[0].name == given.key)?;
     (key.decode)(given, problems)
 }

@@ -10,7 +10,7 @@ use quorate_syntax::{Problems, name, target};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, targeted};
-use super::key::{CheckReader, Key};
+use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use super::{key, pods};
 use crate::constructors;
@@ -50,7 +50,7 @@ pub(super) static STATEFUL_SET: Key = Key {
     decode: |given, problems| decode(Replicated::StatefulSet, given, problems),
 };
 
-fn decode(kind: Replicated, given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(kind: Replicated, given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let name = given.object(given.key, kind.as_str(), problems);
     let pods = given.read("pods", problems, |node, problems| {
         number(node, 1, 1000, problems)

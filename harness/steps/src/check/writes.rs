@@ -13,7 +13,7 @@ use super::definition::{
     CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test, targeted,
 };
 use super::evidence::SURVEY;
-use super::key::{CheckReader, Key, NODES};
+use super::key::{CheckYaml, Key, NODES};
 use super::statement::Check;
 use super::{clients, evidence};
 
@@ -40,7 +40,7 @@ pub(super) static KEY: Key = Key {
     decode: |given, problems| clients::WRITES.read(given, problems, decode),
 };
 
-fn decode(given: &CheckReader<'_>, problems: &mut Problems) -> Option<Check> {
+fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let state = given
         .word("is", &STATES, problems)
         .unwrap_or(WritesAre::Acknowledged);

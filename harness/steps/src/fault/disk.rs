@@ -15,7 +15,7 @@ use serde_json::json;
 use super::definition::{FaultSpec, Script, args};
 use super::error::Result;
 use super::in_pods::ON;
-use super::key::{FaultReader, Key, Shape};
+use super::key::{FaultYaml, Key, Shape};
 use super::tools::FaultTools;
 use super::{etcd, pod};
 use crate::constructors;
@@ -77,7 +77,7 @@ pub(super) static SLOW: Key = Key {
 };
 
 /// Reads whose volumes are meant. Without pods, the step must clearly mean etcd.
-fn decode_pods(given: &FaultReader<'_>, problems: &mut Problems) -> Option<Selector> {
+fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Selector> {
     if given.fields.get("pods").is_some() {
         return given.pods(problems);
     }
@@ -138,7 +138,7 @@ async fn pod_ids(
     Ok(ids)
 }
 
-fn decode_fill(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode_fill(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let pods = decode_pods(given, problems);
     let leave = given
         .fields
@@ -158,7 +158,7 @@ fn decode_fill(given: &FaultReader<'_>, problems: &mut Problems) -> Option<Fault
     Some(FaultAction::FillDisk { leave, pods })
 }
 
-fn decode_slow(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode_slow(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let pods = decode_pods(given, problems);
     let rate = given.fields.read("rate", problems, size::decode)?;
     let problem = format!("{}/s is too fast to slow anything down", format_size(rate));

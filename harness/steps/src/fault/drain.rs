@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::api::{EVICTION_TIMEOUT, PAUSE, beside, has_ended, is_static, names, only};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
-use super::key::{FaultReader, Key, Shape};
+use super::key::{FaultYaml, Key, Shape};
 use super::tools::FaultTools;
 use crate::constructors;
 
@@ -43,7 +43,7 @@ pub(super) static KEY: Key = Key {
     spec: |verb| matches!(verb, FaultAction::Drain { .. }).then(spec),
 };
 
-fn decode(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let within = given.fields.read("within", problems, duration::decode);
     let within = within.unwrap_or(EVICTION_TIMEOUT);
     let problem = "a drain may take at most 5m";

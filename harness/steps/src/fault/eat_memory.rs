@@ -7,7 +7,7 @@ use quorate_syntax::{Problems, size};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{FaultReader, Key, ON, Shape};
+use super::key::{FaultYaml, Key, ON, Shape};
 use crate::constructors;
 
 /// With less, Quorate may be unable to log in and revert the fault.
@@ -35,7 +35,7 @@ pub(super) static KEY: Key = Key {
     },
 };
 
-fn decode(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let leave = given.fields.read("leave", problems, size::decode)?;
     let problem = format!(
         "Quorate may be unable to revert this with only {} of memory",

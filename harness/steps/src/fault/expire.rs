@@ -8,7 +8,7 @@ use serde_json::json;
 use super::definition::{FaultSpec, Script, args};
 use super::error::Result;
 use super::etcd;
-use super::key::{FaultReader, Key, ON, Shape};
+use super::key::{FaultYaml, Key, ON, Shape};
 use super::tools::FaultTools;
 use crate::constructors;
 
@@ -40,7 +40,7 @@ pub(super) static KEY: Key = Key {
     },
 };
 
-fn decode(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let certificate = given
         .fields
         .read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;

@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::api::{has_ended, is_static};
 use super::definition::{FaultSpec, Script, args};
 use super::error::{FaultError, Result};
-use super::key::{FaultReader, SpecFn};
+use super::key::{FaultYaml, SpecFn};
 use super::pod;
 use super::tools::FaultTools;
 
@@ -40,7 +40,7 @@ pub(super) const PODS: Field = Field::optional(
 /// Confines a fault to the pods of its step, if that names any.
 pub(super) fn decode(
     fault: FaultAction,
-    given: &FaultReader<'_>,
+    given: &FaultYaml<'_>,
     problems: &mut Problems,
 ) -> Option<FaultAction> {
     if given.fields.get("pods").is_some() {

@@ -37,10 +37,10 @@ pub(super) enum Shape {
 pub(super) type SpecFn = fn(&FaultAction) -> Option<FaultSpec>;
 
 /// Reads the parameters of a fault.
-pub(super) type Decode = fn(&FaultReader<'_>, &mut Problems) -> Option<FaultAction>;
+pub(super) type Decode = fn(&FaultYaml<'_>, &mut Problems) -> Option<FaultAction>;
 
 /// A mapping whose machines were read.
-pub(super) struct FaultReader<'a> {
+pub(super) struct FaultYaml<'a> {
     pub(super) node: &'a Node,
     pub(super) fields: Fields<'a>,
     pub(super) on: Option<Target>,
@@ -114,7 +114,7 @@ impl Key {
             Shape::Mapping(decode) | Shape::Short(_, decode) => {
                 let fields = self.parameters().open(node, problems)?;
                 let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
-                let given = FaultReader {
+                let given = FaultYaml {
                     node,
                     fields,
                     on,
@@ -137,7 +137,7 @@ impl Key {
     }
 }
 
-impl<'a> FaultReader<'a> {
+impl<'a> FaultYaml<'a> {
     /// The place of a parameter, or else of all parameters.
     fn place(&self, name: &'static str) -> &'a Place {
         &self.fields.get(name).unwrap_or(self.node).place

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
 use super::in_pods;
-use super::key::{FaultReader, Key, Shape};
+use super::key::{FaultYaml, Key, Shape};
 use crate::constructors;
 
 /// Drops packets in the machine.
@@ -88,8 +88,8 @@ pub(super) static BLOCK: Key = Key {
     },
 };
 
-fn decode_partition(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let FaultReader { fields, scope, .. } = given;
+fn decode_partition(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let FaultYaml { fields, scope, .. } = given;
     let from = fields
         .read("from", problems, |n, p| target::decode_peers(n, scope, p))
         .unwrap_or(Peers::Others);
@@ -125,7 +125,7 @@ fn decode_partition(given: &FaultReader<'_>, problems: &mut Problems) -> Option<
     in_pods::decode(FaultAction::Partition { from, direction }, given, problems)
 }
 
-fn decode_block(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode_block(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let direction = given
         .fields
         .read("direction", problems, |n, p| DIRECTION.decode(n, p))
@@ -149,7 +149,7 @@ fn decode_block(given: &FaultReader<'_>, problems: &mut Problems) -> Option<Faul
 }
 
 /// Whether there is another machine to be cut off from, as far as this is known.
-fn has_peers(given: &FaultReader<'_>, from: &Peers) -> bool {
+fn has_peers(given: &FaultYaml<'_>, from: &Peers) -> bool {
     let Some(Target::Machines(on)) = &given.on else {
         return true;
     };

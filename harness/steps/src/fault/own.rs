@@ -15,7 +15,7 @@ use quorate_syntax::{Field, Node, Problems, command, name, target, text_schema};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{FaultReader, Key, Shape};
+use super::key::{FaultYaml, Key, Shape};
 use crate::constructors;
 
 /// The time limit of `inject` and of `revert`.
@@ -85,7 +85,7 @@ fn input(fault: &OwnFault, exports: &str) -> String {
     format!("exports={exports}\nfiles=({})\n", words.join(" "))
 }
 
-fn decode(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = given.fields.read("name", problems, |node, problems| {
         name::decode_label(node, "a fault", problems)
     });

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use quorate_machines::machine::MachineError;
 use quorate_machines::machine::capability::Capability;
-use quorate_machines::machine::power::MachineState;
+use quorate_machines::machine::power::PowerReport;
 use quorate_machines::process::ProcessError;
 use quorate_model::{FaultAction, MachineName, Service, State};
 use quorate_syntax::Field;
@@ -170,7 +170,7 @@ async fn switch(
         tools.fleet.record_state(machine, observed.clone());
     }
     let cut = switched?;
-    let MachineState { state, proof, .. } = observed?;
+    let PowerReport { state, proof, .. } = observed?;
     // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
     if state != to || proof == before.proof {
         return Err(FaultError::Other(format!(
@@ -222,7 +222,7 @@ async fn tell_provider(
 async fn state_after_shutdown(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-) -> Result<MachineState> {
+) -> Result<PowerReport> {
     loop {
         let observed = tools.fleet.state(machine, tools.cancel).await?;
         let stays = async {
@@ -251,7 +251,7 @@ async fn settled(
     machine: &MachineName,
     wanted: State,
     cancel: &CancellationToken,
-) -> Result<MachineState, MachineError> {
+) -> Result<PowerReport, MachineError> {
     let end = Instant::now() + SETTLE;
     loop {
         let observed = tools.fleet.state(machine, cancel).await?;

@@ -9,7 +9,7 @@ use quorate_syntax::table::{Field, text};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{Decode, FaultReader, Key, ON, Shape};
+use super::key::{Decode, FaultYaml, Key, ON, Shape};
 use super::restore;
 use crate::constructors;
 
@@ -105,7 +105,7 @@ enum ServiceName {
     Unit(String),
 }
 
-fn service(given: &FaultReader<'_>, problems: &mut Problems) -> Option<ServiceName> {
+fn service(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<ServiceName> {
     let name = given.fields.read("service", problems, text)?;
     let Some(&(_, service)) = Service::WORDS.iter().find(|(word, _)| *word == name) else {
         return unit(name, given, problems).map(ServiceName::Unit);
@@ -118,7 +118,7 @@ fn service(given: &FaultReader<'_>, problems: &mut Problems) -> Option<ServiceNa
     Some(ServiceName::Known(balancer.unwrap_or(service)))
 }
 
-fn unit(name: &str, given: &FaultReader<'_>, problems: &mut Problems) -> Option<String> {
+fn unit(name: &str, given: &FaultYaml<'_>, problems: &mut Problems) -> Option<String> {
     let known = Service::WORDS.iter().map(|(word, _)| *word);
     let similar = nearest(name, known.clone()).or_else(|| nearest(&format!("kube-{name}"), known));
     if let Some(similar) = similar.filter(|_| !name.contains('.')) {
@@ -136,7 +136,7 @@ fn unit(name: &str, given: &FaultReader<'_>, problems: &mut Problems) -> Option<
     Some(name.strip_suffix(".service").unwrap_or(name).to_owned())
 }
 
-fn decode_process(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
+fn decode_process(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = given.fields.read("name", problems, text)?.to_owned();
     let is_good = name
         .chars()

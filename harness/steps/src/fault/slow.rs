@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 
 use super::definition::{FaultSpec, Script, args};
 use super::in_pods;
-use super::key::{FaultReader, Key, Shape};
+use super::key::{FaultYaml, Key, Shape};
 use crate::constructors;
 
 /// The proof waits this long for an answer.
@@ -56,8 +56,8 @@ fn schema() -> Json {
     schema
 }
 
-fn decode(given: &FaultReader<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let FaultReader { node, fields, .. } = given;
+fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let FaultYaml { node, fields, .. } = given;
     let rate = fields.read("rate", problems, rate::decode);
     let delay = fields.read("delay", problems, duration::decode);
     let loss = fields.read("loss", problems, share::decode_whole);

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::event::Pod;
-use quorate_model::history::{ActiveFault, History, Periods};
+use quorate_model::history::{FaultRecord, History, Periods};
 use quorate_model::{Judgement, Machine, Moment, Topology};
 
 use super::LATE_REPORT;
@@ -209,7 +209,7 @@ fn ready_without_fault<'a>(
     let recently = at - LATE_REPORT;
     let faulty = topology.nodes().filter(|node| {
         let name = node.name.as_str();
-        let own = Periods::from_iter(history.faults_of(name).map(ActiveFault::period));
+        let own = Periods::from_iter(history.faults_of(name).map(FaultRecord::period));
         let lacks_balancers = |at| kubelet::lacks_balancers(node, at, topology, history);
         own.overlaps(recently, before)
             || history.cut_off(name, topology).overlaps(recently, before)
