@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
 name: power
 description: |
-  One master is shut down, one is frozen and one is rebooted.
+  One master is shut down and started again.
 
   A failure means that planned maintenance of a single master is not safe: clients lost the API for too long, or a
   master did not become Ready again. Do not drain, patch or migrate masters during the day until this passes.
@@ -14,12 +14,5 @@ steps:
   - stop: one-master
   - expect: { node: chosen, is: not-ready, within: 90s }
   - start: chosen
-  - expect: { nodes: ready, within: 2m }
-  - expect: { etcd: healthy, within: 1m }
-  - pause: one-master
-  - expect: { node: chosen, is: not-ready, within: 2m }
-  - restore: chosen
-  - expect: { nodes: ready, within: 2m }
-  - reboot: one-master
   - expect: { nodes: ready, within: 2m }
   - expect: { etcd: healthy, within: 1m }

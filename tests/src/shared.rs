@@ -20,6 +20,8 @@ pub enum Cluster {
     Workers,
     /// The shared cluster with three masters.
     ThreeMasters,
+    /// The same with a balancer that asks `/readyz`.
+    Readyz,
     /// The shared cluster with two balancers, and with etcd on its own machines.
     Separate,
     /// The shared cluster that is built from a company's files.
@@ -37,6 +39,7 @@ impl Cluster {
             Self::OneMaster => "one-master",
             Self::Workers => "workers",
             Self::ThreeMasters => "three-masters",
+            Self::Readyz => "readyz",
             Self::Separate => "separate",
             Self::Company => "company",
             Self::OwnSmall => "own-small",

@@ -72,17 +72,22 @@ fn assert_passes(file: &Path, provider: &str) {
         run.assert(Verdict::Passed).assert_clean(&bench);
     };
     let bench = Bench::new(QUORATE);
-    if provider == "docker" && fits_shared_cluster(file) {
-        Cluster::ThreeMasters.run(bench, test);
-    } else {
-        test(bench);
+    match shared_cluster(file) {
+        Some(cluster) if provider == "docker" => cluster.run(bench, test),
+        _ => test(bench),
     }
 }
 
-/// Whether a scenario needs the same cluster as `kill-master2`, and has no command that could change it.
-fn fits_shared_cluster(file: &Path) -> bool {
+/// The shared cluster that fits a scenario, unless that has a command that could change it.
+fn shared_cluster(file: &Path) -> Option<Cluster> {
     let read = |file: &Path| load(file, &LoadOptions::default()).unwrap().scenario;
     let scenario = read(file);
-    let usual = read(&workspace().join("scenarios/kill-master2.yaml"));
-    can_share_cluster(&scenario, &usual) && !scenario.runs_user_code()
+    let examples = [
+        (Cluster::ThreeMasters, "scenarios/kill-master2.yaml"),
+        (Cluster::Readyz, "scenarios/stop-etcd.yaml"),
+    ];
+    let (cluster, _) = examples
+        .into_iter()
+        .find(|(_, example)| can_share_cluster(&scenario, &read(&workspace().join(example))))?;
+    (!scenario.runs_user_code()).then_some(cluster)
 }

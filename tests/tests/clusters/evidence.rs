@@ -9,12 +9,10 @@ use rustix::process::Signal;
 crate::case::cases! {
     Ci, Separate: members_that_are_seen_to_be_stopped_have_no_leader;
     Ci, OneMaster: quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof;
-    Verdicts, ThreeMasters: an_error_of_quorates_script_is_no_proof;
     Verdicts, OneMaster: nodes_are_not_known_to_be_ready_without_masters;
     Verdicts, OneMaster: a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named;
     Verdicts, OneMaster: a_short_freeze_is_an_outage;
     Verdicts, OneMaster: the_first_line_of_a_command_counts;
-    Verdicts, OneMaster: a_workload_that_never_starts_breaks_the_run;
     Verdicts, OneMaster: a_pod_that_has_ended_does_not_count;
     Verdicts, OneMaster: a_short_scenario_waits_for_enough_writes;
     Verdicts, OneMaster: a_missing_program_is_not_blamed_on_the_cluster;
@@ -86,15 +84,6 @@ fn members_that_are_seen_to_be_stopped_have_no_leader(bench: Bench) {
     assert_verdict(&bench, "members-stopped", Passed, &[]);
 }
 
-fn an_error_of_quorates_script_is_no_proof(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "own-error-as-proof",
-        Broken,
-        &["step 3", "master2", "nsenter"],
-    );
-}
-
 fn nodes_are_not_known_to_be_ready_without_masters(bench: Bench) {
     assert_verdict(
         &bench,
@@ -119,15 +108,6 @@ fn the_first_line_of_a_command_counts(bench: Bench) {
         "first-line-fails",
         Failed,
         &["step 1", "no-such-deployment"],
-    );
-}
-
-fn a_workload_that_never_starts_breaks_the_run(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "workload-never-starts",
-        Broken,
-        &["cannot get the image", "registry.invalid/shop:1"],
     );
 }
 

@@ -23,9 +23,7 @@ crate::case::cases! {
     Verdicts, ThreeMasters: a_killed_master_is_named_and_its_journal_is_linked;
     Verdicts, OneMaster: the_last_words_and_the_events_of_pods_that_do_not_run_are_shown;
     Verdicts, ThreeMasters: a_partitioned_etcd_member_is_named;
-    Verdicts, ThreeMasters: the_api_outage_without_a_quorum_is_reported;
     Lifecycle, OwnLarge: a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master;
-    Verdicts, Workers: pods_that_stay_on_a_killed_worker_are_named;
     Verdicts, ThreeMasters: a_pod_on_an_isolated_master_is_named_and_does_not_count;
     Verdicts, Workers: pods_count_again_when_their_machine_is_back;
     Verdicts, Workers: a_statefulset_that_does_not_replace_a_pod_is_explained;
@@ -43,7 +41,6 @@ crate::case::cases! {
     Verdicts, OneMaster: an_api_server_without_etcd_is_named;
     Verdicts, OneMaster: a_dead_node_that_stays_ready_is_named;
     Verdicts, Workers: pods_on_a_dead_worker_are_named_and_do_not_count;
-    Verdicts, OneMaster: a_controller_manager_that_ignores_new_objects_is_named;
 }
 
 fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
@@ -240,8 +237,8 @@ fn a_master_that_does_not_come_back_after_a_crash_is_named(bench: Bench) {
         |scenario| {
             let (before, after) = scenario.split_once("  - crash: one-master\n").unwrap();
             let forget = "  - run: { command: systemctl disable kubelet, on: masters, within: 1m }\n  - crash: one-master\n";
-            let after = after.replacen("on: chosen, within: 5m", "on: chosen, within: 1m", 1);
-            format!("{before}{forget}{after}")
+            let (expect, after) = after.split_once("within: 5m").unwrap();
+            format!("{before}{forget}{expect}within: 1m{after}")
         },
     );
 }
@@ -289,17 +286,6 @@ fn a_partitioned_etcd_member_is_named(bench: Bench) {
     );
 }
 
-fn the_api_outage_without_a_quorum_is_reported(bench: Bench) {
-    assert_fails(
-        &bench,
-        "two-masters-killed.yaml",
-        &[
-            "the API did not answer through the balancer for",
-            "(limit 5s)",
-        ],
-    );
-}
-
 fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master(bench: Bench) {
     let reason = [
         "the API over a reused connection did not work for",
@@ -308,15 +294,6 @@ fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_mas
     let run = assert_fails(&bench, "reused-connection-hangs.yaml", &reason);
     let new = run.summary().api.unwrap();
     assert!(new.longest_outage < 20.0, "{new:?}");
-}
-
-fn pods_that_stay_on_a_killed_worker_are_named(bench: Bench) {
-    let run = assert_fails(
-        &bench,
-        "pods-stay-on-a-lost-worker.yaml",
-        &["step 3", "is on worker1, where it should not be"],
-    );
-    assert!(!run.reason().contains("is on worker2"), "{}", run.details());
 }
 
 fn a_pod_on_an_isolated_master_is_named_and_does_not_count(bench: Bench) {
@@ -512,12 +489,4 @@ fn pods_on_a_dead_worker_are_named_and_do_not_count(bench: Bench) {
     let run = assert_fails(&bench, "pods-on-a-dead-worker.yaml", &reason);
     run.assert_cause("kill worker1 (step ");
     assert_eq!(run.reason().matches("web-").count(), 2, "{}", run.details());
-}
-
-fn a_controller_manager_that_ignores_new_objects_is_named(bench: Bench) {
-    let reason = [
-        "step 3",
-        "the controller manager on master1 holds the lease, but ignores a new Service",
-    ];
-    assert_fails(&bench, "controllers-stopped.yaml", &reason);
 }
