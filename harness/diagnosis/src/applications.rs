@@ -195,8 +195,8 @@ fn lasting_refusal<'a>(
     pods: &[&PodSnapshot],
 ) -> Option<&'a Refusal> {
     let refusal = history.refusal(owner, &(history.last_change()..Moment::NEVER))?;
-    let ready_then = Vec::from_iter(history.ready_pods_at(refusal.at).map(|it| &it.pod));
-    let is_older = |pod: &&PodSnapshot| pod.terminating || ready_then.contains(&&pod.name);
+    let is_older =
+        |pod: &&PodSnapshot| pod.terminating || history.was_ready(owner, &pod.name, refusal.at);
     pods.iter().all(is_older).then_some(refusal)
 }
 

@@ -10,7 +10,7 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Moment, Obstacle,
+    ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Moment, Obstacle, Peers,
     Replicated, Selector, Service, Target, Topology,
 };
 use quorate_observe::probe::locate::RunningPod;
@@ -18,7 +18,7 @@ use quorate_steps::fault::{Fault, FaultActionExt};
 use sha2::{Digest, Sha256};
 
 use crate::Engine;
-use crate::failure::{Result, broken};
+use crate::failure::{Failure, Result, broken};
 
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
 /// elects a leader within 2 s.
@@ -62,6 +62,45 @@ impl Engine<'_> {
         target: &Target,
         span: &Span,
     ) -> Result<Vec<MachineName>> {
+        self.machines_avoiding(&[], step, target, span).await
+    }
+
+    /// The machines that get a partition. Replaces a choice in `from` by the other side.
+    pub(super) async fn sides(
+        &self,
+        step: usize,
+        on: &Target,
+        from: &mut Peers,
+        span: &Span,
+    ) -> Result<Vec<MachineName>> {
+        // `chosen` in later steps means the machines with the fault, so they are recorded last.
+        if let Peers::Choice(choice) = from {
+            let own = match on {
+                Target::NewChoice { part, of, .. }
+                    if !matches!(of, Some(ChoiceArgument::Rest(_))) =>
+                {
+                    self.choose(&[], step, *part, of.as_ref(), span).await?.0
+                }
+                _ => {
+                    known(on, &self.scenario.topology, &self.monitor.history()).unwrap_or_default()
+                }
+            };
+            *from = Peers::Machines(self.machines_avoiding(&own, step, choice, span).await?);
+        }
+        match from {
+            Peers::Machines(peers) => self.machines_avoiding(peers, step, on, span).await,
+            _ => self.machines(step, on, span).await,
+        }
+    }
+
+    /// Like [`Self::machines`], but a random choice takes the `avoided` machines only if it must.
+    async fn machines_avoiding(
+        &self,
+        avoided: &[MachineName],
+        step: usize,
+        target: &Target,
+        span: &Span,
+    ) -> Result<Vec<MachineName>> {
         let (part, of, name) = match target {
             Target::NewChoice { part, of, name } => (*part, of, name),
             Target::Except(except) => return others(self, step, except, span).await,
@@ -70,8 +109,35 @@ impl Engine<'_> {
                 return Ok(known.unwrap_or_default());
             }
         };
-        let (machines, why) = match of {
-            None => by_part(self, step, part, span).await?,
+        let (machines, why) = self.choose(avoided, step, part, of.as_ref(), span).await?;
+        span.progress(format!("chosen: {}", MachineName::list(&machines)));
+        let names = machines.iter().map(ToString::to_string).collect();
+        self.recorder.record(EventKind::Choice {
+            step,
+            part,
+            name: name.clone(),
+            machines: names,
+            why,
+        });
+        Ok(machines)
+    }
+
+    /// Makes a new choice without recording it.
+    async fn choose(
+        &self,
+        avoided: &[MachineName],
+        step: usize,
+        part: ChoiceRule,
+        of: Option<&ChoiceArgument>,
+        span: &Span,
+    ) -> Result<Chosen> {
+        let target = &Target::NewChoice {
+            part,
+            of: of.cloned(),
+            name: None,
+        };
+        Ok(match of {
+            None => by_part(self, step, part, avoided, span).await?,
             Some(ChoiceArgument::Workload(workload)) => {
                 let since = self.recorder.now();
                 self.world.refresh();
@@ -92,17 +158,19 @@ impl Engine<'_> {
             Some(ChoiceArgument::Rest(except)) => {
                 (others(self, step, except, span).await?, except.to_string())
             }
-        };
-        span.progress(format!("chosen: {}", MachineName::list(&machines)));
-        let names = machines.iter().map(ToString::to_string).collect();
-        self.recorder.record(EventKind::Choice {
-            step,
-            part,
-            name: name.clone(),
-            machines: names,
-            why,
-        });
-        Ok(machines)
+        })
+    }
+
+    /// Gives the next turn to the master after the one that `next-master` has last chosen.
+    pub(super) fn end_turn(&self) {
+        let history = self.monitor.history();
+        let last = history
+            .choices
+            .iter()
+            .rfind(|it| it.part == ChoiceRule::NextMaster);
+        let was_last = |name: &MachineName| last.is_some_and(|it| it.machines == [name.as_str()]);
+        let position = candidates(self, ChoiceRule::NextMaster).position(was_last);
+        self.turn.set(position.map_or(0, |it| it + 1));
     }
 
     /// The step that has chosen the machines of a fault. That may be the current `step`.
@@ -157,6 +225,7 @@ async fn by_part(
     engine: &Engine<'_>,
     step: usize,
     part: ChoiceRule,
+    avoided: &[MachineName],
     span: &Span,
 ) -> Result<Chosen> {
     let random = format!("at random, seed {}", engine.seed);
@@ -165,7 +234,7 @@ async fn by_part(
         ChoiceRule::NotEtcdLeader => {
             let leader = leader(engine, part, span).await?;
             (
-                pick(engine, step, part, Some(&leader))?,
+                pick(engine, step, part, Some(&leader), avoided)?,
                 format!("{random}; the etcd leader is on {leader}"),
             )
         }
@@ -191,7 +260,7 @@ async fn by_part(
             })
             .await?
         }
-        _ => (pick(engine, step, part, None)?, random),
+        _ => (pick(engine, step, part, None, avoided)?, random),
     })
 }
 
@@ -223,9 +292,13 @@ async fn search(
     span.progress(format!("looking for `{target}`"));
     let limit = FIND_LEADER * slowness();
     let deadline = engine.recorder.now() + limit.as_secs_f64();
+    let target = target.to_string();
     loop {
         let doubt = match look().await {
-            Ok(chosen) => return Ok(chosen),
+            Ok(chosen) => {
+                engine.found_targets.borrow_mut().insert(target);
+                return Ok(chosen);
+            }
             Err(doubt) => doubt,
         };
         let reason = doubt.reason;
@@ -234,9 +307,12 @@ async fn search(
         }
         if engine.recorder.now() >= deadline {
             let limit = format_duration(limit);
-            return Err(broken(format!(
-                "cannot choose `{target}` within {limit}: {reason}"
-            )));
+            let reason = format!("cannot choose `{target}` within {limit}: {reason}");
+            // A target that was found before has no typo.
+            return Err(match engine.found_targets.borrow().contains(&target) {
+                true => Failure::Failed(reason),
+                false => broken(reason),
+            });
         }
         engine.wait(ASK_AGAIN, |_| None::<()>).await?;
     }
@@ -343,6 +419,7 @@ fn pick(
     step: usize,
     part: ChoiceRule,
     except: Option<&MachineName>,
+    avoided: &[MachineName],
 ) -> Result<Vec<MachineName>> {
     let size = part.size(candidates(engine, part).count());
     let healthy =
@@ -354,7 +431,7 @@ fn pick(
             "cannot choose `{part}`: too few machines without an active fault ({healthy} of the {size} needed)"
         )));
     }
-    healthy.sort_by_cached_key(|name| rank(engine.seed, step, name));
+    healthy.sort_by_cached_key(|name| (avoided.contains(name), rank(engine.seed, step, name)));
     healthy.truncate(size);
     let names = engine.scenario.topology.machines.keys();
     Ok(names
@@ -365,7 +442,7 @@ fn pick(
 
 /// The master whose turn it is, or the next one without an active fault.
 fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
-    let turn = engine.turns.get();
+    let turn = engine.turn.get();
     let masters: Vec<&MachineName> = candidates(engine, ChoiceRule::NextMaster).collect();
     let mut from_turn = masters.iter().cycle().skip(turn).take(masters.len());
     let next = from_turn.find(|master| !engine.has_fault(master));
@@ -382,14 +459,10 @@ async fn leader(engine: &Engine<'_>, part: ChoiceRule, span: &Span) -> Result<Ma
             component_leader(Service::KubeControllerManager, history, since)
         }
         ChoiceRule::SchedulerLeader => component_leader(Service::KubeScheduler, history, since),
-        ChoiceRule::VipHolder => {
-            let holder = history
-                .addressed
-                .iter()
-                .find(|(_, held)| held.at >= since && ***held);
-            holder.map(|(machine, _)| machine.clone())
-        }
-        _ => etcd_leader(history, since),
+        ChoiceRule::VipHolder => address_holder(history, since),
+        // The others follow a lost leader until their election timeout.
+        _ => etcd_leader(history, since)
+            .filter(|it| !history.cut_off(it, &engine.scenario.topology).is_ongoing()),
     };
     span.progress(format!("looking for `{part}`"));
     let limit = FIND_LEADER * slowness();
@@ -462,6 +535,15 @@ fn most_pods(
             ))
         }
     }
+}
+
+/// The machine with the virtual address. One that is cut off keeps it, so a holder without a fault comes first.
+fn address_holder(history: &History, since: Moment) -> Option<String> {
+    let has_fault = |machine: &str| history.faults_of(machine).any(|it| it.over.is_none());
+    let holders = history.addressed.iter().filter(|(_, held)| ***held);
+    let (machine, held) =
+        holders.min_by_key(|(machine, held)| (has_fault(machine), held.at < since))?;
+    (held.at >= since).then(|| machine.clone())
 }
 
 fn component_leader(service: Service, history: &History, since: Moment) -> Option<String> {

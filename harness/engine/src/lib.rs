@@ -49,7 +49,7 @@ use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Service, Target,
+    App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Service, Target,
 };
 use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
 use quorate_steps::fault::{Fault, RevertedFaults};
@@ -102,8 +102,10 @@ pub struct Engine<'a> {
     faults_in_pods: RefCell<Vec<(Option<usize>, FaultAction)>>,
     /// What tests could not try on this cluster.
     untried: RefCell<BTreeSet<String>>,
-    /// How often a step has chosen `next-master`.
-    turns: Cell<usize>,
+    /// The targets that a search has found, such as `node-of role=primary`.
+    found_targets: RefCell<BTreeSet<String>>,
+    /// The index of the master at which `next-master` goes on.
+    turn: Cell<usize>,
     /// Shared by each `hold` whose check has not been true yet.
     settling: RwLock<()>,
 }
@@ -195,7 +197,8 @@ impl<'a> Engine<'a> {
             step_failed_as_known: OnceCell::new(),
             faults_in_pods: RefCell::default(),
             untried: RefCell::default(),
-            turns: Cell::default(),
+            found_targets: RefCell::default(),
+            turn: Cell::default(),
             settling: RwLock::default(),
         }
     }
@@ -410,9 +413,7 @@ impl<'a> Engine<'a> {
             Action::Fault(fault) => machines = self.inject(index, fault, span).await?,
         }
         self.no_breach(&self.monitor.history())?;
-        if step.chooses_next_master() {
-            self.turns.update(|turns| turns + 1);
-        }
+        self.end_turn();
         Ok(machines)
     }
 
@@ -690,6 +691,7 @@ impl<'a> Engine<'a> {
         on: Option<&[MachineName]>,
     ) -> Result<()> {
         let stop = self.stop.borrow().child_token();
+        self.recorder.record(EventKind::ProcedureBegan);
         let mut work = pin!(self.world.run(step, procedure, on, &stop));
         let ended = tokio::select! {
             ended = &mut work => ended,
@@ -727,14 +729,10 @@ impl<'a> Engine<'a> {
         let deadline = fault::LIMIT * slowness();
         let injected = tokio::time::timeout(deadline, async {
             let mut verb = verb.in_step(step);
-            if let Some(from) = verb.peers_mut()
-                && let Peers::Choice(choice) = from
-            {
-                // `chosen` in later steps means the machines with the fault, so these are chosen
-                // first.
-                *from = Peers::Machines(self.machines(step, choice, span).await?);
-            }
-            let on = self.machines(step, target, span).await?;
+            let on = match verb.peers_mut() {
+                Some(from) => self.sides(step, target, from, span).await?,
+                None => self.machines(step, target, span).await?,
+            };
             if verb.hits_only_pods() {
                 let choice = self.choosing_step(step, fault);
                 self.faults_in_pods

@@ -22,6 +22,8 @@ pub(super) struct CheckTracker {
     pub(super) first_true: Option<Moment>,
     /// Whether it must hold from the start. Otherwise it must hold once it has been true.
     applies_at_once: bool,
+    /// Until then, it did not have to hold.
+    applies_since: Moment,
     /// For how long it may be without evidence.
     pub(super) tolerance: Duration,
     /// When there was last evidence, or no need for any.
@@ -59,6 +61,7 @@ impl CheckTracker {
             latest_since: since,
             first_true: None,
             applies_at_once: false,
+            applies_since: since,
             tolerance,
             last_evidence: since,
             unseen: 0.0,
@@ -78,6 +81,9 @@ impl CheckTracker {
         );
         let applies = (self.applies_at_once || self.first_true.is_some())
             && !self.check.awaits_choice(topology, history);
+        if !applies {
+            self.applies_since = now;
+        }
         match &self.latest {
             Judgement::False(reason) if applies => {
                 let began = Some(now);
@@ -88,7 +94,10 @@ impl CheckTracker {
             }
             Judgement::Unknown(doubt) if applies => {
                 // An answer counts for a while, so its evidence may be older than the last `True`.
-                self.last_evidence = doubt.since.unwrap_or(self.last_evidence).max(self.since);
+                self.last_evidence = doubt
+                    .since
+                    .unwrap_or(self.last_evidence)
+                    .max(self.applies_since);
                 let unseen = rounded(now - self.last_evidence);
                 if self.first_true.is_some() {
                     self.unseen = self.unseen.max(unseen);

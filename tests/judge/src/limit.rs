@@ -450,7 +450,7 @@ impl Limit<'_> {
         let window = self.log.measured().widened(-favor);
         let mut value = 0.0;
         for exit in self.log.all("exit") {
-            let ended = wall_time(exit, "ended")?;
+            let ended = wall_time(exit, "ended").unwrap_or(at(exit));
             let life = Period::new(wall_time(exit, "started").unwrap_or(ended), ended);
             let container = Client {
                 name: text(&exit["container"]).to_owned(),

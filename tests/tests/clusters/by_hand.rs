@@ -43,8 +43,11 @@ fn work_goes_on_after_a_failed_step_a_closed_console_and_a_reboot(bench: Bench) 
 fn pods_get_their_new_configuration_even_after_an_up_that_failed(bench: Bench) {
     let desk = Desk(bench);
     std::fs::copy(fixture("by-hand/configured.yaml"), desk.file("pods.yaml")).unwrap();
-    let scenario = "name: shop\ntopology: single\nworkload: ./pods.yaml\nsteps: [hold: 1s]";
-    std::fs::write(desk.file("shop.yaml"), scenario).unwrap();
+    std::fs::copy(
+        fixture("by-hand/configured-shop.yaml"),
+        desk.file("shop.yaml"),
+    )
+    .unwrap();
     desk.0.up(&desk.file("shop.yaml"));
 
     desk.edit("pods.yaml", "red", "green");
@@ -60,8 +63,10 @@ fn pods_get_their_new_configuration_even_after_an_up_that_failed(bench: Bench) {
     assert!(desk.kubectl("exec shop -- env").contains("COLOR=green"));
 
     desk.edit("pods.yaml", "small", "large");
+    desk.edit("shop.yaml", "round", "square");
     desk.0.succeed(&["up"]);
     assert!(desk.kubectl("exec db-0 -- env").contains("SIZE=large"));
+    assert!(desk.kubectl("exec shop -- env").contains("SHAPE=square"));
     desk.0.down();
 }
 

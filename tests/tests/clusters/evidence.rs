@@ -52,6 +52,7 @@ crate::case::cases! {
     Verdicts, Workers: even_a_short_partition_can_hide_a_crash;
     Verdicts, Workers: a_terminating_pod_does_not_stand_in_for_a_missing_one;
     Verdicts, Workers: a_container_that_its_runtime_has_lost_has_crashed;
+    Verdicts, Workers: pods_and_units_can_be_killed_twice_without_the_balancer;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
 }
@@ -386,4 +387,8 @@ fn a_terminating_pod_does_not_stand_in_for_a_missing_one(bench: Bench) {
 
 fn a_container_that_its_runtime_has_lost_has_crashed(bench: Bench) {
     assert_verdict(&bench, "lost-container", Failed, &["exited with 137"]);
+}
+
+fn pods_and_units_can_be_killed_twice_without_the_balancer(bench: Bench) {
+    assert_verdict(&bench, "kills-without-the-balancer", Passed, &[]);
 }

@@ -118,6 +118,7 @@ stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on:
 kill: master1; stop-service: { service: etcd, on: master1 } => 1: master1 has been off since line 4 => write
 start: chosen => 0: no earlier step has chosen machines => choose them
 expect: { node: chosen, is: ready, within: 1m } => 0: no earlier step has chosen machines => choose them
+reboot: one-master; partition: { on: chosen, from: one-master } => 1: `from` makes a new choice => name the earlier choice
 kill: one-master; start: one-master => 1: `start` cannot choose machines => write `- start: chosen` instead
 kill: one-master; kill: chosen => 1: one-master from line 4 has been off since line 4 => write `- start: chosen`
 kill: one-master; kill: one-master; start: chosen; start: chosen => 3: one-master from line 5 is not off => write `- start: victim` (with `one-master as victim` on line 4) instead

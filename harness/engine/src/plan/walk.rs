@@ -513,6 +513,15 @@ impl<'a> Walk<'a> {
             return invalid(problem, self.instead(verb, &[]));
         }
         if let Some(Peers::Choice(from)) = verb.clone().peers_mut() {
+            if matches!(
+                (on, &*from),
+                (Target::Chosen(None), Target::NewChoice { .. })
+            ) {
+                return invalid(
+                    "`from` makes a new choice, so `chosen` would be the same machines",
+                    "name the earlier choice with `as NAME`, and write `on: NAME`",
+                );
+            }
             self.choose(from, line)?;
         }
         let subjects = self.choose(on, line)?;

@@ -345,21 +345,6 @@ impl Step {
         }
     }
 
-    /// Whether it acts on the master whose turn it is.
-    pub(crate) fn chooses_next_master(&self) -> bool {
-        let is_next = |on: &Target| {
-            matches!(
-                on,
-                Target::NewChoice {
-                    part: ChoiceRule::NextMaster,
-                    ..
-                }
-            )
-        };
-        self.fault().is_some_and(|fault| is_next(&fault.on))
-            || matches!(&self.action, Action::Run(Procedure { on: Some(on), .. }) if is_next(on))
-    }
-
     /// The fault of the user's that it injects.
     fn own_fault(&self) -> Option<OwnFault> {
         match &self.fault()?.verb {

@@ -1,9 +1,10 @@
 //! Scenarios that were written to get a wrong verdict. Each test asserts the right one.
 
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::history::History;
 
 use super::world::Trouble::*;
-use super::{assert_verdict, play, scenario};
+use super::{assert_verdict, events, play, scenario};
 
 const EVER: f64 = f64::MAX;
 /// A time before the health check.
@@ -239,4 +240,62 @@ fn a_fault_in_pods_does_not_hide_their_worker_from_worker_of() {
     let text = "steps: [{ pause: { pods: app=agent, on: workers } }, { drain: worker-of web }]";
     let summary = assert_verdict(text, &[], Passed, "");
     assert_eq!(summary.faults.last().unwrap().machine, "worker1");
+}
+
+/// The machines of all choices in these steps.
+fn choices(steps: &str) -> Vec<Vec<String>> {
+    let events = events(&scenario(&format!("steps: [{steps}]")).unwrap(), &[]);
+    let choices = History::of(&events).choices.into_iter();
+    choices.map(|it| it.machines).collect()
+}
+
+#[test]
+fn the_sides_of_a_partition_do_not_overlap_by_chance() {
+    for sides in [
+        "on: minority, from: majority",
+        "on: one-worker, from: one-worker",
+        "on: majority, from: etcd-leader",
+        "on: etcd-leader, from: majority",
+    ] {
+        let round =
+            format!("{{ partition: {{ {sides} }} }}, {{ restore: chosen }}, {{ hold: 5s }}, ");
+        let choices = choices(&round.repeat(3));
+        assert_eq!(choices.len(), 6, "{sides}");
+        for pair in choices.chunks(2) {
+            assert!(
+                pair[0].iter().all(|it| !pair[1].contains(it)),
+                "{sides}: {pair:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn no_master_gets_two_turns_because_another_was_skipped() {
+    let steps =
+        "{ slow: { on: master1, rate: 1mbit } }, { reboot: next-master }, { reboot: next-master }";
+    assert_eq!(choices(steps), [["master2"], ["master3"]]);
+}
+
+#[test]
+fn a_client_on_a_worker_gets_time_for_a_request_after_its_power_cut() {
+    let text = "
+        topology: stacked-3-local-balancers
+        always: [api: reachable, api: { outage-below: 1m }]
+        steps: [{ kill: worker1 }, { hold: 40s }, { start: worker1 }, { hold: 5s }]";
+    assert_verdict(text, &[], Passed, "");
+}
+
+#[test]
+fn the_cluster_is_not_to_blame_if_the_only_client_of_a_check_is_off() {
+    let text = "
+        always: [api: { is: reachable, from: worker1 }]
+        steps: [{ kill: worker1 }, { hold: 40s }]";
+    assert_verdict(text, &[], Broken, "worker1 is down");
+}
+
+#[test]
+fn the_cluster_is_to_blame_if_no_new_primary_can_be_chosen() {
+    let text = "steps: [{ kill: node-of role=primary as old }, { pause: node-of role=primary }]";
+    assert_verdict(text, &[], Failed, "cannot choose");
 }

@@ -3,7 +3,7 @@
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 
 use super::assert_verdict;
-use super::world::Trouble::{AppDown, ScriptsFail, WriteLost, WritesUnlisted};
+use super::world::Trouble::{AppDown, ReplicaStuck, ScriptsFail, WriteLost, WritesUnlisted};
 
 const EVER: f64 = f64::MAX;
 const CUT: &str = "{ partition: { on: worker1 } }, { hold: 60s }, { restore: worker1 }";
@@ -167,4 +167,20 @@ fn one_client_that_is_left_cannot_vouch_for_one_primary() {
         Broken,
         "it takes two clients",
     );
+}
+
+#[test]
+fn a_replica_must_catch_up_when_the_time_that_is_left_out_is_over() {
+    for before in ["", "{ hold: 5s }, "] {
+        let steps = format!("{before}{{ kill: master1 }}, {{ hold: 9s }}, {{ start: master1 }}");
+        let text = pauses("{ during: any-fault, plus: 1m }", &steps).replace("outage", "staleness");
+        assert_verdict(&text, &[(7.0..50.0, ReplicaStuck)], Passed, "");
+        assert_verdict(&text, &[(7.0..EVER, ReplicaStuck)], Failed, "behind");
+    }
+}
+
+#[test]
+fn an_application_that_answers_no_read_is_to_blame_for_the_lack_of_evidence() {
+    let text = text("workers", "staleness-below: 5s", "{ hold: 20s }");
+    assert_verdict(&text, &[(0.0..EVER, AppDown)], Failed, "");
 }

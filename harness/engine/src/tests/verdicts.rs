@@ -707,7 +707,7 @@ fn targets_are_chosen_when_their_step_runs() {
             "none of the healthy workers runs a pod of sh-cgi",
         ),
         (
-            "{ isolate: [master2, master3] }, { kill: not-etcd-leader }",
+            "{ slow: { on: [master2, master3], rate: 1mbit } }, { kill: not-etcd-leader }",
             "too few machines without an active fault (0 of the 1 needed)",
         ),
     ] {

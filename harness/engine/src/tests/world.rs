@@ -262,7 +262,7 @@ impl<'a> Script<'a> {
             node: node.to_owned(),
             code: 137,
             started: Some(ended - Duration::from_secs_f64(age.max(0.0))),
-            ended,
+            ended: Some(ended),
         });
     }
 
@@ -910,6 +910,9 @@ impl World for Script<'_> {
             }
             sleep(Duration::from_secs(3)).await;
             self.rebooting.take();
+        } else if *verb == FaultAction::Reboot {
+            // No pod can start again sooner.
+            sleep(Duration::from_secs(1)).await;
         }
         let verb = &self.resolved(verb, on);
         for name in on {
@@ -929,10 +932,10 @@ impl World for Script<'_> {
                 .borrow_mut()
                 .push((name.clone(), verb.clone(), self.recorder.now()));
             if was_off != self.is_off(name) {
-                let state = if was_off {
-                    State::Running
-                } else {
-                    State::Stopped
+                let state = match verb {
+                    _ if was_off => State::Running,
+                    FaultAction::Pause => State::Paused,
+                    _ => State::Stopped,
                 };
                 self.recorder.record(EventKind::Machine {
                     machine: name.to_string(),

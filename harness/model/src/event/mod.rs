@@ -279,7 +279,7 @@ impl Pod {
 
     /// Whether it counts as a replica of its workload.
     pub fn is_live(&self) -> bool {
-        !self.terminating && !self.has_ended()
+        !self.terminating && !self.has_ended() && !self.is_gone()
     }
 }
 
@@ -495,8 +495,9 @@ pub struct Exit {
     pub code: i32,
     /// When it had started, by the node's clock.
     pub started: Option<Timestamp>,
-    /// When it ended, by the node's clock.
-    pub ended: Timestamp,
+    /// When it ended, by the node's clock. If its runtime has lost it, this is when the next one
+    /// started, if that has happened.
+    pub ended: Option<Timestamp>,
 }
 
 impl fmt::Display for Exit {
@@ -668,6 +669,8 @@ pub enum EventKind {
     },
     /// That step has recorded its faults, or has given up.
     InjectionEnded,
+    /// A step is about to run a procedure.
+    ProcedureBegan,
     /// The latest fault on a machine acts only on some of its pods.
     PodsHit {
         /// The name of the machine.

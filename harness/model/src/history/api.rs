@@ -231,7 +231,7 @@ fn by_start(requests: &[Request], from: Moment, to: Moment) -> Vec<&Request> {
     requests
 }
 
-fn ended_since(requests: &[Request], from: Moment) -> &[Request] {
+pub(super) fn ended_since(requests: &[Request], from: Moment) -> &[Request] {
     &requests[requests.partition_point(|request| request.done < from)..]
 }
 

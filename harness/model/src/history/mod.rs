@@ -21,7 +21,7 @@ use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
 pub use objects::{ObjectReading, ObjectReadings};
 pub use periods::Periods;
-pub use pods::{Liveness, PodDeletion, Refusal};
+pub use pods::{Liveness, OwnerChange, PodDeletion, Refusal};
 pub use primaries::SplitBrain;
 use serde::Deserialize;
 pub use step_clock::StepClock;
@@ -45,6 +45,8 @@ pub struct History {
     pub clock: StepClock,
     /// The state of each machine, by name.
     pub machines: BTreeMap<String, State>,
+    /// When each machine was last seen to be off, by the host's clock.
+    last_off: BTreeMap<String, Timestamp>,
     /// Nodes by name.
     pub nodes: BTreeMap<String, NodeStatus>,
     /// The existing pods that should keep running, by name.
@@ -53,10 +55,8 @@ pub struct History {
     batch_pods: BTreeMap<String, Pod>,
     /// The pods of both kinds that were deleted.
     pub deletions: Vec<PodDeletion>,
-    /// How many pods each Deployment and StatefulSet wants.
-    pub replicas: BTreeMap<String, usize>,
-    /// Each of `pods` as it was whenever it appeared, became ready, stopped being ready, or was deleted.
-    readiness: BTreeMap<String, Vec<(Moment, Pod)>>,
+    /// The changes of each owner of `pods`, oldest first.
+    pub owners: BTreeMap<String, Vec<(Moment, OwnerChange)>>,
     /// What each `object` check has read, by its words.
     pub objects: BTreeMap<String, ObjectReadings>,
     /// The acknowledged first writes of new clients, by application.
@@ -403,13 +403,13 @@ impl History {
         let mut all: Vec<_> = self.stream.gaps.iter().copied().chain(open).collect();
         // A watch that hangs together with the API has no write to deliver, so it does not notice.
         for outage in Outage::among(&self.requests, from, to) {
-            let written = between(
-                &self.writes,
-                outage.start,
-                outage.end - SHORTEST_OUTAGE.as_secs_f64(),
-            )
-            .any(|it| it.ok);
-            all.extend((!written).then_some((outage.start, outage.end)));
+            let written = api::ended_since(&self.writes, outage.start).iter();
+            let written = written
+                .take_while(|it| it.done <= outage.end)
+                .filter_map(|it| it.ok.then_some(it.done));
+            let starts = [outage.start].into_iter().chain(written.clone());
+            let parts = starts.zip(written.chain([outage.end]));
+            all.extend(parts.filter(|(start, end)| *end - *start >= SHORTEST_OUTAGE.as_secs_f64()));
         }
         all.into_iter()
             .map(|(start, end)| start.max(from)..end.min(to))
@@ -437,7 +437,8 @@ impl History {
             EventKind::NodeLease { node, renewed } => self.lease(event, node, *renewed),
             EventKind::Pod(pod) => self.pod(event.at, pod),
             EventKind::Scale { owner, replicas } => {
-                self.replicas.insert(owner.clone(), *replicas);
+                let changes = self.owners.entry(owner.clone()).or_default();
+                changes.push((event.at, OwnerChange::Replicas(*replicas)));
             }
             EventKind::Exit(exit) => self.exit(event, exit),
             EventKind::DaemonSet {
@@ -553,11 +554,14 @@ impl History {
             }
             EventKind::Machine { machine, state, .. } => {
                 self.machines.insert(machine.clone(), *state);
+                if *state == State::Stopped {
+                    self.last_off.insert(machine.clone(), event.wall);
+                }
                 faults::machine_is(&mut self.faults, machine, *state, event.began());
             }
+            EventKind::ProcedureBegan => self.procedure_starts.push(event.at),
             EventKind::Procedure { machines, .. } => {
                 self.last_procedure = Some(event.wall);
-                self.procedure_starts.push(event.began());
                 for machine in machines {
                     self.disturbed.entry(machine.clone()).or_default().wall = event.wall;
                 }
@@ -653,7 +657,7 @@ impl History {
         let in_run = |time| event.at - self.age(event, &exit.node, time).as_secs_f64();
         self.exits.push(ContainerExit {
             started: exit.started.map(in_run),
-            ended: in_run(exit.ended),
+            ended: exit.ended.map_or(event.at, in_run),
             reported: event.at,
             exit: exit.clone(),
         });

@@ -7,9 +7,9 @@ use std::ops::Range;
 use jiff::Timestamp;
 
 use super::History;
+use crate::Moment;
 use crate::event::{Pod, Ready};
 use crate::machine::State;
-use crate::{FaultAction, Moment};
 
 /// What has become of a pod that the API reports as running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +46,15 @@ pub struct PodDeletion {
     pub had_stopped: bool,
 }
 
+/// What the API has reported about an owner of pods, such as a Deployment.
+#[derive(Debug, Clone)]
+pub enum OwnerChange {
+    /// One of its pods has appeared, changed or gone.
+    Pod(Pod),
+    /// It wants this many pods. Only Deployments and StatefulSets report that.
+    Replicas(usize),
+}
+
 impl History {
     /// The existing pod with this name, even if it is meant to end.
     pub fn pod_named(&self, name: &str) -> Option<&Pod> {
@@ -70,6 +79,8 @@ impl History {
     /// that is known.
     pub fn liveness(&self, machine: &str, started: Option<Timestamp>) -> Liveness {
         let booted = self.disturbed.get(machine).and_then(|it| it.booted);
+        // A machine runs again before the step that starts it is recorded.
+        let booted = booted.max(self.last_off.get(machine).copied());
         // Kubernetes reports whole seconds.
         let is_from_before = started
             .zip(booted)
@@ -89,69 +100,42 @@ impl History {
 
     /// The same for the pod with this name, which a fault may have paused alone.
     pub fn pod_liveness(&self, pod: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
-        // A pause ends when kubelet has restarted all containers, because their liveness probes have failed.
         let oldest = self
             .pod_named(pod)
-            .and_then(|it| it.first_started)
+            .and_then(|it| self.last_full_start(it))
             .or(started);
-        let is_paused = self.active_faults(machine).any(|it| {
-            matches!(&it.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
-                && it.pods.contains_key(pod)
-                && oldest.is_none_or(|started| started <= it.confirmed_wall)
-        });
+        let is_paused = self
+            .active_faults(machine)
+            .any(|it| it.pauses_pods() && it.pods.contains_key(pod) && !it.has_thawed(oldest));
         match self.liveness(machine, started) {
             Liveness::Running | Liveness::Unconfirmed if is_paused => Liveness::Frozen,
             liveness => liveness,
         }
     }
 
-    /// Whether an active fault has hit the pod with this name. That ends once another pod with the
-    /// same name has been ready, as in a StatefulSet.
-    pub fn is_hit(&self, pod: &str) -> bool {
-        let turns = self.readiness.get(pod).into_iter().flatten();
-        let mut active = self.injected().filter(|it| it.over.is_none());
-        active.any(|fault| {
-            fault.pods.get(pod).is_some_and(|uid| {
-                !turns
-                    .clone()
-                    .any(|(at, it)| *at > fault.begun && it.uid != *uid && is_ready(it))
-            })
+    /// Whether the API reported the pod with this owner and name as ready at this time of the run.
+    pub fn was_ready(&self, owner: &str, name: &str, at: Moment) -> bool {
+        let then = self.reports(owner, name).rfind(|(since, _)| *since <= at);
+        then.is_some_and(|(_, it)| it.ready && it.is_live())
+    }
+
+    /// The latest time since which all running containers of a pod were new, even if none runs now.
+    pub fn last_full_start(&self, pod: &Pod) -> Option<Timestamp> {
+        let own = self
+            .reports(&pod.owner, &pod.pod)
+            .filter(|(_, it)| it.uid == pod.uid);
+        own.filter_map(|(_, it)| it.first_started)
+            .max()
+            .or(pod.first_started)
+    }
+
+    /// What the API has reported about the pods with this owner and name, oldest first.
+    fn reports(&self, owner: &str, name: &str) -> impl DoubleEndedIterator<Item = (Moment, &Pod)> {
+        let changes = self.owners.get(owner).into_iter().flatten();
+        changes.filter_map(move |(at, change)| match change {
+            OwnerChange::Pod(pod) if pod.pod == name => Some((*at, pod)),
+            _ => None,
         })
-    }
-
-    /// The pods that the API reported as ready at this time of the run.
-    pub fn ready_pods_at(&self, at: Moment) -> impl Iterator<Item = &Pod> {
-        self.pods_at(at).filter(|it| is_ready(it))
-    }
-
-    /// The pods that the API had at this time of the run, each as it was when its readiness last changed.
-    pub fn pods_at(&self, at: Moment) -> impl Iterator<Item = &Pod> {
-        let then = self
-            .readiness
-            .values()
-            .filter_map(move |turns| turns.iter().rfind(|(since, _)| *since <= at));
-        then.map(|(_, pod)| pod).filter(|it| !it.is_gone())
-    }
-
-    /// Whether a pod that was ready at this time has next turned unready without a restart, as a
-    /// leader does when it steps down.
-    pub fn steps_down(&self, pod: &Pod, at: Moment) -> bool {
-        let mut turns = self.readiness.get(&pod.pod).into_iter().flatten();
-        turns
-            .find(|(since, _)| *since > at)
-            .is_some_and(|(_, next)| {
-                next.is_live() && !next.is_gone() && next.started == pod.started
-            })
-    }
-
-    /// The pods that stopped being ready during the steps, in that order.
-    pub fn pods_that_turned_unready(&self) -> impl Iterator<Item = &Pod> {
-        let since = self.clock.first_step().unwrap_or(Moment::NEVER);
-        let turns = self.readiness.values().flat_map(|it| it.windows(2));
-        let losses = turns.filter(|it| is_ready(&it[0].1) && it[1].0 >= since);
-        let mut losses = Vec::from_iter(losses.map(|it| &it[1]));
-        losses.sort_by(|one, other| one.0.total_cmp(&other.0));
-        losses.into_iter().map(|(_, pod)| pod)
     }
 
     /// The pods that were deleted, except those that were meant to end.
@@ -177,16 +161,17 @@ impl History {
                 had_stopped: before.as_ref().is_some_and(Pod::has_ended) && pod.started.is_none(),
             });
         }
-        let has_turned = pod.is_gone() || before.is_none_or(|it| is_ready(&it) != is_ready(pod));
-        if has_turned && !pod.is_meant_to_end() {
-            self.readiness
-                .entry(pod.pod.clone())
-                .or_default()
-                .push((at, pod.clone()));
+        if pod.is_meant_to_end() {
+            return;
+        }
+        // For its old owner, a pod that was released or adopted is gone.
+        let released = before.filter(|it| it.owner != pod.owner).map(|it| Pod {
+            phase: "absent".to_owned(),
+            ..it
+        });
+        for pod in released.into_iter().chain([pod.clone()]) {
+            let changes = self.owners.entry(pod.owner.clone()).or_default();
+            changes.push((at, OwnerChange::Pod(pod)));
         }
     }
-}
-
-fn is_ready(pod: &Pod) -> bool {
-    pod.ready && pod.is_live() && !pod.is_gone()
 }

@@ -269,6 +269,9 @@ impl Application {
             found = self.read_all(&readers).await?;
             audit = self.compare(&ended, &found);
         }
+        if audit.lost == 0 {
+            self.lag.set(1);
+        }
         self.recorder.record(EventKind::WritesAudit(audit.clone()));
         Ok(audit)
     }

@@ -5,6 +5,7 @@ mod apps;
 mod audit;
 mod certificates;
 mod etcd;
+mod exits;
 mod grpc;
 mod hash;
 mod http_client;
@@ -201,7 +202,7 @@ impl Observers {
             tasks.spawn(watch::scales(balancer.clone(), context.clone()));
         }
         if subjects.exits {
-            tasks.spawn(watch::exits(balancer.clone(), context.clone()));
+            tasks.spawn(exits::record(balancer.clone(), context.clone()));
         }
         let certificates = ServerCertificates::default();
         let connector = access.balancer_connector().await?;

@@ -26,8 +26,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The watch stalls if it has not delivered a write this long after its acknowledgement.
 const STALL: Duration = Duration::from_secs(1);
-/// How long the watch may take to deliver the rest after the last write.
-const DRAIN: Duration = Duration::from_secs(10);
+/// How long the watch may take to deliver the rest after the last write. It needs 15 s to notice
+/// that its server has gone silent.
+const DRAIN: Duration = Duration::from_secs(25);
 
 /// The status of a watch that resumes at a revision that the server has forgotten.
 const GONE: u16 = 410;

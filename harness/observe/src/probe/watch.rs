@@ -11,8 +11,8 @@ use kube::core::NamespaceResourceScope;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
 use quorate_model::event::names::{
-    COMPONENT_LEASES, CONTAINERS, DAEMON_SETS, DEPLOYMENTS, LEASES, NO_NETWORK_PLUGIN, NODES,
-    OTHER_LEASES, PODS, STATEFUL_SETS, STATIC_POD,
+    COMPONENT_LEASES, DAEMON_SETS, DEPLOYMENTS, LEASES, NO_NETWORK_PLUGIN, NODES, OTHER_LEASES,
+    PODS, STATEFUL_SETS, STATIC_POD,
 };
 use quorate_model::event::{EventKind, Ready, RestartPolicy};
 use quorate_model::record::Recorder;
@@ -89,11 +89,6 @@ pub(super) async fn other_leases(client: Client, context: ObserverContext) {
     watch(OTHER_LEASES, Api::all(client), other_lease, context).await;
 }
 
-/// Watches for containers that end, in all namespaces, until cancelled.
-pub(super) async fn exits(client: Client, context: ObserverContext) {
-    watch(CONTAINERS, Api::all(client), exit, context).await;
-}
-
 fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
     client: &Client,
     all_namespaces: bool,
@@ -106,7 +101,7 @@ fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
 }
 
 /// Converts an object to events. The second argument is true if the object was deleted.
-type ToEvents<K, E> = fn(&K, bool) -> E;
+type ToEvents<K, E> = Box<dyn FnMut(&K, bool) -> E + Send>;
 
 /// All objects of a kind, each with its last events.
 struct WatchedObjects<K, E> {
@@ -117,10 +112,10 @@ struct WatchedObjects<K, E> {
 
 /// Watches until cancelled. Lists all objects again after each refresh and each disconnect, and
 /// reports now and then that it is up to date.
-async fn watch<K, E: IntoIterator<Item = EventKind>>(
+pub(super) async fn watch<K, E: IntoIterator<Item = EventKind>>(
     of: &'static str,
     api: Api<K>,
-    to_events: ToEvents<K, E>,
+    to_events: impl FnMut(&K, bool) -> E + Send + 'static,
     mut context: ObserverContext,
 ) where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug + Send + 'static,
@@ -135,7 +130,7 @@ async fn watch<K, E: IntoIterator<Item = EventKind>>(
     };
     let mut objects = WatchedObjects {
         known: BTreeMap::new(),
-        to_events,
+        to_events: Box::new(to_events),
         recorder: recorder.clone(),
     };
     loop {
@@ -381,83 +376,6 @@ pub fn workload(pod: &Pod) -> Option<(Option<Replicated>, String)> {
         })
 }
 
-/// The last ends of each container of a pod that kubelet starts again, sidecars included.
-fn exit(pod: &Pod, deleted: bool) -> Vec<EventKind> {
-    let Some(spec) = pod.spec.as_ref().filter(|_| !deleted) else {
-        return Vec::new();
-    };
-    let states = containers(pod).flat_map(|it| {
-        let current = awaits_restart(pod, it).then_some(&it.state);
-        [&it.last_state]
-            .into_iter()
-            .chain(current)
-            .map(move |state| (it, state))
-    });
-    let exits = states.filter_map(|(container, state)| {
-        let end = state.as_ref()?.terminated.as_ref()?;
-        let mut init_containers = spec.init_containers.iter().flatten();
-        let is_meant_to_end = init_containers
-            .any(|it| it.name == container.name && it.restart_policy.as_deref() != Some("Always"));
-        if is_meant_to_end && end.exit_code == 0 {
-            return None;
-        }
-        let (started, ended) = match &end.finished_at {
-            Some(ended) => (&end.started_at, ended.0),
-            None => (
-                &pod.status.as_ref()?.start_time,
-                missed_since(pod, container)?,
-            ),
-        };
-        Some(event::Exit {
-            pod: key(pod),
-            container: container.name.clone(),
-            node: machine(spec.node_name.as_deref()?),
-            code: end.exit_code,
-            started: started.as_ref().map(|it| it.0),
-            ended,
-        })
-    });
-    exits.map(EventKind::Exit).collect()
-}
-
-/// Since when kubelet has missed a container that its runtime has lost. It reports such an end without
-/// any time, and forgets it as soon as the container runs again.
-fn missed_since(pod: &Pod, container: &ContainerStatus) -> Option<jiff::Timestamp> {
-    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
-    let unready = conditions.find(|it| it.type_ == "ContainersReady" && it.status == "False")?;
-    let is_missed = should_run(pod) && container.state.as_ref()?.running.is_none();
-    is_missed.then_some(unready.last_transition_time.as_ref()?.0)
-}
-
-/// Whether a pod has started, and is neither done nor being deleted.
-fn should_run(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
-    phase == Some("Running") && pod.metadata.deletion_timestamp.is_none()
-}
-
-/// Whether a container has ended, and kubelet will start it again after a back-off. The first restart
-/// comes at once.
-fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
-    let end = container
-        .state
-        .as_ref()
-        .and_then(|it| it.terminated.as_ref());
-    let (Some(spec), Some(end)) = (&pod.spec, end) else {
-        return false;
-    };
-    let mut init_containers = spec.init_containers.iter().flatten();
-    let policy = match init_containers.find(|it| it.name == container.name) {
-        Some(init) => &init.restart_policy,
-        None => &spec.restart_policy,
-    };
-    let restarts = match policy.as_deref() {
-        Some("Always") => true,
-        Some("OnFailure") => end.exit_code != 0,
-        _ => false,
-    };
-    restarts && container.restart_count > 0 && should_run(pod)
-}
-
 /// The status of each container of a pod, including init containers and sidecars.
 pub fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     let status = pod.status.iter();
@@ -679,7 +597,7 @@ mod tests {
         let mut events = recorder.follow();
         let mut pods = WatchedObjects {
             known: BTreeMap::new(),
-            to_events: pod,
+            to_events: Box::new(pod),
             recorder,
         };
         for uid in ["old", "new"] {
@@ -695,37 +613,6 @@ mod tests {
     }
 
     #[test]
-    fn each_container_and_sidecar_has_its_own_exit() {
-        let last = serde_json::json!({ "terminated": { "exitCode": 1, "finishedAt": "2026-01-01T00:00:00Z" } });
-        let [a, b, c] =
-            ["a", "b", "c"].map(|name| serde_json::json!({ "name": name, "lastState": last }));
-        let status =
-            serde_json::json!({ "initContainerStatuses": [a], "containerStatuses": [b, c] });
-        let pod = serde_json::json!({ "spec": { "nodeName": "m1" }, "status": status });
-        assert_eq!(exit(&serde_json::from_value(pod).unwrap(), false).len(), 3);
-    }
-
-    #[test]
-    fn a_lost_container_has_an_exit_but_an_init_container_that_succeeds_has_none() {
-        let time = "2026-01-01T00:00:00Z";
-        for (end, exits) in [
-            (serde_json::json!({ "exitCode": 137 }), 1),
-            (serde_json::json!({ "exitCode": 0, "finishedAt": time }), 0),
-        ] {
-            let status = serde_json::json!({ "name": "a", "lastState": { "terminated": end }, "state": { "waiting": {} } });
-            let unready = serde_json::json!({ "type": "ContainersReady", "status": "False", "lastTransitionTime": time });
-            let pod = serde_json::json!({
-                "spec": { "nodeName": "m1", "initContainers": [{ "name": "a" }] },
-                "status": { "phase": "Running", "conditions": [unready], "initContainerStatuses": [status] },
-            });
-            assert_eq!(
-                exit(&serde_json::from_value(pod).unwrap(), false).len(),
-                exits
-            );
-        }
-    }
-
-    #[test]
     fn a_static_pod_is_recorded_unless_it_belongs_to_the_control_plane() {
         for (tier, expected) in [("edge", Some("static-pod/a")), ("control-plane", None)] {
             let pod = serde_json::json!({ "metadata": {
@@ -734,21 +621,6 @@ mod tests {
             assert_eq!(
                 owner(&serde_json::from_value(pod).unwrap()).as_deref(),
                 expected
-            );
-        }
-    }
-
-    #[test]
-    fn a_container_that_waits_for_its_restart_has_an_exit_unless_its_pod_has_ended() {
-        let state = serde_json::json!({ "terminated": { "exitCode": 1, "finishedAt": "2026-01-01T00:00:00Z" } });
-        for (phase, exits) in [("Running", 1), ("Failed", 0)] {
-            let pod = serde_json::json!({
-                "spec": { "nodeName": "m1", "restartPolicy": "Always" },
-                "status": { "phase": phase, "containerStatuses": [{ "restartCount": 1, "state": state }] },
-            });
-            assert_eq!(
-                exit(&serde_json::from_value(pod).unwrap(), false).len(),
-                exits
             );
         }
     }

@@ -23,6 +23,8 @@ use super::workload::{foreign, observer_pods};
 
 /// The time limit for deleting what the previous run wrote.
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same for the cluster of `quorate up`, whose API may still be starting.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 /// The pause before a failed request is repeated.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How many objects are deleted at a time.
@@ -39,7 +41,11 @@ pub(super) enum ClearScope {
 
 /// Connects to the machines, and deletes what the previous run wrote.
 pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
-    let deadline = testbed.fleet.timeout(CLEAR_TIMEOUT);
+    // Any other cluster is replaced if it has not recovered from the previous run.
+    let deadline = testbed.fleet.timeout(match testbed.standing {
+        Some(_) => RECOVERY_TIMEOUT,
+        None => CLEAR_TIMEOUT,
+    });
     let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
     let work = async {
         let fleet = &testbed.fleet;

@@ -197,7 +197,7 @@ impl World for RealWorld<'_> {
     }
 
     async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
-        locate::pods(self.observers.balancer(), selector).await
+        locate::pods(&any_api(self.testbed).await?, selector).await
     }
 
     async fn nodes_named_by(&self, command: &str) -> Result<Vec<String>, Doubt> {
@@ -215,14 +215,16 @@ impl World for RealWorld<'_> {
             .map_err(|error| Doubt::new(Obstacle::Cluster, error.to_string()))?;
         let mut nodes = Vec::new();
         for host in output.stdout.split_whitespace() {
-            nodes.push(locate::node_of(self.observers.balancer(), host, &scenario.topology).await?);
+            nodes.push(
+                locate::node_of(&any_api(self.testbed).await?, host, &scenario.topology).await?,
+            );
         }
         Ok(nodes)
     }
 
     async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {
         let topology = &self.testbed.scenario.topology;
-        locate::holder(self.observers.balancer(), lease, topology).await
+        locate::holder(&any_api(self.testbed).await?, lease, topology).await
     }
 
     async fn start_observer_pods(&self) -> Result<()> {
@@ -297,4 +299,16 @@ impl World for RealWorld<'_> {
         });
         audit.await.map(drop)
     }
+}
+
+/// A client for any API server that works, because the balancer may have a fault.
+async fn any_api(testbed: &Testbed) -> Result<kube::Client, Doubt> {
+    let faults = testbed.faults(None, &testbed.cancel);
+    let client = faults.tools().client().await;
+    client.map_err(|error| {
+        Doubt::new(
+            error.obstacle(),
+            format!("the API does not answer: {error}"),
+        )
+    })
 }

@@ -120,7 +120,7 @@ impl Definition for Answers {
         let each: Vec<Judgement> = each.collect();
         if each.is_empty() {
             let reason = format!("{} is down, so its pods send no requests", nodes.join(", "));
-            return Err(Doubt::new(Obstacle::Cluster, reason));
+            return Err(Doubt::new(Obstacle::Quorate, reason));
         }
         Ok(Judgement::all(each))
     }

@@ -191,11 +191,16 @@ fn from_workers(
     judge: Judge,
 ) -> impl Iterator<Item = Judgement> {
     let workers = topology.balancers().map(|worker| &worker.name);
-    let running = workers.filter(|name| history.halted(name.as_str()).is_none());
-    running.map(move |name| {
-        let requests = history.app(&App::ApiFromWorker(name.clone()));
-        judge(&format!("{BALANCER} on {name}"), requests, history, since)
-            .unwrap_or_else(Judgement::Unknown)
+    workers.filter_map(move |name| {
+        let client = App::ApiFromWorker(name.clone());
+        let since = evidence::running_since(&client, history, since)?;
+        let judged = judge(
+            &format!("{BALANCER} on {name}"),
+            history.app(&client),
+            history,
+            since,
+        );
+        Some(judged.unwrap_or_else(Judgement::Unknown))
     })
 }
 

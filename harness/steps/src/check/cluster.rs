@@ -85,7 +85,7 @@ impl Definition for ClusterWorking {
             failed.map(|it| format!("a request to the API failed: {}", it.why())),
         );
         let requests = first_false([api, tried]);
-        let pods = applications::judge(&survivors(topology, history), topology, history);
+        let pods = applications::judge(&survivors(topology, history), history);
         // A trial may fail for a moment, and that must not hide a pod that has been failing all along.
         let applications = Judgement::all([requests, pods]);
         Ok(first_false([
@@ -105,7 +105,7 @@ impl Definition for ClusterWorking {
             return (machines, json!({}));
         }
         let lost = topology.nodes().filter(|it| is_lost(it, topology, history));
-        let in_doubt = applications::may_lack_pods(&survivors, topology, history);
+        let in_doubt = applications::may_lack_pods(&survivors, history);
         Trial::new(context, survivors, lost.collect(), in_doubt)
             .run()
             .await

@@ -86,7 +86,9 @@ impl Definition for Succeeds {
 
 impl Succeeds {
     async fn attempt(&self, on: Option<&MachineName>, context: &TestContext<'_>) -> Judgement {
-        if let Some(machine) = on.filter(|it| context.history.halted(it.as_str()).is_some()) {
+        let is_down =
+            |name| context.history.halted(name).is_some() || context.history.is_halting(name);
+        if let Some(machine) = on.filter(|it| is_down(it.as_str())) {
             let reason = format!("{machine} is down, so the command cannot run there");
             return Judgement::unknown(Obstacle::Cluster, reason);
         }

@@ -173,7 +173,7 @@ mod tests {
             node: "master1".to_owned(),
             code: 2,
             started: Some(wall(ran.start)),
-            ended: wall(ran.end),
+            ended: Some(wall(ran.end)),
         });
         let events = [(21, fault), (60, exit)].map(|(at, what)| Event {
             at: Moment::from_secs(at as f64),

@@ -378,7 +378,7 @@ impl ObjectHas {
         let can_change = started.is_some()
             && history
                 .pod_named(&self.in_history(object))
-                .is_some_and(|it| !it.has_ended());
+                .is_none_or(|it| it.uid != object.uid || !it.has_ended());
         let may_have_it_unseen = can_change
             && *has != Judgement::True
             && self.at_most.is_some()
@@ -390,7 +390,7 @@ impl ObjectHas {
             (Some(false), Liveness::Dead | Liveness::Frozen) => Judgement::True,
             // A pod that is frozen or cut off can go on at any moment.
             (Some(true), _) if self.at_most.is_some() && !may_have_it_unseen => has.clone(),
-            (Some(true), Liveness::Frozen) => {
+            (Some(true), Liveness::Frozen) if self.at_most.is_none() => {
                 Judgement::False(format!("{name} is frozen on {machine}"))
             }
             _ => {

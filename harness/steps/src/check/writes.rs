@@ -179,11 +179,8 @@ impl Definition for WritesTo {
         let each = clients.filter_map(|client| {
             let what = format!("write of {client}");
             let all = history.app(client);
-            let mut from = evidence::running_since(client, history, since)?;
-            if self.state == WritesAre::Acknowledged {
-                from = blocking_write(all, from).map_or(from, |it| it.sent);
-            }
-            let last = evidence::last_request(&what, all, SURVEY, history, from);
+            let from = evidence::running_since(client, history, since)?;
+            let last = self.state.last_write(&what, all, history, from);
             Some(last.map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since)))
         });
         let each: Vec<Judgement> = each.collect();
@@ -212,11 +209,29 @@ impl Definition for WritesTo {
     }
 }
 
-/// An earlier write that has kept its client waiting well beyond `since`, and has then failed. A client
-/// of an application sends no other write meanwhile.
-fn blocking_write(all: &[Request], since: Moment) -> Option<&Request> {
-    let first = all.get(all.partition_point(|it| it.done < since))?;
-    (first.sent < since && !first.ok && first.done - since >= STOPPED).then_some(first)
+impl WritesAre {
+    /// The last write of a client of an application that is evidence for a step.
+    fn last_write<'a>(
+        self,
+        what: &str,
+        all: &'a [Request],
+        history: &History,
+        since: Moment,
+    ) -> Result<&'a Request, Doubt> {
+        // A client sends no other write while an earlier one keeps it waiting, so that one counts.
+        // But only a new write can show that writes are acknowledged now.
+        let first = all.get(all.partition_point(|it| it.done < since));
+        let counts =
+            |it: &&Request| it.done - since >= STOPPED && (!it.ok || self == Self::Stopped);
+        let from = first.filter(counts).map_or(since, |it| it.sent.min(since));
+        // After a write has timed out, the next one may take as long.
+        let waited = all
+            .last()
+            .filter(|it| !it.ok)
+            .map_or(0.0, |it| it.done - it.sent);
+        let lifetime = SURVEY.max(waited + evidence::ANSWER);
+        evidence::last_request(what, all, lifetime, history, from)
+    }
 }
 
 /// Whether an audit has found all acknowledged writes.
@@ -298,6 +313,34 @@ pub(super) fn wrong(audit: &WritesAudit) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::tests::story::Story;
+
+    #[test]
+    fn a_write_that_hangs_when_a_step_begins_decides_whether_writes_have_stopped() {
+        let since = Moment::from_secs(10.0);
+        for ok in [true, false] {
+            let Story(history) = Story::default().sample(9.0, 15.0, ok);
+            let all = &history.requests;
+            let last = WritesAre::Stopped
+                .last_write(WRITE, all, &history, since)
+                .unwrap();
+            assert_eq!(stopped(WRITE, all, last, since) == Judgement::True, !ok);
+        }
+    }
+
+    #[test]
+    fn a_write_that_has_timed_out_counts_until_the_next_one_should_have() {
+        for (now, counts) in [(115.0, true), (135.0, false)] {
+            let Story(history) = Story::default().sample(1.0, 61.0, false).listed(now);
+            let last = WritesAre::Acknowledged.last_write(
+                WRITE,
+                &history.requests,
+                &history,
+                Moment::START,
+            );
+            assert_eq!(last.is_ok(), counts);
+        }
+    }
 
     #[test]
     fn writes_are_present_if_some_were_acknowledged_and_none_is_lost() {

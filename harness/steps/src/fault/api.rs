@@ -6,13 +6,15 @@ use futures::future::select_ok;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
-use quorate_model::Role;
+use quorate_model::{Doubt, Obstacle, Role};
 use quorate_observe::probe::{NoAnswer, within};
 use tokio::time::Instant;
 
 use super::error::{FaultError, Result};
 use super::tools::FaultTools;
 
+/// The annotation with the uid of the static pod that a pod in the API stands for.
+pub(super) const MIRROR_OF: &str = "kubernetes.io/config.mirror";
 /// How long pods may take to leave. Their grace period is a part of that.
 pub(super) const EVICTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// The pause before the API is asked again.
@@ -50,6 +52,24 @@ impl FaultTools<'_> {
         }
     }
 
+    /// The same for a function of `locate` that lists pods.
+    pub(super) async fn list_pods<T>(
+        &self,
+        list: impl AsyncFn(&Client) -> Result<T, Doubt>,
+    ) -> Result<T> {
+        let request = async |client| match list(&client).await {
+            Err(doubt) if doubt.obstacle == Obstacle::Cluster => {
+                Err(kube::Error::Service(doubt.reason.into()))
+            }
+            answer => Ok(answer),
+        };
+        let answer = self
+            .ask("list the pods", request)
+            .await
+            .map_err(FaultError::refused)?;
+        answer.map_err(|doubt| FaultError::Refused(doubt.reason))
+    }
+
     async fn unless_cancelled<T>(&self, work: impl Future<Output = T>) -> Result<T> {
         let done = self.cancel.run_until_cancelled(work).await;
         done.ok_or_else(|| FaultError::Other("the run was interrupted".to_owned()))
@@ -57,7 +77,7 @@ impl FaultTools<'_> {
 
     /// A client for the API server that answers first. Another fault may affect any of them, and
     /// `quorate clean` may have no balancer.
-    async fn client(&self) -> Result<Client, NoAnswer> {
+    pub async fn client(&self) -> Result<Client, NoAnswer> {
         let balanced = self.access.through_balancer().await;
         let mut clients = vec![balanced.map_err(|error| NoAnswer::own(&error))?];
         for master in self.fleet.machines().filter(|it| it.role == Role::Master) {
@@ -114,8 +134,7 @@ pub(super) fn has_ended(pod: &Pod) -> bool {
 
 /// Whether kubelet runs the pod from a file, so that the API has only a copy.
 pub(super) fn is_static(pod: &Pod) -> bool {
-    let annotations = pod.annotations();
-    annotations.contains_key("kubernetes.io/config.mirror")
+    pod.annotations().contains_key(MIRROR_OF)
 }
 
 /// The names of pods for messages: `shop/db-1, shop/db-2`.

@@ -249,15 +249,15 @@ async fn current_peers(
 }
 
 async fn all_pods(tools: &FaultTools<'_>) -> Result<Vec<RunningPod>> {
-    let look = async |client| Ok(locate::all_pods(&client).await);
-    let found = tools.ask("list the pods", look).await?;
-    found.map_err(|doubt| FaultError::Refused(doubt.reason))
+    tools
+        .list_pods(async |client| locate::all_pods(client).await)
+        .await
 }
 
 async fn peer_pods(tools: &FaultTools<'_>, peers: &Selector) -> Result<Vec<RunningPod>> {
-    let look = async |client| Ok(locate::pods_with_address(&client, peers).await);
-    let found = tools.ask("list the pods", look).await?;
-    found.map_err(|doubt| FaultError::Refused(doubt.reason))
+    tools
+        .list_pods(async |client| locate::pods_with_address(client, peers).await)
+        .await
 }
 
 fn on(machines: &[MachineName], mut pods: Vec<RunningPod>) -> Vec<RunningPod> {

@@ -249,12 +249,14 @@ impl FaultContext<'_> {
             let found = look_up(&tools, machine, verb).await;
             script.inject.extend(found.map_err(FaultError::refused)?);
         }
+        let mut has_lasted = Ok(());
         if let Some(look_up) = spec.look_up_again.filter(|_| restores) {
             // The revert must not depend on the API.
             let found = look_up(&tools, machine, verb).await;
             let found = found.unwrap_or_else(|error| {
-                self.recorder
-                    .notice(format!("cannot check that `{name}` has lasted: {error}"));
+                has_lasted = Err(FaultError::Gone(format!(
+                    "cannot check that `{name}` has lasted: {error}"
+                )));
                 Vec::new()
             });
             script
@@ -275,10 +277,8 @@ impl FaultContext<'_> {
             (input.unwrap_or_default(), &script.inject)
         };
         let text = input + script.text;
-        Ok(Confirmation {
-            begun,
-            proof: tools.script(machine, name, &text, args).await?,
-        })
+        let proof = tools.script(machine, name, &text, args).await?;
+        has_lasted.map(|()| Confirmation { begun, proof })
     }
 
     /// Repeats the look-ups of the active faults until this is dropped. What undermines a fault

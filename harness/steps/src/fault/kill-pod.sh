@@ -1,11 +1,18 @@
 #!/usr/bin/env bash
-# Kills all processes of some containers, and prints their ids: kill-pod.sh CONTAINER...
-pids=()
-for container in "$@"; do
-  # With every runtime, the control group of a container has its id. That of CRI-O's monitor has it too.
-  mapfile -t found < <(grep -lsP "(?<!conmon-)$container" /proc/[0-9]*/cgroup | cut -d / -f 3)
-  [ "${#found[@]}" -gt 0 ] || refuse "the container ${container:0:13} has just ended: wait until the pod is ready"
-  pids+=("${found[@]}")
+# Kills all processes in the containers of some pods, and prints their ids: kill-pod.sh UID...
+
+# The API may be out of date, but kubelet names a link to each container's log after its id.
+processes() { # UID
+  find /var/log/containers -lname "*_$1/*" | grep -oP '[0-9a-f]{64}(?=\.log$)' | while read -r container; do
+    # With every runtime, the control group of a container has its id. That of CRI-O's monitor has it too.
+    grep -lsP "(?<!conmon-)$container" /proc/[0-9]*/cgroup | cut -d / -f 3 || true
+  done
+}
+
+# After an earlier kill, kubelet needs a moment to start the containers again.
+until mapfile -t pids < <(for uid; do processes "$uid" || true; done) && [ "${#pids[@]}" -gt 0 ]; do
+  [ "$SECONDS" -lt 15 ] || refuse "no container of these pods is running: wait until one is ready"
+  sleep 0.5
 done
 # The end of a container's first process ends the others, maybe before they get the signal.
 kill -KILL "${pids[@]}" 2> /dev/null || true

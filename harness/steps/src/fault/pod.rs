@@ -7,12 +7,12 @@ use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
 use quorate_model::{FaultAction, MachineName, Selector, Service};
-use quorate_observe::probe::{locate, watch};
+use quorate_observe::probe::locate;
 use quorate_syntax::{Field, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::api::{EVICTION_TIMEOUT, PAUSE, beside, is_static, names, only};
+use super::api::{EVICTION_TIMEOUT, MIRROR_OF, PAUSE, beside, is_static, names, only};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::{Key, Shape};
@@ -131,9 +131,9 @@ pub(super) async fn locate(
     tools: &FaultTools<'_>,
     selector: &Selector,
 ) -> Result<Vec<locate::RunningPod>> {
-    let look = async |client| Ok(locate::pods(&client, selector).await);
-    let found = tools.ask("list the pods", look).await?;
-    found.map_err(|doubt| FaultError::Refused(doubt.reason))
+    tools
+        .list_pods(async |client| locate::pods(client, selector).await)
+        .await
 }
 
 async fn delete(
@@ -191,26 +191,18 @@ async fn kill(
     verb: &FaultAction,
 ) -> Result<Confirmation> {
     let pods = find(tools, machine, pods_of(verb)).await?;
-    let containers: Vec<String> = pods.iter().flat_map(running_containers).collect();
-    if containers.is_empty() {
-        let problem = format!("no container of {} is running", names(&pods));
-        return Err(FaultError::Refused(problem));
-    }
+    let uids = Vec::from_iter(pods.iter().map(uid_on_node));
     let begun = Timestamp::now();
     let script = include_str!("kill-pod.sh");
-    let killed = tools.script(machine, KILL.name(), script, &containers);
+    let killed = tools.script(machine, KILL.name(), script, &uids);
     let proof = format!("killed {} ({})", names(&pods), killed.await?);
     Ok(Confirmation { begun, proof })
 }
 
-/// The ids of a pod's running containers, with its sidecars.
-fn running_containers(pod: &Pod) -> Vec<String> {
-    let running = watch::containers(pod)
-        .filter(|it| it.state.as_ref().is_some_and(|it| it.running.is_some()));
-    // The script searches for the id, so a short one would match other processes.
-    let is_id = |id: &&str| id.len() >= 32 && id.bytes().all(|it| it.is_ascii_hexdigit());
-    let ids = running.filter_map(|it| it.container_id.as_ref()?.rsplit('/').next());
-    ids.filter(is_id).map(str::to_owned).collect()
+/// The API has only a copy of a static pod, with another uid.
+fn uid_on_node(pod: &Pod) -> String {
+    let original = pod.annotations().get(MIRROR_OF).cloned();
+    original.or_else(|| pod.uid()).unwrap_or_default()
 }
 
 impl constructors::Fault {
@@ -252,15 +244,11 @@ mod tests {
     use crate::constructors::tests::assert_documented;
 
     #[test]
-    fn only_running_containers_with_a_real_id_are_killed() {
-        let [main, sidecar, ended] = ["a", "b", "c"].map(|digit| digit.repeat(64));
-        let container = |id: &str, state: &str| json!({ "containerID": format!("containerd://{id}"), "state": { state: {} } });
-        let pod = json!({ "status": {
-            "containerStatuses": [container(&main, "running"), container("", "running")],
-            "initContainerStatuses": [container(&ended, "waiting"), container(&sidecar, "running")],
-        } });
-        let pod: Pod = serde_json::from_value(pod).unwrap();
-        assert_eq!(running_containers(&pod), [sidecar, main]);
+    fn a_static_pod_has_another_uid_on_its_node() {
+        for (annotations, uid) in [(json!({}), "api"), (json!({ MIRROR_OF: "node" }), "node")] {
+            let pod = json!({ "metadata": { "uid": "api", "annotations": annotations } });
+            assert_eq!(uid_on_node(&serde_json::from_value(pod).unwrap()), uid);
+        }
     }
 
     #[test]

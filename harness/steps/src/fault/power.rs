@@ -137,6 +137,7 @@ async fn switch(
             .map_err(|error| FaultError::from(error).refused())?,
     };
     if before.state == to && tools.step.is_none() {
+        tools.fleet.record_state(machine, before);
         return Err(FaultError::Gone(format!("{machine} was already {to}")));
     }
     if before.state != from {

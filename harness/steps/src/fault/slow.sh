@@ -42,7 +42,8 @@ add)
     options=()
     if [ "$delay" != - ]; then options+=(delay "${delay}ms"); fi
     if [ "$loss" != - ]; then options+=(loss "$loss%"); fi
-    if [ "$rate" != - ]; then options+=(rate "${rate}bit"); fi
+    # By default, netem drops packets while it delays 1000 others.
+    if [ "$rate" != - ]; then options+=(rate "${rate}bit"); else options+=(limit 100000); fi
     tc qdisc add dev "$interface" root netem "${options[@]}"
   fi
   shaped > "$state"

@@ -13,7 +13,7 @@ pid() { static_pod_pid "$name"; }
 # From Kubernetes 1.33 on, kubelet uses only the API server of its own master. If that or its etcd is down, kubelet waits for an
 # answer for 34 s at a time before it starts them.
 await() { # gone PID | there
-  local patience=45
+  local patience=80
   [ "$1" = gone ] || patience=270
   local end=$((SECONDS + patience))
   while [ "$SECONDS" -lt "$end" ]; do

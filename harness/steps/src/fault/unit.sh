@@ -5,6 +5,8 @@ show() { systemctl show --property "$1" --value "$unit"; }
 describe() { echo "$(show ActiveState) (pid $(show MainPID))"; }
 
 [ "$verb" = start ] || looking
+# After an earlier kill, systemd waits before it starts the unit again.
+while [[ $verb != start && $SECONDS -lt 30 && $(show ActiveState) == activating ]]; do sleep 0.2; done
 before=$(describe) pid=$(show MainPID) invocation=$(show InvocationID)
 case $verb-$before in
 stop-active* | kill-active* | restart-active* | start-inactive* | start-failed* | start-deactivating*) ;;

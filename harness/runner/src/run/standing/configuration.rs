@@ -1,9 +1,9 @@
 //! Finds the pods that have started with an older ConfigMap, Secret or template. Most programs read their
 //! configuration only once, and with `OnDelete` a controller keeps its pods. A run would test the old one.
 
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::{DynamicObject, ListParams};
-use kube::{Api, Client, ResourceExt};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use kube::api::{ApiResource, DynamicObject, ListParams};
+use kube::{Api, Client, Resource, ResourceExt};
 use quorate_model::Object;
 use serde_json::{Value, json};
 
@@ -12,6 +12,8 @@ use crate::run::workload::objects;
 /// The ConfigMaps, Secrets and pod templates of a workload, and the pods that run meanwhile.
 pub(super) struct Configuration {
     contents: Vec<(Object, Option<Value>)>,
+    /// The data of all ConfigMaps and Secrets, because a command of the workload may change any of them.
+    all_data: Vec<(Object, Option<Value>)>,
     pods: Vec<Pod>,
 }
 
@@ -29,15 +31,21 @@ impl Configuration {
                 objects::get(client, object).await?.map(content),
             ));
         }
-        let mut pods = Vec::new();
-        if !contents.is_empty() {
-            let running = ListParams::default().fields("status.phase=Running");
-            pods = Api::all(client.clone()).list(&running).await?.items;
-        }
-        Ok(Self { contents, pods })
+        let all_data = [
+            data::<ConfigMap>(client).await?,
+            data::<Secret>(client).await?,
+        ]
+        .concat();
+        let running = ListParams::default().fields("status.phase=Running");
+        let pods = Api::all(client.clone()).list(&running).await?.items;
+        Ok(Self {
+            contents,
+            all_data,
+            pods,
+        })
     }
 
-    /// Its pods may have started with other contents, so all objects will count as changed.
+    /// Its pods may have started with other contents, so all objects of the workload will count as changed.
     pub(super) fn distrust(&mut self) {
         self.contents.clear();
     }
@@ -48,8 +56,10 @@ impl Configuration {
         client: &Client,
         workload: &[Object],
     ) -> kube::Result<Vec<Pod>> {
-        let mut changed = Self::read(client, workload).await?.contents;
-        changed.retain(|it| !self.contents.contains(it));
+        let mut now = Self::read(client, workload).await?;
+        now.contents.retain(|it| !self.contents.contains(it));
+        now.all_data.retain(|it| !self.all_data.contains(it));
+        let changed = [now.contents, now.all_data].concat();
         self.pods.retain(|pod| {
             let mut nearby = changed
                 .iter()
@@ -58,6 +68,23 @@ impl Configuration {
         });
         Ok(self.pods)
     }
+}
+
+/// All objects of a kind, each without its metadata.
+async fn data<K: Resource<DynamicType = ()>>(
+    client: &Client,
+) -> kube::Result<Vec<(Object, Option<Value>)>> {
+    let kind = ApiResource::erase::<K>(&());
+    let api = Api::<DynamicObject>::all_with(client.clone(), &kind);
+    let all = api.list(&ListParams::default()).await?.into_iter();
+    let each = all.map(|it| {
+        let namespace = it.namespace().unwrap_or_default();
+        (
+            Object::core(&kind.kind, &namespace, &it.name_any()),
+            Some(it.data),
+        )
+    });
+    Ok(each.collect())
 }
 
 fn is_owner(object: &Object, pod: &Pod) -> bool {

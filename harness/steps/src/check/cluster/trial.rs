@@ -156,11 +156,17 @@ impl<'a> Trial<'a> {
         let each = found.iter().filter_map(|it| {
             let name = watch::key(it);
             let object = json!(it);
-            let (owner, wanted) = match K::kind(&()).to_lowercase().as_str() {
-                "daemonset" => (name, &object["status"]["desiredNumberScheduled"]),
-                kind => (format!("{kind}/{name}"), &object["spec"]["replicas"]),
-            };
-            Some((owner, wanted.as_u64()?.try_into().ok()?))
+            let count = |part: &str, field: &str| Some(object[part][field].as_u64()? as usize);
+            match K::kind(&()).to_lowercase().as_str() {
+                "daemonset" => {
+                    let desired = count("status", "desiredNumberScheduled")?;
+                    // That leaves out the nodes that are NotReady, although their pods are excused.
+                    let misplaced = count("status", "numberMisscheduled")?;
+                    let is_short = count("status", "currentNumberScheduled")? < desired;
+                    Some((name, desired + if is_short { misplaced } else { 0 }))
+                }
+                kind => Some((format!("{kind}/{name}"), count("spec", "replicas")?)),
+            }
         });
         Ok(each.collect())
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::event::names::STALENESS;
-use quorate_model::event::{StaleRead, Unit, Window};
+use quorate_model::event::{StaleRead, Unit};
 use quorate_model::history::{LastSeen, Request, SplitBrain, between};
 use quorate_model::text::{format_duration, time};
 use quorate_model::{Doubt, Moment, Obstacle};
@@ -13,7 +13,7 @@ use super::{Client, Limit};
 use crate::check::invariant::{Invariant, Traffic, Violation};
 
 impl Limit<'_> {
-    /// The stale reads of a client that count, and have ended at this time or later.
+    /// The stale reads of a client that have ended at this time or later.
     fn stale_reads(
         &self,
         reader: &Client<'_>,
@@ -27,10 +27,7 @@ impl Limit<'_> {
             .rev()
             .take_while(move |it| it.at >= since);
         recent.filter(move |it| {
-            it.reader == name
-                && it.began >= self.window.from
-                && it.at <= self.window.to
-                && !reader.left_out.overlaps(it.began, it.at)
+            it.reader == name && it.began >= self.window.from && it.at <= self.window.to
         })
     }
 
@@ -42,6 +39,7 @@ impl Limit<'_> {
     ) -> Number {
         let worst = self
             .stale_reads(reader, checked)
+            .filter(|it| !reader.left_out.overlaps(it.began, it.at))
             .max_by(|one, other| one.seconds().total_cmp(&other.seconds()));
         let seconds = worst.map_or(0.0, |it| it.seconds());
         let measurement = measurement(STALENESS, Unit::Seconds, seconds, bound.as_secs_f64());
@@ -103,8 +101,13 @@ impl Limit<'_> {
             ));
         }
         if !reads.any(|it| it.ok && it.sent >= written) {
+            let has_failed = readers.iter().flat_map(Client::counted).any(|it| !it.ok);
             return Err(Doubt::new(
-                Obstacle::Quorate,
+                if has_failed {
+                    Obstacle::Cluster
+                } else {
+                    Obstacle::Quorate
+                },
                 "no read has succeeded after a new write",
             ));
         }
@@ -147,12 +150,9 @@ impl Limit<'_> {
 
     /// Why the clients cannot tell primaries apart, or `None` if they can.
     pub(super) fn lacks_primaries(&self, clients: &[Client<'_>]) -> Option<&'static str> {
-        let Window {
-            steps_ended, to, ..
-        } = self.window;
         let running = clients
             .iter()
-            .filter(|it| between(it.requests, steps_ended, to).next().is_some());
+            .filter(|it| !self.off(&it.traffic).is_ongoing());
         if running.count() < 2 {
             return Some(
                 "it takes two clients to see two primaries, and fewer are left: start their nodes again, or add nodes to `from`",

@@ -49,7 +49,12 @@ impl Limit<'_> {
                 ended,
             );
         }
-        for client in self.clients().iter().filter(|it| !it.left_out.is_ongoing()) {
+        let clients = self.clients();
+        let lacks_requests = matches!(
+            self.always.invariant,
+            Invariant::OutageBelow(..) | Invariant::StalenessBelow(..)
+        ) && clients.iter().all(|it| it.counted().next().is_none());
+        for client in clients.iter().filter(|it| !it.left_out.is_ongoing()) {
             let Some(last) = between(client.requests, ended, self.window.to).next_back() else {
                 return Err(self.why_silent(client, &(ended..self.window.to)));
             };
@@ -63,6 +68,12 @@ impl Limit<'_> {
                     ),
                 };
                 return Err(Doubt::new(Obstacle::TooEarly, reason));
+            }
+            if lacks_requests {
+                return Err(Doubt::new(
+                    Obstacle::TooEarly,
+                    "all of its requests are left out",
+                ));
             }
             self.has_caught_up(client, last)?;
             self.has_enough_requests(client)?;

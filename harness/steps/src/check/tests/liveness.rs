@@ -55,10 +55,19 @@ fn answer(check: &Check, story: &Story) -> char {
 
 /// The same if the kubelets last changed the status of their pods at this time.
 fn answer_after_report(check: &Check, story: &Story, reported: f64) -> char {
+    answer_if_victim_has(&Judgement::True, check, story, reported)
+}
+
+/// The same if the API says this about the pod on the machine with the fault.
+fn answer_if_victim_has(has: &Judgement, check: &Check, story: &Story, reported: f64) -> char {
     let objects = MASTERS.map(|machine| ObjectReading {
         name: format!("pods/sh-cgi-{machine}"),
         uid: machine.into(),
-        has: Judgement::True,
+        has: if machine == VICTIM {
+            has.clone()
+        } else {
+            Judgement::True
+        },
         machine: Some(machine.into()),
         started: Some(wall(STARTED)),
         reported: Some(wall(reported)),
@@ -312,5 +321,27 @@ fn a_daemonset_may_start_a_new_pod_beside_the_old_one() {
         let story =
             after(&FaultAction::FillEtcd).pod_as(NOW, "new", node, NOW, "Running", ready, false);
         assert_eq!(answer(&PODS(), &story), expected);
+    }
+}
+
+#[test]
+fn a_pod_stays_dead_while_its_machine_is_being_started() {
+    let starting = after(&FaultAction::Kill).machine(NOW, VICTIM, State::Running);
+    assert_eq!(answer(&ready_pods(Some(2)), &starting), 'y');
+}
+
+#[test]
+fn at_most_doubts_that_a_pod_is_not_ready_if_it_is_paused_or_was_deleted_behind_a_partition() {
+    let unready = Judgement::False("not ready".to_owned());
+    let deleted = after(&FaultAction::Isolate).deleted_pod("sh-cgi", NOW, POD, VICTIM);
+    for (story, expected) in [
+        (after(&FaultAction::Pause), '?'),
+        (deleted, '?'),
+        (after(&FaultAction::FillEtcd), 'y'),
+    ] {
+        assert_eq!(
+            answer_if_victim_has(&unready, &ready_pods(Some(2)), &story, STARTED),
+            expected
+        );
     }
 }

@@ -813,3 +813,18 @@ fn the_api_is_balanced_when_each_master_has_answered_since_the_step_began() {
     story.holds(&of(&MASTERS), 10.0);
     story.misses(&of(&MASTERS), 12.3, &["master1 has answered no request"]);
 }
+
+#[test]
+fn one_acknowledged_write_does_not_hide_a_gap_of_the_watch() {
+    let reads = Story::default()
+        .sample(9.9, 9.9, true)
+        .sample(10.0, 14.0, false)
+        .sample(14.0, 14.0, true);
+    let Story(mut history) = reads;
+    history.writes = Story::default().sample(10.25, 10.25, true).0.requests;
+    let gaps = history.watch_gaps(Moment::START, history.now);
+    assert_eq!(
+        Vec::from_iter(gaps.iter()),
+        [Moment::from_secs(10.25)..history.now]
+    );
+}
