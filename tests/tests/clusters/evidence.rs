@@ -52,6 +52,7 @@ crate::case::cases! {
     Verdicts, Workers: even_a_short_partition_can_hide_a_crash;
     Verdicts, Workers: a_terminating_pod_does_not_stand_in_for_a_missing_one;
     Verdicts, Workers: a_container_that_its_runtime_has_lost_has_crashed;
+    Verdicts, Workers: a_lost_node_hides_no_missing_pod_of_a_daemonset;
     Verdicts, Workers: pods_and_units_can_be_killed_twice_without_the_balancer;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
@@ -391,4 +392,13 @@ fn a_container_that_its_runtime_has_lost_has_crashed(bench: Bench) {
 
 fn pods_and_units_can_be_killed_twice_without_the_balancer(bench: Bench) {
     assert_verdict(&bench, "kills-without-the-balancer", Passed, &[]);
+}
+
+fn a_lost_node_hides_no_missing_pod_of_a_daemonset(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "daemonset-beside-a-lost-node",
+        Failed,
+        &["step 6", "agent has lost a pod"],
+    );
 }

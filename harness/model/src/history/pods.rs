@@ -119,7 +119,7 @@ impl History {
         then.is_some_and(|(_, it)| it.ready && it.is_live())
     }
 
-    /// The latest time since which all running containers of a pod were new, even if none runs now.
+    /// When the oldest running container of a pod started. If none runs, this keeps its earlier value.
     pub fn last_full_start(&self, pod: &Pod) -> Option<Timestamp> {
         let own = self
             .reports(&pod.owner, &pod.pod)

@@ -57,8 +57,8 @@ where
             replicas: None,
             grown_at: changes.first().map_or(Moment::START, |(at, _)| *at),
             former_size: 0,
-            unwanted: 0,
             must_regrow: false,
+            unwanted: 0,
         };
         for (at, change) in changes {
             application.apply(*at, change);
@@ -80,10 +80,10 @@ struct Application<'a, 's> {
     grown_at: Moment,
     /// How many slots it had before it was scaled down.
     former_size: usize,
-    /// How many pods that scaling has yet to remove.
-    unwanted: usize,
     /// Whether it must get back to that size.
     must_regrow: bool,
+    /// How many pods scaling down has yet to remove.
+    unwanted: usize,
 }
 
 /// A place in an application that has had a ready pod.

@@ -6,7 +6,7 @@ use quorate_model::{FaultAction, Selector};
 
 use super::*;
 use crate::check::cluster::survivors;
-use crate::check::tests::story::{Story, topology};
+use crate::check::tests::story::{Story, topology, wall};
 
 /// The digit in the name of a pod is that of its master. `a1'` is a new pod with the name `a1`.
 fn pod(uid: &str, state: &str) -> Pod {
@@ -63,6 +63,13 @@ fn history(events: &str) -> History {
             ("scale", replicas) => {
                 let (owner, replicas) = ("app".to_owned(), replicas.parse().unwrap());
                 story = story.add(at, EventKind::Scale { owner, replicas });
+            }
+            (name, "restarted") => {
+                let pod = Pod {
+                    first_started: Some(wall(at)),
+                    ..pod(name, "ready")
+                };
+                story = story.add(at, EventKind::Pod(pod));
             }
             (name, state) => story = story.add(at, EventKind::Pod(pod(name, state))),
         }
@@ -126,6 +133,7 @@ fn a_fault_excuses_only_the_pods_that_it_has_hit_and_only_while_it_lasts() {
         works: a1 gone, a1' unready, kill master1, a1' terminating
         fails: pause x1, a1 gone, c3 pending, kill master1
         works: pause a1, a1 unready
+        fails: pause a1, a1 restarted, a1 unready
         works: pause a1, a1 gone, a1' unready
         fails: pause a1, a1 gone, a1' ready, a1' unready
         fails: pause a1, a1 gone, a1' ready, b2 unready";
