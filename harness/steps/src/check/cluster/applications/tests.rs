@@ -61,7 +61,8 @@ fn history(events: &str) -> History {
             ("start", machine) => story = story.fault(at, at, FaultAction::Start, machine),
             ("pause", name) => story = pause(story, at, pod(name, "ready")),
             ("scale", replicas) => {
-                let (owner, replicas) = ("app".to_owned(), replicas.parse().unwrap());
+                let owner = "app".to_owned();
+                let replicas = replicas.parse().unwrap();
                 story = story.add(at, EventKind::Scale { owner, replicas });
             }
             (name, "restarted") => {
