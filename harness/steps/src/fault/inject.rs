@@ -31,10 +31,10 @@ const DROPPED_NOTHING: &str = "dropped 0 packets";
 const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Separates what was done from a problem that does not change that: something else had ended the
-/// fault before, or the cluster did not let it finish.
+/// fault before, its effect is not proven, or the cluster did not let it finish.
 fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)> {
     let (begun, error) = match result {
-        Err(error @ FaultError::Gone(_)) => (Timestamp::now(), error),
+        Err(error @ (FaultError::Gone(_) | FaultError::Missed(_))) => (Timestamp::now(), error),
         Err(error @ FaultError::Blocked { begun, .. }) => (begun, error),
         result => return Ok((result?, Ok(()))),
     };
@@ -203,7 +203,7 @@ impl FaultContext<'_> {
     /// run.
     async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<()> {
         self.active.begin(machine, &FaultAction::Restore)?;
-        let (done, gone) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
+        let (done, problem) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
         let has_missed = self
@@ -211,7 +211,7 @@ impl FaultContext<'_> {
             .has_missed_everywhere(fault, done.proof.contains(DROPPED_NOTHING));
         self.record(machine, &FaultAction::Restore, vec![fault.clone()], done);
         self.active.touch([machine].into_iter(), false);
-        gone?;
+        problem?;
         if has_missed {
             let name = fault.as_str();
             let fix = match name {
@@ -254,7 +254,7 @@ impl FaultContext<'_> {
             // The revert must not depend on the API.
             let found = look_up(&tools, machine, verb).await;
             let found = found.unwrap_or_else(|error| {
-                has_lasted = Err(FaultError::Gone(format!(
+                has_lasted = Err(FaultError::Missed(format!(
                     "cannot check that `{name}` has lasted: {error}"
                 )));
                 Vec::new()
