@@ -21,7 +21,10 @@ pub(crate) async fn run() -> Exit {
             standing.hold(say).await?.remove().await?;
             say("the cluster is removed");
         }
-        None => say("no cluster is up"),
+        None => {
+            Standing::check_ledgers()?;
+            say("no cluster is up");
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,6 +1,7 @@
 //! Chooses the machines that a step acts on: the current leader, or random machines (reproducible
 //! with the run's seed).
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use quorate_model::{
     Replicated, Selector, Service, Target, Topology,
 };
 use quorate_observe::probe::locate::RunningPod;
-use quorate_steps::fault::{Fault, FaultActionExt};
+use quorate_steps::fault::Fault;
 use sha2::{Digest, Sha256};
 
 use crate::Engine;
@@ -73,24 +74,25 @@ impl Engine<'_> {
         from: &mut Peers,
         span: &Span,
     ) -> Result<Vec<MachineName>> {
+        let peers = match from {
+            Peers::Choice(peers) => peers.clone(),
+            Peers::Machines(peers) => return self.machines_avoiding(peers, step, on, span).await,
+            _ => return self.machines(step, on, span).await,
+        };
+        // A random choice is made second, so that it can avoid the other side.
+        let own = match matches!(peers, Target::NewChoice { .. }) && !on.is_random() {
+            true => Some(self.select(&[], step, on, span).await?),
+            false => None,
+        };
+        let avoided = own.as_ref().map_or(&[][..], |it| &it.machines);
+        let peers = self.machines_avoiding(avoided, step, &peers, span).await?;
+        let own = match own {
+            Some(own) => own,
+            None => self.select(&peers, step, on, span).await?,
+        };
+        *from = Peers::Machines(peers);
         // `chosen` in later steps means the machines with the fault, so they are recorded last.
-        if let Peers::Choice(choice) = from {
-            let own = match on {
-                Target::NewChoice { part, of, .. }
-                    if !matches!(of, Some(ChoiceArgument::Rest(_))) =>
-                {
-                    self.choose(&[], step, *part, of.as_ref(), span).await?.0
-                }
-                _ => {
-                    known(on, &self.scenario.topology, &self.monitor.history()).unwrap_or_default()
-                }
-            };
-            *from = Peers::Machines(self.machines_avoiding(&own, step, choice, span).await?);
-        }
-        match from {
-            Peers::Machines(peers) => self.machines_avoiding(peers, step, on, span).await,
-            _ => self.machines(step, on, span).await,
-        }
+        Ok(self.record_choice(step, on, own, span))
     }
 
     /// Like [`Self::machines`], but a random choice takes the `avoided` machines only if it must.
@@ -101,64 +103,71 @@ impl Engine<'_> {
         target: &Target,
         span: &Span,
     ) -> Result<Vec<MachineName>> {
-        let (part, of, name) = match target {
-            Target::NewChoice { part, of, name } => (*part, of, name),
-            Target::Except(except) => return others(self, step, except, span).await,
-            Target::Machines(_) | Target::Chosen(_) => {
-                let known = known(target, &self.scenario.topology, &self.monitor.history());
-                return Ok(known.unwrap_or_default());
-            }
-        };
-        let (machines, why) = self.choose(avoided, step, part, of.as_ref(), span).await?;
-        span.progress(format!("chosen: {}", MachineName::list(&machines)));
-        let names = machines.iter().map(ToString::to_string).collect();
-        self.recorder.record(EventKind::Choice {
-            step,
-            part,
-            name: name.clone(),
-            machines: names,
-            why,
-        });
-        Ok(machines)
+        let selection = self.select(avoided, step, target, span).await?;
+        Ok(self.record_choice(step, target, selection, span))
     }
 
-    /// Makes a new choice without recording it.
-    async fn choose(
+    /// Records the selection of a target that is a new choice, and returns its machines.
+    fn record_choice(
+        &self,
+        step: usize,
+        target: &Target,
+        Selection { machines, why }: Selection,
+        span: &Span,
+    ) -> Vec<MachineName> {
+        if let Target::NewChoice { part, name, .. } = target {
+            span.progress(format!("chosen: {}", MachineName::list(&machines)));
+            self.recorder.record(EventKind::Choice {
+                step,
+                part: *part,
+                name: name.clone(),
+                machines: machines.iter().map(ToString::to_string).collect(),
+                why,
+            });
+        }
+        machines
+    }
+
+    /// Finds the machines of a target without recording them.
+    async fn select(
         &self,
         avoided: &[MachineName],
         step: usize,
-        part: ChoiceRule,
-        of: Option<&ChoiceArgument>,
+        target: &Target,
         span: &Span,
-    ) -> Result<Chosen> {
+    ) -> Result<Selection> {
+        let (part, of) = match target {
+            Target::NewChoice { part, of, .. } => (*part, of),
+            Target::Except(except) => return others(self, step, except, span).await,
+            Target::Machines(_) | Target::Chosen(_) => {
+                let known = known(target, &self.scenario.topology, &self.monitor.history());
+                return Ok(Selection::new(known.unwrap_or_default(), target));
+            }
+        };
         let target = &Target::NewChoice {
             part,
-            of: of.cloned(),
+            of: of.clone(),
             name: None,
         };
-        Ok(match of {
-            None => by_part(self, step, part, avoided, span).await?,
+        match of {
+            None => by_part(self, step, part, avoided, span).await,
             Some(ChoiceArgument::Workload(workload)) => {
                 let since = self.recorder.now();
                 self.world.refresh();
                 search(self, target, span, async || {
                     most_pods(self, part, workload, &nodes_running(self, workload, since)?)
                 })
-                .await?
+                .await
             }
             Some(ChoiceArgument::Pods(selector)) => {
-                search(self, target, span, async || nodes_of(self, selector).await).await?
+                search(self, target, span, async || nodes_of(self, selector).await).await
             }
             Some(ChoiceArgument::Command(command)) => {
-                search(self, target, span, async || named_by(self, command).await).await?
+                search(self, target, span, async || named_by(self, command).await).await
             }
-            Some(ChoiceArgument::Lease(lease)) => {
-                search(self, target, span, async || holder_of(self, lease).await).await?
-            }
-            Some(ChoiceArgument::Rest(except)) => {
-                (others(self, step, except, span).await?, except.to_string())
-            }
-        })
+            Some(ChoiceArgument::Lease(lease)) => holder_of(self, target, lease, span).await,
+            Some(ChoiceArgument::Rest(except)) => others(self, step, except, span).await,
+        }
     }
 
     /// Gives the next turn to the master after the one that `next-master` has last chosen.
@@ -217,8 +226,18 @@ impl Engine<'_> {
     }
 }
 
-/// The chosen machines, and why they were chosen.
-type Chosen = (Vec<MachineName>, String);
+/// The machines of a target, and why they were selected.
+struct Selection {
+    machines: Vec<MachineName>,
+    why: String,
+}
+
+impl Selection {
+    fn new(machines: Vec<MachineName>, why: impl ToString) -> Self {
+        let why = why.to_string();
+        Self { machines, why }
+    }
+}
 
 /// Makes a choice that is about nothing but its part.
 async fn by_part(
@@ -227,26 +246,31 @@ async fn by_part(
     part: ChoiceRule,
     avoided: &[MachineName],
     span: &Span,
-) -> Result<Chosen> {
+) -> Result<Selection> {
     let random = format!("at random, seed {}", engine.seed);
+    let lease_of = |service: Service| format!("kube-system/{service}");
     Ok(match part {
-        ChoiceRule::NextMaster => (vec![next_master(engine)?], "it is its turn".to_owned()),
+        ChoiceRule::NextMaster => Selection::new(vec![next_master(engine)?], "it is its turn"),
         ChoiceRule::NotEtcdLeader => {
             let leader = leader(engine, part, span).await?;
-            (
+            Selection::new(
                 pick(engine, step, part, Some(&leader), avoided)?,
                 format!("{random}; the etcd leader is on {leader}"),
             )
         }
-        ChoiceRule::EtcdLeader
-        | ChoiceRule::ControllerManagerLeader
-        | ChoiceRule::SchedulerLeader => (
+        ChoiceRule::EtcdLeader => {
+            Selection::new(vec![leader(engine, part, span).await?], "it is the leader")
+        }
+        ChoiceRule::ControllerManagerLeader => {
+            let lease = lease_of(Service::KubeControllerManager);
+            holder_of(engine, &part, &lease, span).await?
+        }
+        ChoiceRule::SchedulerLeader => {
+            holder_of(engine, &part, &lease_of(Service::KubeScheduler), span).await?
+        }
+        ChoiceRule::VipHolder => Selection::new(
             vec![leader(engine, part, span).await?],
-            "it is the leader".to_owned(),
-        ),
-        ChoiceRule::VipHolder => (
-            vec![leader(engine, part, span).await?],
-            "it has the virtual address".to_owned(),
+            "it has the virtual address",
         ),
         ChoiceRule::DnsMaster => {
             search(engine, &part, span, async || {
@@ -260,7 +284,7 @@ async fn by_part(
             })
             .await?
         }
-        _ => (pick(engine, step, part, None, avoided)?, random),
+        _ => Selection::new(pick(engine, step, part, None, avoided)?, random),
     })
 }
 
@@ -270,7 +294,7 @@ async fn others(
     step: usize,
     except: &Except,
     span: &Span,
-) -> Result<Vec<MachineName>> {
+) -> Result<Selection> {
     let without = Box::pin(engine.machines(step, &except.without, span)).await?;
     let rest = rest(except, &without);
     if rest.is_empty() {
@@ -279,7 +303,7 @@ async fn others(
             "`{except}` leaves no machine: the choice is {without}"
         )));
     }
-    Ok(rest)
+    Ok(Selection::new(rest, except))
 }
 
 /// Looks for the machines of a choice until they are found, or the time is up.
@@ -287,8 +311,8 @@ async fn search(
     engine: &Engine<'_>,
     target: &impl std::fmt::Display,
     span: &Span,
-    look: impl AsyncFn() -> Result<Chosen, Doubt>,
-) -> Result<Chosen> {
+    look: impl AsyncFn() -> Result<Selection, Doubt>,
+) -> Result<Selection> {
     span.progress(format!("looking for `{target}`"));
     let limit = FIND_LEADER * slowness();
     let deadline = engine.recorder.now() + limit.as_secs_f64();
@@ -334,15 +358,15 @@ async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
     Ok(pods)
 }
 
-async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Chosen, Doubt> {
+async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Selection, Doubt> {
     let pods = running_pods(engine, selector).await?;
     let machines = in_order(engine, pods.iter().map(|pod| &pod.machine))?;
     let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
     let why = format!("`{selector}` matches {}", names.join(", "));
-    Ok((machines, why))
+    Ok(Selection::new(machines, why))
 }
 
-async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Chosen, Doubt> {
+async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Doubt> {
     let nodes = engine.world.nodes_named_by(command).await?;
     if nodes.is_empty() {
         return Err(Doubt::new(Obstacle::Cluster, "the command printed nothing"));
@@ -353,7 +377,7 @@ async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Chosen, Doubt> {
             format!("the command leads to {lost}, which is down or NotReady"),
         ));
     }
-    Ok((
+    Ok(Selection::new(
         in_order(engine, nodes.iter())?,
         format!("by the output of `{command}`"),
     ))
@@ -371,14 +395,29 @@ fn in_order<'a>(
     Ok(machines)
 }
 
-async fn holder_of(engine: &Engine<'_>, lease: &str) -> Result<Chosen, Doubt> {
-    let holder = engine.world.holder(lease).await?;
-    let why = format!("{} holds the Lease {lease}", holder.identity);
-    if is_lost(engine, &holder.machine) {
-        let reason = format!("{why}, but {} is down or NotReady", holder.machine);
-        return Err(Doubt::new(Obstacle::Cluster, reason));
-    }
-    Ok((vec![in_topology(engine, &holder.machine)?], why))
+/// Looks for the holder of a Lease. A Lease goes on naming a dead holder until it expires. So after
+/// a fault, the holder must renew it while Quorate is looking.
+async fn holder_of(
+    engine: &Engine<'_>,
+    target: &impl std::fmt::Display,
+    lease: &str,
+    span: &Span,
+) -> Result<Selection> {
+    let needs_renewal = engine.monitor.history().injected().next().is_some();
+    let first_seen = OnceCell::new();
+    search(engine, target, span, async || {
+        let holder = engine.world.holder(lease).await?;
+        let why = format!("{} holds the Lease {lease}", holder.identity);
+        if needs_renewal && *first_seen.get_or_init(|| holder.renewed) == holder.renewed {
+            let reason = format!("{why}, but does not renew it");
+            return Err(Doubt::new(Obstacle::Cluster, reason));
+        }
+        Ok(Selection::new(
+            vec![in_topology(engine, &holder.machine)?],
+            why,
+        ))
+    })
+    .await
 }
 
 /// Whether what the API says about the pods of a node is out of date.
@@ -450,15 +489,11 @@ fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
         .ok_or_else(|| broken("cannot choose `next-master`: every master has an active fault"))
 }
 
-/// Waits until the current leader is known.
+/// Waits until the leader of etcd or the holder of the virtual address is known.
 async fn leader(engine: &Engine<'_>, part: ChoiceRule, span: &Span) -> Result<MachineName> {
     let since = engine.recorder.now();
     engine.world.refresh();
     let find = |history: &History| match part {
-        ChoiceRule::ControllerManagerLeader => {
-            component_leader(Service::KubeControllerManager, history, since)
-        }
-        ChoiceRule::SchedulerLeader => component_leader(Service::KubeScheduler, history, since),
         ChoiceRule::VipHolder => address_holder(history, since),
         // The others follow a lost leader until their election timeout.
         _ => etcd_leader(history, since)
@@ -507,7 +542,7 @@ fn most_pods(
     part: ChoiceRule,
     of: &str,
     nodes: &[String],
-) -> Result<Chosen, Doubt> {
+) -> Result<Selection, Doubt> {
     let count = |machine: &MachineName| {
         nodes
             .iter()
@@ -523,7 +558,7 @@ fn most_pods(
         .map(|machine| (count(machine), machine))
         .max_by_key(|(count, machine)| (*count, is_master(machine)))
     {
-        Some((count @ 1.., machine)) => Ok((
+        Some((count @ 1.., machine)) => Ok(Selection::new(
             vec![machine.clone()],
             format!("it runs {count} of {} pods of {of}", nodes.len()),
         )),
@@ -544,19 +579,6 @@ fn address_holder(history: &History, since: Moment) -> Option<String> {
     let (machine, held) =
         holders.min_by_key(|(machine, held)| (has_fault(machine), held.at < since))?;
     (held.at >= since).then(|| machine.clone())
-}
-
-fn component_leader(service: Service, history: &History, since: Moment) -> Option<String> {
-    let listed = history.listed.get(names::COMPONENT_LEASES)?.at?;
-    let holder = history
-        .leaders
-        .get(service.as_str())
-        .filter(|_| listed >= since)?;
-    // The lease still names a holder that has stopped, until it expires.
-    let has_stopped = history
-        .active_faults(holder)
-        .any(|fault| fault.verb.spec().disables.contains(&service));
-    (!has_stopped).then(|| holder.clone())
 }
 
 /// The machine of the member that more than half of all members follow.

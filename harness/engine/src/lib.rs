@@ -168,6 +168,21 @@ fn record_known_failure(of: KnownFailureScope, link: Option<&str>, recorder: &Re
     }
 }
 
+/// The event that announces the work on these machines.
+fn injection_began(verb: &FaultAction, on: &[MachineName]) -> EventKind {
+    let names_if = |is_hit: bool| {
+        on.iter()
+            .filter(|_| is_hit)
+            .map(ToString::to_string)
+            .collect()
+    };
+    EventKind::InjectionBegan {
+        machines: names_if(!verb.hits_only_pods() && !verb.reverts()),
+        pods_on: names_if(verb.hits_only_pods() && verb.lasts()),
+        halts: verb.halts() || verb.powers_off(),
+    }
+}
+
 impl<'a> Engine<'a> {
     /// An engine that has not taken a step yet.
     pub fn new(
@@ -691,7 +706,6 @@ impl<'a> Engine<'a> {
         on: Option<&[MachineName]>,
     ) -> Result<()> {
         let stop = self.stop.borrow().child_token();
-        self.recorder.record(EventKind::ProcedureBegan);
         let mut work = pin!(self.world.run(step, procedure, on, &stop));
         let ended = tokio::select! {
             ended = &mut work => ended,
@@ -743,13 +757,7 @@ impl<'a> Engine<'a> {
             if !verb.reverts() {
                 self.no_breach(&self.monitor.history())?;
             }
-            let hit = on
-                .iter()
-                .filter(|_| !verb.reverts() && !verb.hits_only_pods());
-            let machines = hit.map(ToString::to_string).collect();
-            let halts = verb.halts() || verb.powers_off();
-            self.recorder
-                .record(EventKind::InjectionBegan { machines, halts });
+            self.recorder.record(injection_began(&verb, &on));
             match verb {
                 FaultAction::Restore => {
                     let spared = self.spared_by(step, fault);

@@ -66,6 +66,18 @@ impl fmt::Display for Except {
 }
 
 impl Target {
+    /// Whether it is a new choice that is made at random.
+    pub fn is_random(&self) -> bool {
+        use ChoiceRule::{Majority, Minority, NotEtcdLeader, OneMaster, OneWorker};
+        matches!(
+            self,
+            Self::NewChoice {
+                part: OneMaster | OneWorker | Minority | Majority | NotEtcdLeader,
+                ..
+            }
+        )
+    }
+
     /// The machines that it can select, unless that depends on an earlier choice alone.
     pub fn candidates(&self, topology: &Topology) -> Option<Vec<MachineName>> {
         match self {

@@ -602,13 +602,6 @@ impl Limit<'_> {
                 }
             }
         }
-        let unsent = self
-            .log
-            .all("unsent")
-            .iter()
-            .filter(|it| it["client"] == client.name);
-        let troubles = Periods::from_iter(unsent.map(|it| Period::new(at(it) - 0.5, at(it))))
-            .and(&self.log.stalls());
         let mut sent = self.log.requests(&client.name).to_vec();
         if !self.is_lenient {
             let blind = self.log.stalls().and(&self.faults.off(client));
@@ -618,7 +611,6 @@ impl Limit<'_> {
         busy.gaps().0.into_iter().any(|gap| {
             let gap = gap.within(window);
             let seconds = traffic.left_out.subtract_from(gap);
-            let tolerated = if troubles.touch(gap) { 0.5 } else { 2.0 };
             let idle = if self.is_lenient {
                 seconds
             } else {
@@ -629,7 +621,7 @@ impl Limit<'_> {
                 && self.log.clock == Clock::Real
                 && gap.end >= window.end
                 && gap.start >= self.log.steps_ended();
-            if is_late || idle <= tolerated + self.favor() {
+            if is_late || idle <= MIN_OUTAGE + self.favor() {
                 return false;
             }
             let mut hidden = vec![between_successes(traffic, gap)];

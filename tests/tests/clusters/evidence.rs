@@ -54,6 +54,9 @@ crate::case::cases! {
     Verdicts, Workers: a_container_that_its_runtime_has_lost_has_crashed;
     Verdicts, Workers: a_lost_node_hides_no_missing_pod_of_a_daemonset;
     Verdicts, Workers: pods_and_units_can_be_killed_twice_without_the_balancer;
+    Verdicts, Workers: network_faults_cover_ipv6_and_tell_no_sender;
+    Verdicts, Workers: a_partition_from_a_machine_covers_new_pods_behind_a_tunnel;
+    Verdicts, Workers: a_command_must_repair_all_of_a_fault;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
 }
@@ -401,4 +404,16 @@ fn a_lost_node_hides_no_missing_pod_of_a_daemonset(bench: Bench) {
         Failed,
         &["step 6", "agent has lost a pod"],
     );
+}
+
+fn network_faults_cover_ipv6_and_tell_no_sender(bench: Bench) {
+    assert_verdict(&bench, "silent-drops", Passed, &[]);
+}
+
+fn a_partition_from_a_machine_covers_new_pods_behind_a_tunnel(bench: Bench) {
+    assert_verdict(&bench, "behind-a-tunnel", Passed, &[]);
+}
+
+fn a_command_must_repair_all_of_a_fault(bench: Bench) {
+    assert_verdict(&bench, "half-repaired", Failed, &["step 4", "not repaired"]);
 }

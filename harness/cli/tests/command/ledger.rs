@@ -77,6 +77,13 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     );
     assert!(!Path::new(&sockets).exists());
 
+    // `down` must not say that no cluster is up if it cannot read the ledger of one.
+    assert_eq!(quorate(state.path(), &["down"]).0, Some(0));
+    std::fs::create_dir(runs.join("0-damaged/credentials")).unwrap();
+    std::fs::write(runs.join("0-damaged/credentials/up.json"), "{}").unwrap();
+    let (code, output) = quorate(state.path(), &["down"]);
+    assert!(code == Some(2) && output.contains("is damaged"), "{output}");
+
     // A single run can be removed despite the damaged one.
     assert_eq!(quorate(state.path(), &["clean", own]).0, Some(0));
     let (code, output) = quorate(state.path(), &["clean", "1-away"]);

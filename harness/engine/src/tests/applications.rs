@@ -2,6 +2,7 @@
 
 use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_steps::fault::describe;
 
 use super::world::Trouble::{
     ApiDown, AppDown, NotReady, ReplicaStuck, ScriptsFail, TestsFail, TwoPrimaries, WriteRepeated,
@@ -104,6 +105,33 @@ fn a_choice_waits_for_its_pods_and_breaks_the_run_without_them() {
         Broken,
         "leaves no machine",
     );
+}
+
+#[test]
+fn after_a_fault_the_holder_of_a_lease_counts_only_if_it_renews_it() {
+    let twice = |lease| {
+        let kill = format!("{{ kill-service: {{ service: kubelet, on: holder-of {lease} }} }}");
+        format!("steps: [{kill}, {kill}]")
+    };
+    assert_verdict(&twice("lock"), &[], Passed, "");
+    assert_verdict(&twice("abandoned"), &[], Failed, "does not renew it");
+}
+
+#[test]
+fn each_side_of_a_partition_is_chosen_once_and_they_do_not_overlap() {
+    for sides in [
+        "on: one-worker, from: node-of role=primary",
+        "on: workers except node-of role=primary, from: one-worker",
+        "on: node-of $(echo worker1), from: one-worker",
+    ] {
+        let events = events(&with_steps(&format!("partition: {{ {sides} }}")), &[]);
+        let mut partitions = events.iter().filter_map(|event| match &event.what {
+            EventKind::Fault { machine, verb, .. } => Some(describe(verb, machine)),
+            _ => None,
+        });
+        let first = partitions.next().unwrap();
+        assert_eq!(first, "partition worker1 from worker2", "{sides}");
+    }
 }
 
 #[test]

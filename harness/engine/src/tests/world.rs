@@ -740,18 +740,7 @@ impl<'a> Script<'a> {
 
     fn leases(&self) -> Vec<EventKind> {
         let each = [Service::KubeControllerManager, Service::KubeScheduler].map(|service| {
-            // They begin at different ends, so that nobody can confuse them.
-            let mut running = self
-                .scenario
-                .topology
-                .masters()
-                .filter(|it| self.runs(service, &it.name));
-            let holder = if service == Service::KubeScheduler {
-                running.last()
-            } else {
-                running.next()
-            };
-            let machine = holder.map(|machine| machine.name.to_string());
+            let machine = self.leader_of(service).map(ToString::to_string);
             EventKind::ComponentLease {
                 component: service.to_string(),
                 machine,
@@ -765,6 +754,16 @@ impl<'a> Script<'a> {
             holder: self.lease_holder().map(ToString::to_string),
         };
         each.into_iter().chain([own]).collect()
+    }
+
+    /// The two components begin at different ends, so that nobody can confuse them.
+    fn leader_of(&self, service: Service) -> Option<&MachineName> {
+        let masters = self.scenario.topology.masters().map(|it| &it.name);
+        let mut running = masters.filter(|it| self.runs(service, it));
+        match service {
+            Service::KubeScheduler => running.last(),
+            _ => running.next(),
+        }
     }
 
     /// The first worker that runs holds the Lease of an operator.
@@ -1083,10 +1082,19 @@ impl World for Script<'_> {
         Ok(command.split(' ').skip(1).map(str::to_owned).collect())
     }
 
-    async fn holder(&self, _: &str) -> Result<Holder, Doubt> {
-        let holder = self.lease_holder().map(|worker| Holder {
-            identity: format!("{worker}_5c1e"),
-            machine: worker.to_string(),
+    async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {
+        let (machine, renewed) = match lease {
+            "kube-system/kube-scheduler" => (self.leader_of(Service::KubeScheduler), true),
+            "kube-system/kube-controller-manager" => {
+                (self.leader_of(Service::KubeControllerManager), true)
+            }
+            "abandoned" => (self.lease_holder(), false),
+            _ => (self.lease_holder(), true),
+        };
+        let holder = machine.map(|machine| Holder {
+            identity: format!("{machine}_5c1e"),
+            machine: machine.to_string(),
+            renewed: renewed.then(|| self.recorder.wall()),
         });
         holder.ok_or_else(|| Doubt::new(Obstacle::Cluster, "nobody holds the Lease"))
     }

@@ -663,14 +663,15 @@ pub enum EventKind {
     InjectionBegan {
         /// The machines that are getting a fault of their own. Empty for a revert or a fault in pods.
         machines: Vec<String>,
-        /// Whether that fault switches them off or pauses them.
+        /// The machines on which only some pods are getting a fault that lasts.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pods_on: Vec<String>,
+        /// Whether the fault switches its machines off or pauses them.
         #[serde(default)]
         halts: bool,
     },
     /// That step has recorded its faults, or has given up.
     InjectionEnded,
-    /// A step is about to run a procedure.
-    ProcedureBegan,
     /// The latest fault on a machine acts only on some of its pods.
     PodsHit {
         /// The name of the machine.
@@ -766,7 +767,7 @@ pub enum EventKind {
     },
     /// A pod appeared or changed.
     Pod(Pod),
-    /// A Deployment or StatefulSet appeared, was scaled, or was deleted.
+    /// A Deployment, a StatefulSet or a ReplicaSet without a Deployment appeared, was scaled, or was deleted.
     Scale {
         /// Its name, as in [`Pod::owner`].
         owner: String,

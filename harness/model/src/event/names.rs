@@ -16,6 +16,8 @@ pub const DAEMON_SETS: &str = "daemonsets";
 pub const DEPLOYMENTS: &str = "deployments";
 /// The watch of StatefulSets.
 pub const STATEFUL_SETS: &str = "statefulsets";
+/// The watch of ReplicaSets.
+pub const REPLICA_SETS: &str = "replicasets";
 /// The watch of pods.
 pub const PODS: &str = "pods";
 /// The reason of a node that is NotReady only because of its network plugin.

@@ -15,8 +15,8 @@ use crate::slowness::slowness;
 /// request, not an outage.
 pub const SHORTEST_OUTAGE: Duration = Duration::from_millis(500);
 
-/// If no request of a client is under way for more than this many seconds, the client has not been
-/// looking.
+/// If no request of a client is under way for more than this many seconds, no `rate` explains that. An
+/// outage ends there, and reports show the gap.
 pub fn longest_break() -> f64 {
     2.0 * f64::from(slowness())
 }

@@ -41,8 +41,17 @@ pub struct Injection {
     pub begun: Moment,
     /// The machines that are getting a fault of their own.
     pub machines: Vec<String>,
-    /// Whether that fault switches them off or pauses them.
+    /// The machines on which only some pods are getting a fault that lasts.
+    pub pods_on: Vec<String>,
+    /// Whether the fault switches its machines off or pauses them.
     pub halts: bool,
+}
+
+impl Injection {
+    /// Whether it gives a fault to machines or pods, rather than reverting one.
+    pub fn adds_fault(&self) -> bool {
+        !self.machines.is_empty() || !self.pods_on.is_empty()
+    }
 }
 
 impl FaultRecord {
@@ -93,6 +102,14 @@ impl History {
     /// The injection that is under way, if it gives machines a fault.
     pub fn new_fault(&self) -> Option<&Injection> {
         self.injection.as_ref().filter(|it| !it.machines.is_empty())
+    }
+
+    /// The injection that is under way, if it gives a fault to this machine or to some of its pods.
+    pub fn injection_on(&self, machine: &str) -> Option<&Injection> {
+        self.injection.as_ref().filter(|it| {
+            let mut all = it.machines.iter().chain(&it.pods_on);
+            all.any(|name| name == machine)
+        })
     }
 
     /// When the latest fault was verified, or the injection of a [new one](Self::new_fault) began.

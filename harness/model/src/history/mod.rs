@@ -94,8 +94,6 @@ pub struct History {
     pub faults: Vec<FaultRecord>,
     /// When the user's last procedure ended, by the host's clock.
     pub last_procedure: Option<Timestamp>,
-    /// When each of the user's procedures began.
-    pub procedure_starts: Vec<Moment>,
     /// The injection that is under way.
     pub injection: Option<Injection>,
     /// All writes through the balancer, in the order in which they ended.
@@ -515,10 +513,15 @@ impl History {
             }
             EventKind::FirstSnapshot(snapshot) => self.first_snapshot = snapshot.clone().into(),
             EventKind::Snapshot(snapshot) => self.snapshot = snapshot.clone().into(),
-            EventKind::InjectionBegan { machines, halts } => {
+            EventKind::InjectionBegan {
+                machines,
+                pods_on,
+                halts,
+            } => {
                 self.injection = Some(Injection {
                     begun: event.at,
                     machines: machines.clone(),
+                    pods_on: pods_on.clone(),
                     halts: *halts,
                 });
             }
@@ -559,7 +562,6 @@ impl History {
                 }
                 faults::machine_is(&mut self.faults, machine, *state, event.began());
             }
-            EventKind::ProcedureBegan => self.procedure_starts.push(event.at),
             EventKind::Procedure { machines, .. } => {
                 self.last_procedure = Some(event.wall);
                 for machine in machines {

@@ -51,7 +51,7 @@ pub struct PodDeletion {
 pub enum OwnerChange {
     /// One of its pods has appeared, changed or gone.
     Pod(Pod),
-    /// It wants this many pods. Only Deployments and StatefulSets report that.
+    /// It wants this many pods. Only Deployments, StatefulSets and ReplicaSets report that.
     Replicas(usize),
 }
 

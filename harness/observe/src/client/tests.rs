@@ -1,6 +1,6 @@
 //! Clients of stores that misbehave in one way each.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -296,6 +296,26 @@ async fn a_fast_client_logs_every_write_but_records_few_events() {
     assert!((40..60).contains(&events.count()));
     let log = bench.folder.path().join("logs/writes-db-worker1.log");
     assert!(std::fs::read_to_string(log).unwrap().lines().count() > 1900);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_client_that_hangs_does_not_hold_up_the_next_one() {
+    static CLIENTS: AtomicU64 = AtomicU64::new(0);
+    let numbers = Numbers::default();
+    // Every other connection leads to a server that does not answer.
+    let factory = Factory::new(move |_| Store {
+        numbers: Arc::clone(&numbers),
+        behavior: match CLIENTS.fetch_add(1, Ordering::Relaxed) {
+            started @ 5.. if started % 2 == 0 => |_| (false, None),
+            _ => |_| (true, OK),
+        },
+    });
+    let mut bench = Bench::new(&[factory], 4);
+    bench.application = bench.application.with_new_clients(true);
+    bench.start().await.unwrap();
+    sleep(Duration::from_secs(20)).await;
+    let started = CLIENTS.load(Ordering::Relaxed);
+    assert!(started >= 20, "{started}");
 }
 
 #[tokio::test(start_paused = true)]

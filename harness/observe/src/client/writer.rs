@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use quorate_model::event::{EventKind, WriteOutcome};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
@@ -27,6 +29,8 @@ const SAMPLE: f64 = 0.2;
 pub(super) const BACK_OFF: Duration = Duration::from_millis(400);
 /// The pause between two new clients.
 const NEW_CLIENT_INTERVAL: Duration = Duration::from_secs(1);
+/// A new client gives up after this time even if its `timeout` is longer, so that they do not pile up.
+const NEW_CLIENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time limit for reading all numbers.
 const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -156,20 +160,33 @@ impl Writer {
     }
 
     /// Keeps starting new clients that write one number each. A client that stays connected to an
-    /// old primary would never meet the new one. Returns only if a client crashes.
+    /// old primary would never meet the new one. None waits for another, because a server that hangs
+    /// would hide the others. Returns only if a client crashes.
     pub(super) async fn run_new_clients(&self, next: &AtomicU64) -> Result<Infallible, String> {
+        let mut ticks = interval(NEW_CLIENT_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut under_way = FuturesUnordered::new();
         loop {
-            sleep(NEW_CLIENT_INTERVAL).await;
-            let sent = self.recorder.now();
-            let number = next.fetch_add(1, Ordering::Relaxed);
-            if let (Outcome::Acknowledged { primary }, _) = self.write(&mut None, number).await? {
-                self.recorder.record(EventKind::FirstWrite {
-                    of: self.application.clone(),
-                    latency_ms: ((self.recorder.now() - sent) * 1e3).ceil(),
-                    server: primary.filter(|it| !is_loopback(it)),
-                });
+            tokio::select! {
+                _ = ticks.tick() => {
+                    let write = self.write_as_new_client(next.fetch_add(1, Ordering::Relaxed));
+                    under_way.push(timeout(NEW_CLIENT_TIMEOUT * slowness(), write));
+                }
+                Some(ended) = under_way.next() => ended.unwrap_or(Ok(()))?,
             }
         }
+    }
+
+    async fn write_as_new_client(&self, number: u64) -> Result<(), String> {
+        let sent = self.recorder.now();
+        if let (Outcome::Acknowledged { primary }, _) = self.write(&mut None, number).await? {
+            self.recorder.record(EventKind::FirstWrite {
+                of: self.application.clone(),
+                latency_ms: ((self.recorder.now() - sent) * 1e3).ceil(),
+                server: primary.filter(|it| !is_loopback(it)),
+            });
+        }
+        Ok(())
     }
 
     /// Sends one write. Also returns why the client could not reach its node, if that is why it has

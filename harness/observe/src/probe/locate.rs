@@ -44,6 +44,8 @@ pub struct Holder {
     pub identity: String,
     /// The machine that it runs on.
     pub machine: String,
+    /// When it last renewed the Lease, by its own clock.
+    pub renewed: Option<Timestamp>,
 }
 
 /// The running pods that a selector matches, unless they are being deleted. They are all in one
@@ -155,8 +157,9 @@ pub async fn holder(client: &Client, lease: &str, topology: &Topology) -> Result
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let lease = ask(leases.get_opt(name)).await?;
     let lease = lease.ok_or_else(|| missing(format!("there is no Lease {namespace}/{name}")))?;
-    let identity = lease.spec.and_then(|spec| spec.holder_identity);
-    let identity = identity
+    let spec = lease.spec.unwrap_or_default();
+    let identity = spec
+        .holder_identity
         .filter(|identity| !identity.is_empty())
         .ok_or_else(|| missing("nobody holds the Lease".to_owned()))?;
     let pods = all_pods(client).await?;
@@ -166,7 +169,11 @@ pub async fn holder(client: &Client, lease: &str, topology: &Topology) -> Result
             "its holder `{identity}` names neither a node nor exactly one running pod"
         ))
     })?;
-    Ok(Holder { identity, machine })
+    Ok(Holder {
+        identity,
+        machine,
+        renewed: spec.renew_time.map(|it| it.0),
+    })
 }
 
 /// An identity begins with a host name: that of a pod, or of its node if it uses the node's

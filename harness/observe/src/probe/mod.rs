@@ -168,7 +168,7 @@ pub struct ObserverTargets<'a> {
     pub restarts: bool,
     /// Whether to watch for containers that end.
     pub exits: bool,
-    /// Whether to watch how many pods Deployments and StatefulSets want.
+    /// Whether to watch how many pods Deployments, StatefulSets and ReplicaSets want.
     pub scales: bool,
     /// How many writes per second keep the cluster busy.
     pub writes: Option<u32>,

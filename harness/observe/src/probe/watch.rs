@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt;
-use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ContainerStatus, Node, Pod};
 use kube::core::NamespaceResourceScope;
@@ -12,7 +12,7 @@ use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
 use quorate_model::event::names::{
     COMPONENT_LEASES, DAEMON_SETS, DEPLOYMENTS, LEASES, NO_NETWORK_PLUGIN, NODES, OTHER_LEASES,
-    PODS, STATEFUL_SETS, STATIC_POD,
+    PODS, REPLICA_SETS, STATEFUL_SETS, STATIC_POD,
 };
 use quorate_model::event::{EventKind, Ready, RestartPolicy};
 use quorate_model::record::Recorder;
@@ -69,18 +69,14 @@ pub(super) fn start(
     tasks.spawn(watch(PODS, Api::all(client.clone()), pod, context.clone()));
 }
 
-/// Watches how many pods all Deployments and StatefulSets want, until cancelled.
+/// Watches how many pods all Deployments, StatefulSets and ReplicaSets want, until cancelled.
 pub(super) async fn scales(client: Client, context: ObserverContext) {
-    let deployment = |it: &Deployment, deleted| scale(Replicated::Deployment, it, deleted);
-    let stateful_set = |it: &StatefulSet, deleted| scale(Replicated::StatefulSet, it, deleted);
+    let deployments = Api::<Deployment>::all(client.clone());
+    let stateful_sets = Api::<StatefulSet>::all(client.clone());
     tokio::join!(
-        watch(
-            DEPLOYMENTS,
-            Api::all(client.clone()),
-            deployment,
-            context.clone()
-        ),
-        watch(STATEFUL_SETS, Api::all(client), stateful_set, context),
+        watch(DEPLOYMENTS, deployments, scale, context.clone()),
+        watch(STATEFUL_SETS, stateful_sets, scale, context.clone()),
+        watch(REPLICA_SETS, Api::all(client), replica_set, context),
     );
 }
 
@@ -346,17 +342,25 @@ fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<EventKind> {
     })
 }
 
-fn scale(
-    kind: Replicated,
-    object: &(impl ResourceExt + Serialize),
+fn scale<K: Resource<DynamicType = ()> + Serialize>(
+    object: &K,
     deleted: bool,
 ) -> Option<EventKind> {
     // `spec` is optional only in some versions of the API.
     let replicas = serde_json::json!(object)["spec"]["replicas"].as_u64()?;
+    let is_going = deleted || object.meta().deletion_timestamp.is_some();
     Some(EventKind::Scale {
-        owner: kind.owner(&key(object)),
-        replicas: if deleted { 0 } else { replicas as usize },
+        owner: format!("{}/{}", K::kind(&()).to_lowercase(), key(object)),
+        replicas: if is_going { 0 } else { replicas as usize },
     })
+}
+
+/// The ReplicaSets of a Deployment are left out, because their pods count as the Deployment's.
+fn replica_set(set: &ReplicaSet, deleted: bool) -> Option<EventKind> {
+    if set.labels().contains_key("pod-template-hash") {
+        return None;
+    }
+    scale(set, deleted)
 }
 
 /// The workload that a pod belongs to: its kind, unless it is a DaemonSet, and its name.

@@ -101,6 +101,7 @@ mod tests {
         ] {
             let began = EventKind::InjectionBegan {
                 machines: vec![machine.to_owned()],
+                pods_on: Vec::new(),
                 halts: verb.halts(),
             };
             assert_eq!(has_failed(Story::healthy().add(21.0, began)), counts);

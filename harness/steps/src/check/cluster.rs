@@ -85,7 +85,7 @@ impl Definition for ClusterWorking {
             failed.map(|it| format!("a request to the API failed: {}", it.why())),
         );
         let requests = first_false([api, tried]);
-        let pods = applications::judge(&survivors(topology, history), history);
+        let pods = applications::judge(topology, history);
         // A trial may fail for a moment, and that must not hide a pod that has been failing all along.
         let applications = Judgement::all([requests, pods]);
         Ok(first_false([
@@ -105,7 +105,7 @@ impl Definition for ClusterWorking {
             return (machines, json!({}));
         }
         let lost = topology.nodes().filter(|it| is_lost(it, topology, history));
-        let in_doubt = applications::may_lack_pods(&survivors, history);
+        let in_doubt = applications::may_lack_pods(topology, history);
         Trial::new(context, survivors, lost.collect(), in_doubt)
             .run()
             .await
@@ -118,33 +118,39 @@ fn first_false<const N: usize>(parts: [Judgement; N]) -> Judgement {
     first.cloned().unwrap_or_else(|| Judgement::all(parts))
 }
 
-/// The nodes that have no fault. A partition belongs to the side that it cuts off from etcd or from the
-/// balancers. If there is no such side, it belongs to the machines that the step names.
+/// The nodes that have no fault.
 fn survivors<'a>(topology: &'a Topology, history: &History) -> Vec<&'a Machine> {
-    let is_cut_off = |it: &Machine| {
-        history.cut_off(it.name.as_str(), topology).is_ongoing()
-            || kubelet::lacks_balancers(it, history.now, topology, history)
-    };
-    let has_own_partition = |node: &Machine| {
+    let is_getting_fault = |it: &Machine| {
         history
-            .active_faults(node.name.as_str())
-            .any(|fault| match &fault.verb {
-                FaultAction::Partition { from, .. } => topology
-                    .machines
-                    .values()
-                    .any(|it| from.include(&it.name, it.role) && !is_cut_off(it)),
-                _ => false,
-            })
+            .new_fault()
+            .is_some_and(|new| new.machines.contains(&it.name.to_string()))
     };
-    let has_fault = |it: &Machine| {
-        history.faulty(it.name.as_str(), topology).is_ongoing()
-            || is_cut_off(it)
-            || has_own_partition(it)
-            || history
-                .new_fault()
-                .is_some_and(|new| new.machines.contains(&it.name.to_string()))
+    let nodes = topology.nodes();
+    nodes
+        .filter(|it| !has_fault(it, history.now, topology, history) && !is_getting_fault(it))
+        .collect()
+}
+
+/// Whether a node has a verified fault at this time of the run. A partition belongs to the side that it
+/// cuts off from etcd or from the balancers. If there is no such side, it belongs to the machines that the
+/// step names.
+fn has_fault(node: &Machine, at: Moment, topology: &Topology, history: &History) -> bool {
+    let is_cut_off = |it: &Machine| {
+        history.cut_off(it.name.as_str(), topology).overlaps(at, at)
+            || kubelet::lacks_balancers(it, at, topology, history)
     };
-    topology.nodes().filter(|it| !has_fault(it)).collect()
+    let name = node.name.as_str();
+    let has_own_partition = history
+        .faults_of(name)
+        .filter(|fault| fault.period().contains(&at))
+        .any(|fault| match &fault.verb {
+            FaultAction::Partition { from, .. } => topology
+                .machines
+                .values()
+                .any(|it| from.include(&it.name, it.role) && !is_cut_off(it)),
+            _ => false,
+        });
+    history.faulty(name, topology).overlaps(at, at) || is_cut_off(node) || has_own_partition
 }
 
 /// Whether a node is off, or cannot reach the rest of the cluster at all. A partition does not block
@@ -355,6 +361,7 @@ mod tests {
             20.0,
             EventKind::InjectionBegan {
                 machines,
+                pods_on: Vec::new(),
                 halts: true,
             },
         );

@@ -15,6 +15,11 @@ gone() {
   echo "the fault did not last: $1" >&2
   exit 3
 }
+# The same, but a part of the fault was still active.
+partly_gone() {
+  echo "the fault did not last: $1" >&2
+  exit 6
+}
 fail() {
   echo "$1" >&2
   exit 1
@@ -28,13 +33,18 @@ interface_of() { # ADDRESS
 }
 
 # Prints the networks that are routed through an address: routed ADDRESS
-routed() { ip -4 route show | awk -v peer="$1" '$2 == "via" && $3 == peer { print $1 }'; }
+routed() { ip "-$([[ $1 == *:* ]] && echo 6 || echo 4)" route show | awk -v peer="$1" '$2 == "via" && $3 == peer { print $1 }'; }
+
+# The target of rules that lose packets: a queue that nobody reads. With DROP, a local sender would get EPERM.
+# shellcheck disable=SC2034 # the scripts use it
+discard=(-j NFQUEUE --queue-num 47535)
 
 # The pings that prove a partition are no effect on the cluster, not even if another fault drops them. They have an unusual size,
 # so that they get rules of their own, which are not counted.
 answers_ping() { "${@:2}" ping -n -q -c 1 -W 1 -s 33 "$1" > /dev/null 2>&1; } # ADDRESS [WRAPPER...]
 for_own_pings() { "$@" -p icmp -m length --length 61; } # COMMAND...
-without_own_pings() { sed '/ length 61/d'; }
+for_own_ipv6_pings() { "$@" -p ipv6-icmp -m length --length 81; } # COMMAND...
+without_own_pings() { sed '/ length [68]1/d'; }
 
 # Prints the value of an option of etcd, even if static-pod.sh has moved its manifest: etcd_option MANIFESTS OPTION
 etcd_option() {

@@ -144,7 +144,8 @@ impl FaultSpec {
 }
 
 /// A script for a machine, with its arguments. It exits with 3 if the fault has already ended, with
-/// 4 if it refuses to inject it, and with 5 if its last line explains another error.
+/// 6 if a part of it has, with 4 if it refuses to inject it, and with 5 if its last line explains another
+/// error.
 pub(super) struct Script {
     pub(super) text: &'static str,
     /// The arguments that inject the fault. Those of `look_up` follow.

@@ -200,7 +200,7 @@ fn fill(leave: u64) -> FaultSpec {
         }),
         ..FaultSpec::on_machine(
             FILL.name(),
-            "creates the file `quorate-fill` beside etcd's data",
+            "creates the file `quorate-fill` beside etcd's data, and a systemd unit that keeps the disk full",
         )
     }
 }

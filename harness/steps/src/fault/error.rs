@@ -17,7 +17,7 @@ pub enum FaultError {
     /// is as it was.
     #[error("{0}")]
     Gone(String),
-    /// It was reverted, but its effect is not proven.
+    /// Quorate has reverted it, but cannot prove that it had its full effect until then.
     #[error("{0}")]
     Missed(String),
     /// The fault has begun, but the cluster does not let it finish: pods do not leave. The run has

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Fills the volumes of some pods, or else etcd's disk, except for LEAVE bytes, or frees them again, and prints the proof:
 # fill-disk.sh MANIFESTS fill LEAVE [POD_UID...] | free
+# A unit keeps them full, like a program that goes on writing.
 verb=$2 leave=${3:-0}
 state=/run/quorate/fill-disk # after a reboot, only the manifest says where etcd's data is
 free() { df --output=avail --block-size=1 "$1" | tail -n 1 | tr -d ' '; }
@@ -15,13 +16,28 @@ asks_itself() {
   [ -n "$server" ] && [ -n "$(ip -o address show to "$server" 2> /dev/null)" ]
 }
 
+# Takes the free space of a folder's file system, unless somebody has deleted Quorate's file: top_up FOLDER LEAVE
+top_up() {
+  # Write through the descriptor, so that a deleted file is not created again.
+  local fill=/dev/fd/3 extra=$(($(free "$1") - $2))
+  if [ "$extra" -gt 0 ]; then fallocate --offset "$(stat -L --format %s "$fill")" --length "$extra" "$fill" || true; fi
+  # Fill what is left block by block.
+  if [ "$2" = 0 ]; then dd if=/dev/zero of="$fill" bs=4k oflag=append conv=notrunc status=none; fi
+} 2> /dev/null 3< "$1/quorate-fill"
+
+# keep_full LEAVE STATE
+keep_full() {
+  while sleep 0.5; do
+    while read -r data; do top_up "$data" "$1"; done < "$2"
+  done
+}
+
 fill() {
   local data=$1 fill=$1/quorate-fill size before now told said
   size=$(df --output=size --block-size=1M "$data" | tail -n 1 | tr -d ' ')
   before=$(free "$data")
-  fallocate --length "$((before - leave))" "$fill" 2> /dev/null || true
-  # Fill what is left block by block.
-  if [ "$leave" = 0 ]; then dd if=/dev/zero of="$fill" bs=4k oflag=append conv=notrunc status=none 2> /dev/null || true; fi
+  touch "$fill"
+  top_up "$data" "$leave" || true
   sync "$fill"
   now=$(free "$data")
   if [ "$now" -gt "$((leave + 1048576))" ]; then fail "$now bytes are still free instead of $leave"; fi
@@ -33,7 +49,7 @@ fill() {
     fi
     rm -f "$data/quorate-probe"
     # Deleting the probe may have freed a block.
-    dd if=/dev/zero of="$fill" bs=4k oflag=append conv=notrunc status=none 2> /dev/null || true
+    top_up "$data" 0 || true
     told="$told; writes fail with: ${said##*: }"
   fi
   echo "$told"
@@ -53,9 +69,12 @@ fill)
   mkdir -p "$(dirname "$state")"
   echo "$folders" > "$state"
   while read -r data; do fill "$data"; done <<< "$folders"
+  { declare -f free top_up keep_full && echo "keep_full $leave $state"; } > "$state.sh"
+  systemd-run --quiet --collect --unit quorate-fill-disk bash "$state.sh"
   ;;
 free)
   if [ -e "$state" ]; then folders=$(cat "$state"); else folders=$(etcd_option "$1" data-dir); fi
+  systemctl stop quorate-fill-disk 2> /dev/null || true
   ran=yes missing='' told=''
   [[ $folders == /var/lib/quorate/volumes/* ]] || runs || ran=no
   while read -r data; do
@@ -67,7 +86,8 @@ free)
     sync "$data"
     told="${told:+$told; }$(free "$data") bytes are free again"
   done <<< "$folders"
-  rm -f "$state"
+  rm -f "$state" "$state.sh"
+  [ -z "$missing" ] || [ -z "$told" ] || partly_gone "$missing does not exist"
   [ -z "$missing" ] || gone "$missing does not exist"
   if [ "$ran" = no ] && systemctl is-active --quiet kubelet; then
     told="$told; etcd was not running or had just started"

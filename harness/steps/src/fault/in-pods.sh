@@ -3,12 +3,13 @@
 #   in-pods.sh ID pause -- POD...
 #   in-pods.sh ID isolate -- POD...
 #   in-pods.sh ID block both|in|out PORTS -- POD...
-#   in-pods.sh ID partition both|in|out pods|machines|others PEERS SPARED -- POD...
+#   in-pods.sh ID partition both|in|out pods|machines|others PEERS SPARED [PODS_OF_THE_MACHINES] -- POD...
 #   in-pods.sh ID slow RATE DELAY LOSS MACHINE... -- POD...
 #   in-pods.sh ID restore [SEEN_PEER...]
 # A POD is NAME/UID/ADDRESS. A SEEN_PEER is ADDRESS, or ADDRESS/UID if it existed at the same time as that pod.
 # Lists have commas. The function `slow` is slow.sh.
 # Before each change, the command that undoes it goes into the file of this ID.
+# shellcheck disable=SC2154 # common.sh sets `discard`
 undo=/run/quorate/in-pods-$1 chain=quorate-pods-${1#*-} label=quorate-$1 fault=$2
 shift 2
 parameters=()
@@ -27,14 +28,20 @@ inside() {
 # Kubernetes may replace a pod that has a fault. The fault then ends with the pod.
 exists() { [ "$1" = - ] || [ -e "/run/netns/$1" ] || { replaced=yes && false; }; }
 # The same pod gets a new network namespace if its sandbox dies.
-keeps_namespace() { exists "$1" || [ -z "$(quorate_processes "$2")" ]; } # NAMESPACE UID
+keeps_namespace() { # NAMESPACE UID
+  if exists "$1"; then has_pods=yes; else [ -z "$(quorate_processes "$2")" ]; fi
+}
 
 mangle() { inside "$1" "$(command -v iptables || command -v iptables-legacy)" --wait 10 --table mangle "${@:2}"; }
 add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --comment "$label"; }
-remove_rule() { ! exists "$1" || mangle "$1" -D "${@:2}" -m comment --comment "$label"; }
+remove_rule() {
+  exists "$1" || return 0
+  mangle "$1" -D "${@:2}" -m comment --comment "$label" || return
+  [[ $* != *NFQUEUE* ]] || was_active=yes
+}
 # Adds the packets that this fault has dropped in a namespace to $dropped.
 count_drops() {
-  dropped=$(mangle "$1" -L -v -x -n | without_own_pings | awk -v label="$label" -v sum="$dropped" '$3 == "DROP" && index($0, label) { sum += $1 } END { print sum + 0 }')
+  dropped=$(mangle "$1" -L -v -x -n | without_own_pings | awk -v label="$label" -v sum="$dropped" '$3 == "NFQUEUE" && index($0, label) { sum += $1 } END { print sum + 0 }')
 }
 # The counters would end with the pod, so this keeps its namespace until the revert.
 keep_counters() {
@@ -53,6 +60,13 @@ separate() {
 }
 # Prints the networks in the routing table that contain an address, the smallest first.
 networks_of() { ip -4 route show to match "$1" | awk 'match($0, "[0-9.]+/[0-9]+") { print substr($0, RSTART, RLENGTH) }' | sort -t / -k 2nr; }
+# Prints the network of each pod that is on another machine. An overlay does not route that through the machine's address.
+pod_networks() { # PODS
+  local peer
+  for peer in ${1//,/ }; do
+    networks_of "$peer" | grep -vxF -m 1 -f <(networks_of "$address") || true
+  done | sort --unique
+}
 # Prints the networks that are routed through these machines. For this machine, prints its addresses and the network of its pods.
 behind() {
   local peer
@@ -69,7 +83,7 @@ partition() {
   IFS=, read -r -a peers <<< "$3"
   case $kind in
   pods) remember knows_peers "$namespace" "$uid" "$3,$4" ;;
-  machines) mapfile -t -O "${#peers[@]}" peers < <(behind "${peers[@]}") ;;
+  machines) mapfile -t -O "${#peers[@]}" peers < <(behind "${peers[@]}" && pod_networks "${5-}") ;;
   others) peers=(0.0.0.0/0) hooks=(FORWARD) ;;
   esac
   if ! grep -q -e "-X $chain" "$undo"; then
@@ -79,8 +93,8 @@ partition() {
   fi
   if [ "$kind" = pods ]; then assert_address_is_kept "$3,$4"; else assert_address_is_kept "$4"; fi
   networks=$(IFS=, && echo "${peers[*]}")
-  separate "$networks" -j DROP
-  for_own_pings separate "$networks" -j DROP
+  separate "$networks" "${discard[@]}"
+  for_own_pings separate "$networks" "${discard[@]}"
   separate "$4" -j RETURN
   assert_unreachable "$3"
 }
@@ -119,7 +133,8 @@ assert_unreachable() {
 }
 
 slow_inside() {
-  ! exists "$1" || SLOW_STATE=$undo-$1 inside "$1" bash -euo pipefail -c "$(declare -f); slow \"\$@\"" slow "${@:2}"
+  exists "$1" || return 0
+  SLOW_STATE=$undo-$1 inside "$1" bash -euo pipefail -c "$(declare -f); slow \"\$@\"" slow "${@:2}" && was_active=yes
 }
 
 # Whether each thread of a process has stopped or ended. A zombie never stops.
@@ -144,7 +159,13 @@ resume() { # START_TIME PID
   local stat fields
   stat=$(cat "/proc/$2/stat" 2> /dev/null)
   read -r -a fields <<< "${stat##*) }"
-  if [ "${fields[19]-}" != "$1" ]; then replaced=yes; else is_stopped "$2" && kill -CONT "$2"; fi
+  if [ "${fields[19]-}" != "$1" ]; then
+    replaced=yes
+    return 0
+  fi
+  is_stopped "$2" && kill -CONT "$2" || return
+  # The process that only holds the pod's namespaces does no work.
+  [[ $stat == *' (pause) '* ]] || was_active=yes has_pods=yes
 }
 
 inject() {
@@ -155,16 +176,16 @@ inject() {
     echo "stopped all processes of $name"
     ;;
   isolate)
-    add_rule "$namespace" PREROUTING ! -i lo -j DROP
-    add_rule "$namespace" POSTROUTING ! -o lo -j DROP
-    for_own_pings add_rule "$namespace" PREROUTING ! -i lo -j DROP
-    for_own_pings add_rule "$namespace" POSTROUTING ! -o lo -j DROP
+    add_rule "$namespace" PREROUTING ! -i lo "${discard[@]}"
+    add_rule "$namespace" POSTROUTING ! -o lo "${discard[@]}"
+    for_own_pings add_rule "$namespace" PREROUTING ! -i lo "${discard[@]}"
+    for_own_pings add_rule "$namespace" POSTROUTING ! -o lo "${discard[@]}"
     keep_counters
     echo "$name drops all packets"
     ;;
   block)
     for protocol in tcp udp; do
-      ports=(-p "$protocol" -m multiport --dports "${parameters[1]}" -j DROP)
+      ports=(-p "$protocol" -m multiport --dports "${parameters[1]}" "${discard[@]}")
       [ "${parameters[0]}" = out ] || add_rule "$namespace" PREROUTING ! -i lo "${ports[@]}"
       [ "${parameters[0]}" = in ] || add_rule "$namespace" POSTROUTING ! -o lo "${ports[@]}"
     done
@@ -182,12 +203,15 @@ inject() {
 
 if [ "$fault" = restore ]; then
   [ -e "$undo" ] || gone "the machine no longer knows it"
-  replaced='' lapsed='' dropped=''
+  replaced='' lapsed='' dropped='' was_active='' has_pods=''
   if grep -q -e "-X $chain" "$undo"; then count_drops -; fi
   while read -r -a command; do "${command[@]}" > /dev/null || lapsed='something else has ended it in one of the pods'; done < <(tac "$undo")
   rm "$undo"
+  if [[ -n $lapsed && -n $was_active && -n $has_pods ]]; then partly_gone "$lapsed"; fi
   [ -z "$lapsed" ] || gone "$lapsed"
-  echo "ended the fault in the pods${dropped:+, which dropped $dropped packets}${replaced:+; some of them or their processes had ended meanwhile}"
+  ended=${replaced:+; some of them or their processes had ended meanwhile}
+  [ -n "$has_pods" ] || ended='; all of them had ended or restarted meanwhile'
+  echo "ended the fault in the pods${dropped:+, which dropped $dropped packets}$ended"
   exit
 fi
 

@@ -162,7 +162,8 @@ fn argument(pod: &Pod, is_about_network: bool) -> Result<String> {
     ))
 }
 
-/// The kind of a partition, the addresses of its peers, and those of its own pods, which still reach each other.
+/// The kind of a partition, the addresses of its peers, and those of its own pods, which still reach each
+/// other. If the peers are machines, the addresses of their pods follow.
 async fn partition(
     tools: &FaultTools<'_>,
     machine: &MachineName,
@@ -170,6 +171,7 @@ async fn partition(
     from: &Peers,
 ) -> Result<Vec<String>> {
     let own = addresses(on(tools.step_machines, pod::locate(tools, pods).await?));
+    let mut pods_of_machines = BTreeSet::new();
     let (kind, peers) = match from {
         Peers::Others => {
             // The rules cover all addresses. These are for the proof.
@@ -189,7 +191,17 @@ async fn partition(
             }
             ("pods", addresses(peers))
         }
-        _ => ("machines", machines_with_their_pods(tools, from).await?),
+        _ => {
+            let machines = peer_machines(tools, from);
+            let mut pods = on(&machines, all_pods(tools).await?);
+            pods.retain(|pod| !pod.host_network);
+            pods_of_machines = addresses(pods);
+            let of_machines = machines.iter().map(|it| tools.address(it));
+            let of_machines = of_machines.chain(tools.fleet.virtual_address_of(&machines));
+            let mut peers = pods_of_machines.clone();
+            peers.extend(of_machines.map(|it| it.to_string()));
+            ("machines", peers)
+        }
     };
     let peers = Vec::from_iter(&peers - &own);
     if peers.is_empty() {
@@ -197,17 +209,14 @@ async fn partition(
             "`from` names nothing that runs, apart from the pods with `{pods}`"
         )));
     }
-    Ok(args(&[
-        &kind,
-        &peers.join(","),
-        &Vec::from_iter(own).join(","),
-    ]))
+    let mut arguments = args(&[&kind, &peers.join(","), &Vec::from_iter(own).join(",")]);
+    if !pods_of_machines.is_empty() {
+        arguments.push(Vec::from_iter(pods_of_machines).join(","));
+    }
+    Ok(arguments)
 }
 
-async fn machines_with_their_pods(
-    tools: &FaultTools<'_>,
-    from: &Peers,
-) -> Result<BTreeSet<String>> {
+fn peer_machines(tools: &FaultTools<'_>, from: &Peers) -> Vec<MachineName> {
     let machines = tools
         .fleet
         .machines()
@@ -216,15 +225,7 @@ async fn machines_with_their_pods(
     if *from == Peers::OtherMasters {
         machines.retain(|it| !tools.step_machines.contains(it));
     }
-    let mut all = addresses(on(&machines, all_pods(tools).await?));
-    all.extend(machines.iter().map(|it| tools.address(it).to_string()));
-    all.extend(
-        tools
-            .fleet
-            .virtual_address_of(&machines)
-            .map(|it| it.to_string()),
-    );
-    Ok(all)
+    machines
 }
 
 /// The pods that `from` names now, as the `SEEN_PEER`s of the script. The partition has not cut off

@@ -28,6 +28,8 @@ use super::tools::{FaultTools, LIMIT, OtherFaults};
 
 /// What the scripts of network faults print at their revert if they have had no effect.
 const DROPPED_NOTHING: &str = "dropped 0 packets";
+/// What the script of a fault in pods prints at its revert if the fault has ended with these pods.
+const PODS_ENDED: &str = "all of them had ended";
 const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Separates what was done from a problem that does not change that: something else had ended the
@@ -40,6 +42,13 @@ fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)
     };
     let proof = error.to_string();
     Ok((Confirmation { begun, proof }, Err(error)))
+}
+
+/// Who has ended a fault that was reverted without a problem.
+enum EndedBy {
+    Quorate,
+    /// Kubernetes has replaced its pods or restarted their containers.
+    Cluster,
 }
 
 /// What it takes to inject and revert faults.
@@ -185,7 +194,7 @@ impl FaultContext<'_> {
                 // One after the other, because etcd accepts only one new member at a time.
                 None => {
                     for machine in &machines {
-                        results.push(self.restore_one(machine, &fault).await);
+                        results.push(self.restore_one(machine, &fault).await.map(drop));
                     }
                 }
             }
@@ -201,7 +210,7 @@ impl FaultContext<'_> {
 
     /// Reverts a fault without a verb of its own for that. If that fails, it is tried again at the end of the
     /// run.
-    async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<()> {
+    async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<EndedBy> {
         self.active.begin(machine, &FaultAction::Restore)?;
         let (done, problem) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
@@ -209,6 +218,10 @@ impl FaultContext<'_> {
         let has_missed = self
             .active
             .has_missed_everywhere(fault, done.proof.contains(DROPPED_NOTHING));
+        let ended_by = match done.proof.contains(PODS_ENDED) {
+            true => EndedBy::Cluster,
+            false => EndedBy::Quorate,
+        };
         self.record(machine, &FaultAction::Restore, vec![fault.clone()], done);
         self.active.touch([machine].into_iter(), false);
         problem?;
@@ -224,7 +237,7 @@ impl FaultContext<'_> {
                 "`{name}` dropped no packet, so it has tested nothing. {fix}"
             )));
         }
-        Ok(())
+        Ok(ended_by)
     }
 
     /// Injects a fault into a machine, or reverts it as a part of `restore`.
@@ -331,14 +344,18 @@ impl FaultContext<'_> {
                 let revert = async {
                     match verb {
                         FaultAction::Restore => self.restore_one(&machine, &fault).await,
-                        _ => self.inject(&verb, std::slice::from_ref(&machine)).await,
+                        _ => self
+                            .inject(&verb, std::slice::from_ref(&machine))
+                            .await
+                            .map(|()| EndedBy::Quorate),
                     }
                 };
                 let limit = self.fleet.timeout(LIMIT);
                 let reverted = tokio::time::timeout(limit, revert).await;
                 let fault = format!("`{}`", describe(&fault, &machine));
                 match reverted {
-                    Ok(Ok(())) => ended.reverted.push(fault),
+                    Ok(Ok(EndedBy::Quorate)) => ended.reverted.push(fault),
+                    Ok(Ok(EndedBy::Cluster)) => {}
                     Ok(Err(FaultError::Missed(why))) => {
                         ended.reverted.push(fault);
                         ended.missed.push(why);

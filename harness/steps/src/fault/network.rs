@@ -1,6 +1,10 @@
 //! `partition` and `block`: the kernel drops packets between machines, all of them or those to some
 //! ports.
 
+use std::net::Ipv6Addr;
+use std::time::Duration;
+
+use futures::FutureExt;
 use quorate_machines::machine::Fleet;
 use quorate_model::{Direction, FaultAction, MachineName, Peers, Role, Target};
 use quorate_syntax::table::{Field, Words, list, number, number_schema};
@@ -8,8 +12,10 @@ use quorate_syntax::{Problems, target};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
+use super::error::{FaultError, Result};
 use super::in_pods;
 use super::key::{FaultYaml, Key, Shape};
+use super::tools::FaultTools;
 use crate::constructors;
 
 /// Drops packets in the machine.
@@ -17,6 +23,9 @@ const SCRIPT: &str = include_str!("network.sh");
 /// What it changes.
 const DROPS: &str =
     "drops packets with rules in the tables `raw` and `mangle`, in chains named `quorate-…`";
+
+/// How long a machine gets to list its addresses. It may be paused.
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How many ports one rule of the packet filter can have.
 const PORTS: usize = 15;
@@ -217,8 +226,46 @@ fn partition(from: &Peers, direction: Direction) -> FaultSpec {
                 undo: [args(&[&"restore", &own, &"partition"]), peers].concat(),
             }
         })),
+        look_up: Some(|tools, machine, verb| ipv6_of_peers(tools, machine, verb).boxed_local()),
         ..FaultSpec::on_machine(PARTITION.name(), DROPS)
     }
+}
+
+/// The IPv6 addresses that the peers of a partition have on the private network. Topologies list only
+/// IPv4 addresses.
+async fn ipv6_of_peers(
+    tools: &FaultTools<'_>,
+    machine: &MachineName,
+    verb: &FaultAction,
+) -> Result<Vec<String>> {
+    let FaultAction::Partition { from, .. } = verb else {
+        unreachable!("only partitions get here");
+    };
+    let mut all = Vec::new();
+    if ipv6_of(tools, machine).await?.is_empty() {
+        return Ok(all);
+    }
+    let machines = tools.fleet.machines();
+    let peers = machines.filter(|it| from.include(&it.name, it.role));
+    for name in peers.map(|it| &it.name) {
+        all.extend(ipv6_of(tools, name).await.map_err(|error| {
+            FaultError::Refused(format!(
+                "{machine} uses IPv6, and Quorate cannot ask {name} for its addresses: {error}. Begin the partition while {name} runs"
+            ))
+        })?);
+    }
+    Ok(all)
+}
+
+async fn ipv6_of(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Vec<String>> {
+    let ipv4 = tools.address(machine).to_string();
+    let ssh = tools.fleet.ssh(machine)?;
+    let script = ssh.script(include_str!("ipv6.sh"), &[&ipv4]);
+    let script = script.deadline(tools.fleet.timeout(LIST_TIMEOUT));
+    let output = script.run_async(tools.cancel).await;
+    let output = output.map_err(|error| FaultError::Other(error.to_string()))?;
+    let addresses = output.stdout.lines().flat_map(str::parse::<Ipv6Addr>);
+    Ok(addresses.map(|it| it.to_string()).collect())
 }
 
 fn block(ports: &[u16], direction: Direction) -> FaultSpec {

@@ -6,20 +6,30 @@
 # ADDRESS is the machine's own address on the private network. Only the interface with this address is affected, so SSH still works.
 # The rules see packets to and from pods too, on new and established connections. Incoming ones are dropped in the table raw, before the
 # addresses of Services are translated, and before Calico accepts open connections in mangle. Outgoing ones are dropped in mangle.
-# The rules for a peer cover its own address and everything that is routed through it.
+# The rules for a peer cover its own address and everything that is routed through it. A PEER can be an IPv6 address too.
+# shellcheck disable=SC2154 # common.sh sets `discard`
 verb=$1 address=$2
 [ "$verb" = restore ] || looking
 state=/run/quorate
+kind=$([ "$verb" = restore ] && echo "$3" || echo "$verb")
 # Each variant of iptables shows only its own rules. This is the one that the machine itself uses.
 tool=$(command -v iptables || command -v iptables-legacy)
+ipv6_tool=${tool%iptables*}ip6tables${tool##*iptables}
+# This file exists if the fault has rules for IPv6.
+with_ipv6=$state/$kind-ipv6
 interface=$(interface_of "$address")
 
+# Runs a command for IPv4, and again for IPv6 if the fault covers that.
+each_version() {
+  "$@"
+  if [ -e "$with_ipv6" ]; then tool=$ipv6_tool "$@"; fi
+}
 # ipt in|out ARGUMENT...
 ipt() { "$tool" --wait 10 --table "$([ "$1" = in ] && echo raw || echo mangle)" "${@:2}"; }
 both_ways() { ipt in "$@" && ipt out "$@"; }
-rules() { both_ways -S | grep -e "quorate-$1-" || true; }
+rules() { both_ways -S | grep -e "quorate-$kind-" || true; }
 # lose in|out MATCH...
-lose() { ipt "$1" -A "quorate-$verb-$1" "${@:2}" -m comment --comment quorate -j DROP; }
+lose() { ipt "$1" -A "quorate-$kind-$1" "${@:2}" -m comment --comment quorate "${discard[@]}"; }
 answering() {
   local peer
   for peer in "$@"; do
@@ -31,8 +41,8 @@ hook() {
   local on
   for on in "$interface" $(if [ "$verb" = block ]; then tunnels; fi); do
     case $1 in
-    in) ipt in -I PREROUTING -i "$on" -m comment --comment quorate -j "quorate-$verb-in" ;;
-    out) ipt out -I POSTROUTING -o "$on" -m comment --comment quorate -j "quorate-$verb-out" ;;
+    in) ipt in -I PREROUTING -i "$on" -m comment --comment quorate -j "quorate-$kind-in" ;;
+    out) ipt out -I POSTROUTING -o "$on" -m comment --comment quorate -j "quorate-$kind-out" ;;
     esac
   done
 }
@@ -45,7 +55,7 @@ tunnels() {
 }
 remove() {
   local chain way
-  for chain in $(rules "$1" | awk '$1 == "-N" { print $2 }'); do
+  for chain in $(rules | awk '$1 == "-N" { print $2 }'); do
     way=${chain##*-}
     ipt "$way" -S | awk -v chain="$chain" '$1 == "-A" && $2 != chain && $NF == chain { sub(/^-A/, "-D"); print }' |
       while read -r -a rule; do ipt "$way" "${rule[@]}"; done
@@ -53,13 +63,21 @@ remove() {
     ipt "$way" -X "$chain"
   done
 }
-lost() { both_ways -L -v -x -n | without_own_pings | awk -v chain="quorate-$1-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "DROP" { sum += $1 } END { print sum + 0 }'; }
+lost() {
+  each_version both_ways -L -v -x -n | without_own_pings |
+    awk -v chain="quorate-$kind-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "NFQUEUE" { sum += $1 } END { print sum + 0 }'
+}
+# Prints the ways, `in` and `out`, on which packets reach a rule that loses them.
+cut_ways() {
+  rules | awk '$1 != "-A" { next } $2 ~ /^P/ { hooked[$NF] } /NFQUEUE/ { losing[$2] }
+    END { for (chain in hooked) if (chain in losing) { sub(/.*-/, "", chain); print chain } }'
+}
 
 # Multicast and broadcast would reach all machines at once. Now only the bystanders get a copy, which is not tracked.
 cut_multicast() { # BYSTANDER...
   local to_many=(-m addrtype --dst-type 'MULTICAST,BROADCAST' -m conntrack ! --ctstate UNTRACKED) bystander
   for bystander; do
-    ipt out -A quorate-partition-out "${to_many[@]}" -j TEE --gateway "$bystander" 2> /dev/null || remark='; no machine gets its multicast, because the kernel lacks xt_TEE'
+    ipt out -A "quorate-$kind-out" "${to_many[@]}" -j TEE --gateway "$bystander" 2> /dev/null || remark='; no machine gets its multicast, because the kernel lacks xt_TEE'
   done
   lose out "${to_many[@]}"
 }
@@ -67,48 +85,68 @@ cut_multicast() { # BYSTANDER...
 cut_virtual_address() { # ADDRESS PEER...
   local peer mac
   for peer in "${@:2}"; do
+    [[ $peer != *:* ]] || continue
     mac=$(ip neighbour show to "$peer" dev "$interface" | awk '$2 == "lladdr" { print $3 }')
     [ -z "$mac" ] || lose in -s "$1" -m mac --mac-source "$mac"
   done
 }
 
+cut_peers() { # in|out PEER...
+  local way=$1 side=--destination peer type networks
+  [ "$way" = out ] || side=--source
+  networks=$(for peer in "${@:2}"; do echo "$peer" && routed "$peer"; done)
+  if [ "$tool" = "$ipv6_tool" ]; then
+    networks=$(grep : <<< "$networks" | paste -s -d ,)
+    # Like ARP, these still pass. Otherwise senders would be told that there is no route.
+    for type in neighbour-solicitation neighbour-advertisement; do
+      ipt "$way" -A "quorate-$kind-$way" -p ipv6-icmp --icmpv6-type "$type" -j RETURN
+    done
+    for_own_ipv6_pings lose "$way" "$side" "$networks"
+    lose "$way" "$side" "$networks"
+    return
+  fi
+  networks=$(grep -v : <<< "$networks" | paste -s -d ,)
+  for_own_pings lose "$way" "$side" "$networks"
+  lose "$way" "$side" "$networks"
+  case $way in
+  in) [ -z "$virtual" ] || cut_virtual_address "$virtual" "${@:2}" ;;
+  out) cut_multicast "${bystanders[@]}" ;;
+  esac
+}
+cut_ports() { # in|out PORT...
+  local protocol
+  for protocol in tcp udp; do
+    lose "$1" -p "$protocol" -m multiport --dports "$(IFS=, && echo "${*:2}")"
+  done
+}
+add_chain() { # in|out PEER...|PORT...
+  ipt "$1" -N "quorate-$kind-$1"
+  if [ "$verb" = partition ]; then cut_peers "$@"; else cut_ports "$@"; fi
+  hook "$1"
+  [[ $(cut_ways) == *$1* ]] || fail "no rule sends packets of $interface through the chain quorate-$kind-$1"
+}
+
 inject() {
-  local direction=$1 ways='in out' way before after virtual bystanders networks side remark=
+  local direction=$1 ways='in out' way before after virtual bystanders count remark='' has_ipv6=no
   shift
   case $direction in in | out) ways=$direction ;; esac
-  if [ -n "$(rules "$verb")" ]; then refuse "there are still rules of an earlier $verb"; fi
+  if [ -n "$(rules)" ]; then refuse "there are still rules of an earlier $verb"; fi
   if [ "$verb" = partition ]; then
     virtual=${1#-}
     IFS=, read -r -a bystanders <<< "${2#-}"
     shift 2
     before=$(answering "$@")
-    networks=$(for peer; do echo "$peer" && routed "$peer"; done | paste -s -d ,)
+    [[ $* != *:* ]] || has_ipv6=yes
+  elif [ -n "$(ip -o -6 address show scope global)" ]; then
+    has_ipv6=yes
   fi
+  [ "$has_ipv6" = no ] || tool=$ipv6_tool both_ways -S > /dev/null || refuse "this machine uses IPv6, but $ipv6_tool does not work"
   changing
-  for way in $ways; do
-    ipt "$way" -N "quorate-$verb-$way"
-    if [ "$verb" = partition ]; then
-      side=$([ "$way" = in ] && echo --source || echo --destination)
-      for_own_pings lose "$way" "$side" "$networks"
-      lose "$way" "$side" "$networks"
-      case $way in
-      in) [ -z "$virtual" ] || cut_virtual_address "$virtual" "$@" ;;
-      out) cut_multicast "${bystanders[@]}" ;;
-      esac
-    else
-      for protocol in tcp udp; do
-        lose "$way" -p "$protocol" -m multiport --dports "$(IFS=, && echo "$*")"
-      done
-    fi
-    hook "$way"
-  done
   mkdir -p "$state"
-  rules "$verb" > "$state/$verb"
-  local count
-  count=$(grep -c -e '-j DROP' "$state/$verb")
-  for way in $ways; do
-    grep -q -e "^-A P.*-j quorate-$verb-$way\$" "$state/$verb" || fail "no rule sends packets of $interface through the chain quorate-$verb-$way"
-  done
+  if [ "$has_ipv6" = yes ]; then touch "$with_ipv6"; fi
+  for way in $ways; do each_version add_chain "$way" "$@"; done
+  each_version rules > "$state/$verb"
+  count=$(grep -c NFQUEUE "$state/$verb")
   if [ "$verb" = partition ]; then
     after=$(answering "$@")
     [ -z "$after" ] || fail "these addresses still answer pings: $after"
@@ -119,14 +157,17 @@ inject() {
 }
 
 restore() {
-  local kind=$1 before after count
-  shift
-  before=$(rules "$kind") count=$(lost "$kind")
-  remove "$kind"
-  after=$(rules "$kind")
+  local before after count still_cut
+  # If iptables does not work, the rules must not seem to be gone.
+  each_version both_ways -S > /dev/null
+  before=$(each_version rules) count=$(lost) still_cut=$(each_version cut_ways)
+  each_version remove
+  after=$(each_version rules)
   [ -z "$after" ] || fail "cannot remove these rules: $after"
+  rm -f "$with_ipv6"
   if [ ! -e "$state/$kind" ] || [ "$before" != "$(cat "$state/$kind")" ]; then
     rm -f "$state/$kind"
+    [ -z "$still_cut" ] || partly_gone "some rules of $kind were changed or removed"
     gone "the rules of $kind were changed or removed"
   fi
   rm "$state/$kind"
@@ -135,5 +176,5 @@ restore() {
 
 case $verb in
 partition | block) inject "${@:3}" ;;
-restore) restore "${@:3}" ;;
+restore) restore "${@:4}" ;;
 esac

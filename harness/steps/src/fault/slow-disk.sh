@@ -5,7 +5,7 @@
 verb=$2
 state=/run/quorate/slow-disk
 
-limit() { grep -h "^$device " "$1" 2> /dev/null || true; }
+limit() { grep -h "^$device " "$@" 2> /dev/null || true; }
 # measure RATE: writes as much as RATE allows in two seconds, in the control group, and prints the actual bytes per second.
 measure() {
   local count=$((2 * $1 / 65536)) room from to
@@ -96,6 +96,7 @@ add)
 remove)
   [ -e "$state" ] || gone "the machine was rebooted, or the disk never had a limit"
   lasted=yes
+  limits=$(while read -r device path _; do limit "${path%/*/*}"/*/"${path##*/}"; done < "$state")
   systemctl stop quorate-slow-disk 2> /dev/null || lasted=no
   set_limits 0 "$state"
   while read -r device path data; do
@@ -104,6 +105,7 @@ remove)
     echo "removed the limit from the disk of $data"
   done < "$state"
   rm -f "$state" "$state.sh"
+  [ "$lasted" = yes ] || [ -z "$limits" ] || partly_gone "one of the pods was replaced, or the unit that keeps the limit was stopped"
   [ "$lasted" = yes ] || gone "a pod was replaced, or its limit was removed"
   ;;
 esac

@@ -36,6 +36,8 @@ pub(super) const REFUSED: i32 = 4;
 
 /// The exit code of a script that has failed, and has explained that in its last line.
 pub(super) const EXPLAINED: i32 = 5;
+/// The exit code of a script that has reverted a fault after something else had ended a part of it.
+const PARTLY_GONE: i32 = 6;
 
 /// The cluster, as a fault sees it.
 pub struct FaultTools<'a> {
@@ -112,6 +114,7 @@ impl FaultTools<'_> {
             };
             match code {
                 Some(GONE) => FaultError::Gone(reason),
+                Some(PARTLY_GONE) => FaultError::Missed(reason),
                 Some(REFUSED) if reason.is_empty() => {
                     FaultError::Refused(format!("{machine}: {error}"))
                 }

@@ -58,6 +58,13 @@ impl Standing {
         Ok(found.map(|folder| Self { folder }))
     }
 
+    /// Fails if a cluster is up that [`Self::find`] misses, because its ledger cannot be read.
+    pub fn check_ledgers() -> Result<(), StoreError> {
+        let mut folders = RunFolder::all()?;
+        folders.retain(ClusterRecord::exists);
+        folders.iter().try_for_each(|it| it.ledger().map(drop))
+    }
+
     /// What it was built from. `None` if Kubernetes could not be installed on its machines.
     pub fn record(&self) -> Option<ClusterRecord> {
         ClusterRecord::read(&self.folder)

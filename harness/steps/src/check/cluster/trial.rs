@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Namespace, Service};
+use kube::ResourceExt;
 use kube::api::{Api, ListParams, Resource};
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
@@ -128,11 +129,16 @@ impl<'a> Trial<'a> {
         if self.in_doubt.is_empty() {
             return Ok(());
         }
+        // A namespace deletes its pods before their controllers.
+        let namespaces = Api::<Namespace>::all(self.context.observers.balancer().clone());
+        let terminating = ListParams::default().fields("status.phase=Terminating");
+        let closing = ask("a request to the API failed", namespaces.list(&terminating)).await?;
+        let closing = Vec::from_iter(closing.iter().map(ResourceExt::name_any));
         let (deployments, replica_sets, stateful_sets, daemon_sets) = tokio::try_join!(
-            self.wanted_pods::<Deployment>(),
-            self.wanted_pods::<ReplicaSet>(),
-            self.wanted_pods::<StatefulSet>(),
-            self.wanted_pods::<DaemonSet>(),
+            self.wanted_pods::<Deployment>(&closing),
+            self.wanted_pods::<ReplicaSet>(&closing),
+            self.wanted_pods::<StatefulSet>(&closing),
+            self.wanted_pods::<DaemonSet>(&closing),
         )?;
         for (owner, wanted) in [deployments, replica_sets, stateful_sets, daemon_sets].concat() {
             if self.in_doubt.get(&*owner).is_some_and(|has| *has < wanted) {
@@ -144,16 +150,20 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// How many pods each application of a kind wants.
+    /// How many pods each application of a kind wants, unless it or its namespace is being deleted.
     /// The history may learn of a deleted pod before it learns of the scaling, so this asks the API.
-    async fn wanted_pods<K>(&self) -> PartResult<Vec<(String, usize)>>
+    async fn wanted_pods<K>(&self, closing: &[String]) -> PartResult<Vec<(String, usize)>>
     where
         K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
     {
         let api = Api::<K>::all(self.context.observers.balancer().clone());
         let all = ListParams::default();
         let found = ask("a request to the API failed", api.list(&all)).await?;
-        let each = found.iter().filter_map(|it| {
+        let staying = found.iter().filter(|it| {
+            it.meta().deletion_timestamp.is_none()
+                && !closing.contains(&it.namespace().unwrap_or_default())
+        });
+        let each = staying.filter_map(|it| {
             let name = watch::key(it);
             let object = json!(it);
             let count = |part: &str, field: &str| Some(object[part][field].as_u64()? as usize);

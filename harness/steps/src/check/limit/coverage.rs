@@ -217,7 +217,7 @@ impl Limit<'_> {
         client.seconds(outage)
     }
 
-    /// The longest time in which a client was silent, in seconds.
+    /// The longest time in which a client was silent, in seconds. Pauses between its requests do not count.
     pub fn longest_silence(&self) -> f64 {
         let clients = self.clients();
         let seconds = clients.iter().flat_map(|client| {
@@ -225,7 +225,9 @@ impl Limit<'_> {
                 .into_iter()
                 .map(|it| client.seconds(it))
         });
-        seconds.fold(0.0, f64::max)
+        seconds
+            .filter(|it| *it > longest_break())
+            .fold(0.0, f64::max)
     }
 
     /// The times in which a client should have had a request under way, but had none. Time that
@@ -233,15 +235,11 @@ impl Limit<'_> {
     fn silences(&self, client: &Client<'_>) -> Vec<Range<Moment>> {
         let mut silences = Vec::new();
         for time in idle(client.requests, self.window.from, self.window.to) {
-            let has_cause = self.cause_of_silence(client, &time).is_some();
-            let usual = if has_cause {
-                SHORTEST_OUTAGE.as_secs_f64()
-            } else {
-                longest_break()
-            };
             let parts = Periods::from(time).without(&client.left_out);
             let whole = parts.iter().reduce(|first, last| first.start..last.end);
-            silences.extend(whole.filter(|it| client.seconds(it.clone()) > usual));
+            silences.extend(
+                whole.filter(|it| client.seconds(it.clone()) > SHORTEST_OUTAGE.as_secs_f64()),
+            );
         }
         silences
     }
@@ -269,7 +267,11 @@ impl Limit<'_> {
                 .machine()
                 .map(|it| format!(" from {it}"))
                 .unwrap_or_default();
-            Doubt::new(Obstacle::Quorate, format!("no request{from} was seen"))
+            let fix = match time.end - time.start <= longest_break() {
+                true => "; if the client's `rate` is low, raise it",
+                false => "",
+            };
+            Doubt::new(Obstacle::Quorate, format!("no request{from} was seen{fix}"))
         })
     }
 

@@ -199,6 +199,18 @@ fn a_client_may_pause_for_less_than_the_tolerance() {
 }
 
 #[test]
+fn a_client_with_a_low_rate_cannot_rule_out_an_outage_between_its_requests() {
+    // The outage may have lasted for almost 2 s, although it is measured as 1 s.
+    let story = Story::default()
+        .samples(0..5, true)
+        .samples(5..6, false)
+        .samples(6..10, true);
+    let doubt = |limit| outage_below(limit, Traffic::Api).was_observed(&story, 0.0);
+    assert!(doubt(2).unwrap_err().reason.contains("`rate`"));
+    assert_eq!(doubt(3), Ok(()));
+}
+
+#[test]
 fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a_stall() {
     let app = Probe::to(Destination::Api).on(name("master1"));
     let answer = || EventKind::AppSample {

@@ -2,14 +2,14 @@
 
 use quorate_model::event::{EventKind, RestartPolicy};
 use quorate_model::history::StepClock;
-use quorate_model::{FaultAction, Selector};
+use quorate_model::{Direction, FaultAction, Peers, Selector};
 
 use super::*;
-use crate::check::cluster::survivors;
-use crate::check::tests::story::{Story, topology, wall};
+use crate::check::tests::story::{Story, name, topology, wall};
 
 /// The digit in the name of a pod is that of its master. `a1'` is a new pod with the name `a1`.
 fn pod(uid: &str, state: &str) -> Pod {
+    let name = uid.trim_end_matches('\'');
     let phase = match state {
         "pending" => "Pending",
         "gone" => "absent",
@@ -18,9 +18,9 @@ fn pod(uid: &str, state: &str) -> Pod {
     };
     Pod {
         owner: if state == "released" { uid } else { "app" }.to_owned(),
-        pod: uid[..2].to_owned(),
+        pod: name.to_owned(),
         uid: uid.to_owned(),
-        node: Some(format!("master{}", &uid[1..2])),
+        node: Some(format!("master{}", &name[name.len() - 1..])),
         phase: phase.to_owned(),
         ready: matches!(state, "ready" | "terminating" | "released"),
         terminating: state == "terminating",
@@ -47,6 +47,18 @@ fn pause(story: Story, at: f64, pod: Pod) -> Story {
         .add(at, EventKind::PodsHit { machine, pods })
 }
 
+fn on_other_masters(story: Story, at: f64, verb: &FaultAction) -> Story {
+    let story = story.fault(at, at, verb.clone(), "master2");
+    story.fault(at, at, verb.clone(), "master3")
+}
+
+fn from_master1() -> FaultAction {
+    FaultAction::Partition {
+        from: Peers::Machines(vec![name("master1")]),
+        direction: Direction::Both,
+    }
+}
+
 fn history(events: &str) -> History {
     let mut story = Story::default();
     let mut at = 0.0;
@@ -55,10 +67,19 @@ fn history(events: &str) -> History {
         let now = Moment::from_secs(at);
         match event.split_once(' ').unwrap_or((event, "")) {
             ("begin", _) => story.0.clock = StepClock::starting_at(Some(now)),
-            ("command", _) => story = story.add(at, EventKind::ProcedureBegan),
-            ("wait", _) => at += 60.0,
+            ("injecting", machine) => {
+                let began = EventKind::InjectionBegan {
+                    machines: Vec::new(),
+                    pods_on: vec![machine.to_owned()],
+                    halts: false,
+                };
+                story = story.add(at, began);
+            }
+            ("injected", _) => story = story.add(at, EventKind::InjectionEnded),
             ("kill", machine) => story = story.fault(at, at, FaultAction::Kill, machine),
             ("start", machine) => story = story.fault(at, at, FaultAction::Start, machine),
+            ("cut-off", _) => story = on_other_masters(story, at, &from_master1()),
+            ("restore", _) => story = on_other_masters(story, at, &FaultAction::Restore),
             ("pause", name) => story = pause(story, at, pod(name, "ready")),
             ("scale", replicas) => {
                 let owner = "app".to_owned();
@@ -85,11 +106,10 @@ fn assert_results(start: &str, cases: &str) {
     let wrong = cases.trim().lines().filter_map(|case| {
         let (expected, events) = case.trim().split_once(": ").unwrap();
         let history = history(&format!("{start}, {events}"));
-        let survivors = survivors(&topology, &history);
-        let result = match judge(&survivors, &history) {
+        let result = match judge(&topology, &history) {
             Judgement::False(_) => "fails".to_owned(),
             Judgement::Unknown(_) => "waits".to_owned(),
-            Judgement::True => may_lack_pods(&survivors, &history)
+            Judgement::True => may_lack_pods(&topology, &history)
                 .get("app")
                 .map_or("works".to_owned(), |pods| format!("has {pods}")),
         };
@@ -112,7 +132,7 @@ fn a_ready_pod_must_stay_ready_or_be_replaced() {
         works: a1 gone, c3 pending, c3 ready
         fails: a1 gone, c3 ready, c3 unready";
     assert_results(TWO_REPLICAS, cases);
-    assert_results("begin", "fails: a1 pending, wait, a1 ready, a1 unready");
+    assert_results("begin", "fails: a1 pending, a1 ready, a1 unready");
 }
 
 #[test]
@@ -129,8 +149,18 @@ fn a_fault_excuses_only_the_pods_that_it_has_hit_and_only_while_it_lasts() {
         has 1: kill master1, a1 terminating, c3 ready, b2 gone
         has 1: b2 gone, kill master1, a1 unready
         fails: a1 gone, c3 pending, kill master1
-        has 1: a1 gone, c3 pending, kill master3
-        has 1: kill master1, a1 gone, a1' pending, b2 gone
+        works: a1 gone, c3 pending, kill master3
+        has 1: kill master3, a1 gone, c3 pending
+        works: kill master3, a1 gone, c3 ready, c3 unready
+        works: b2 gone, c3 ready, a1 gone, d1 ready, kill master1, d1 unready
+        works: kill master1, kill master2, a1 unready, b2 unready
+        has 1: kill master1, b2 gone, a1 gone, c1 ready
+        works: kill master1, a1 gone, c3 ready, kill master3, c3 gone, d2 pending
+        has 1: kill master1, b2 gone, a1 terminating, c1 ready
+        works: injecting master1, a1 unready
+        fails: injecting master1, b2 unready
+        fails: injecting master1, a1 unready, injected
+        has 0: kill master1, a1 gone, a1' pending, b2 gone
         works: a1 gone, a1' unready, kill master1, a1' terminating
         fails: pause x1, a1 gone, c3 pending, kill master1
         works: pause a1, a1 unready
@@ -146,14 +176,16 @@ fn scaling_and_rollouts_are_no_loss_and_hide_none() {
     let cases = "
         works: scale 3, c3 pending
         fails: scale 3, c3 ready, c3 unready
-        fails: command, scale 3, c3 unready, c3 ready, command, a1 unready
-        fails: scale 3, c3 unready, command, c3 ready, command, c3 unready
+        fails: scale 3, c3 unready, c3 ready, a1 unready
+        fails: scale 3, c3 ready, a1 gone, d1 pending
         fails: a1 unready, scale 3, c3 ready
         works: scale 1, a1 gone
         works: a1 gone, scale 1
         fails: a1 unready, scale 1
         waits: scale 0, a1 gone, b2 gone, scale 3, c3 pending, scale 2
-        works: scale 3, c3 unready, scale 2, b2 gone
+        works: scale 3, c3 unready, scale 2, c3 gone
+        fails: scale 3, c3 unready, scale 2, b2 gone
+        works: scale 3, c3 ready, kill master1, a1 unready, scale 2, c3 gone
         fails: b2 unready, scale 1, a1 gone
         waits: scale 1, a1 gone, scale 2, c3 pending
         has 1: scale 1, a1 gone, scale 2
@@ -161,51 +193,85 @@ fn scaling_and_rollouts_are_no_loss_and_hide_none() {
         works: kill master3, scale 0, a1 gone, b2 gone
         works: c3 ready, a1 terminating, d1 pending
         works: c3 ready, a1 gone, d1 ready, b2 gone, scale 3, e3 pending
-        works: a1 unready, c3 ready
+        fails: a1 unready, c3 ready
+        works: a1 unready, c3 ready, a1 terminating
         fails: kill master1, scale 3, c3 ready, a1 unready, start master1";
     assert_results(TWO_REPLICAS, cases);
 }
 
 #[test]
-fn a_standby_may_take_over_from_its_leader() {
+fn an_application_that_grows_keeps_its_new_pods_even_if_nobody_follows_its_scaling() {
     let cases = "
-        works: wait
+        works: b2 unready, b2 ready
+        fails: b2 unready, b2 ready, a1 unready
+        fails: b2 unready, b2 ready, b2 unready
+        has 1: b2 ready, a1 gone";
+    assert_results("a1 ready, begin", cases);
+}
+
+#[test]
+fn a_standby_from_before_the_steps_may_take_over_from_its_leader() {
+    let cases = "
         fails: a1 unready
         works: a1 unready, b2 ready
         works: a1 unready, b2 gone, c3 ready
-        works: command, b2 ready, command, a1 unready
-        works: command, b2 ready, command, a1 gone, c3 unready
-        fails: command, b2 ready, a1 unready, b2 unready
+        works: b2 ready, a1 unready
+        works: b2 ready, a1 gone, c3 unready
+        fails: b2 ready, a1 unready, b2 unready
         works: b2 ready, a1 unready, a1 ready, b2 unready
-        works: command, a1 gone, b2 ready, a1' unready, a1' ready, b2 unready
-        works: kill master1, a1 unready, b2 ready, start master1, a1 ready, command, a1 unready
-        works: scale 3, c3 unready, command, b2 ready, scale 2, a1 unready, c3 gone
+        works: a1 gone, b2 ready, a1' unready, a1' ready, b2 unready
+        works: kill master1, a1 unready, b2 ready, start master1, a1 ready, a1 unready
+        works: scale 3, c3 unready, b2 ready, scale 2, a1 unready, c3 gone
         fails: scale 1, a1 gone
         fails: pause a1, b2 ready, b2 unready
-        fails: scale 3, kill master1, start master1, b2 ready, command, a1 unready
-        fails: command, b2 ready, wait, a1 unready
-        works: kill master1, b2 ready, wait, start master1, a1 unready";
+        fails: kill master2, a1 unready
+        fails: a1 unready, kill master2, b2 gone, c3 pending
+        has 1: a1 gone, kill master2";
     assert_results("scale 2, a1 ready, b2 unready, begin", cases);
+}
+
+#[test]
+fn a_later_application_has_standbys_until_all_its_pods_are_ready_without_a_fault() {
+    let cases = "
+        fails: a1 unready
+        works: a1 unready, b2 ready
+        works: kill master1, b2 ready, start master1, a1 unready
+        works: cut-off master1, b2 ready, restore master1, a1 unready
+        fails: b2 ready, a1 unready";
+    assert_results("begin, scale 2, a1 ready, b2 unready", cases);
+    let cases = "fails: cut-off master1, scale 1, a1 ready, restore master1, a1 unready";
+    assert_results("begin", cases);
+}
+
+#[test]
+fn a_daemon_set_needs_one_pod_on_each_node() {
+    let cases = "
+        works: app-c1 ready, app-a1 gone, app-d2 pending
+        fails: app-a1 gone, app-c1 pending
+        fails: app-c1 ready, app-b2 gone, app-d2 pending";
+    assert_results("app-a1 ready, app-b2 ready, begin", cases);
 }
 
 #[test]
 fn what_was_broken_before_the_steps_counts_only_once_it_has_recovered() {
     let cases = "
         works: kill master2
-        works: kill master2, a1 ready, a1 unready
+        fails: kill master2, a1 ready, a1 unready
         fails: a1 ready, kill master2, a1 unready";
     assert_results("a1 ready, a1 unready, begin", cases);
 }
 
 #[test]
-fn an_application_of_unknown_size_must_keep_a_pod_during_a_fault() {
+fn an_application_of_unknown_size_must_keep_its_pods_during_a_fault() {
     let cases = "
         has 0: a1 gone, b2 gone
-        works: command, c1 ready, a1 terminating, d2 pending
+        has 1: a1 gone, kill master3
         fails: a1 gone, kill master3, b2 gone
-        has 1: kill master3, a1 gone
-        has 0: kill master3, a1 released, b2 released
-        fails: kill master3, a1 gone, b2 gone
+        fails: kill master3, a1 gone
+        works: kill master3, a1 gone, c1 ready
+        works: kill master1, a1 gone
+        fails: kill master1, a1 gone, c3 ready, c3 gone
+        works: b2 gone, kill master1, a1 gone, c3 pending
         fails: kill master1, a1 unready, b2 gone";
     assert_results("a1 ready, b2 ready, begin", cases);
     assert_results("begin", "has 0: kill master3, a1 ready, a1 gone");
@@ -218,7 +284,7 @@ fn a_pod_from_before_a_reboot_is_not_ready_whatever_the_api_says() {
         .clone()
         .pod(26.0, "sh-cgi-master1", Some("master1"), 25.0);
     for (Story(history), works) in [(rebooted, false), (restarted, true)] {
-        let judgement = judge(&survivors(&topology(), &history), &history);
+        let judgement = judge(&topology(), &history);
         assert_eq!(judgement == Judgement::True, works);
     }
 }
