@@ -415,5 +415,5 @@ fn a_partition_from_a_machine_covers_new_pods_behind_a_tunnel(bench: Bench) {
 }
 
 fn a_command_must_repair_all_of_a_fault(bench: Bench) {
-    assert_verdict(&bench, "half-repaired", Failed, &["step 4", "not repaired"]);
+    assert_verdict(&bench, "half-repaired", Failed, &["step 6", "not repaired"]);
 }

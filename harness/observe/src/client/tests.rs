@@ -315,7 +315,8 @@ async fn a_new_client_that_hangs_does_not_hold_up_the_next_one() {
     bench.start().await.unwrap();
     sleep(Duration::from_secs(20)).await;
     let started = CLIENTS.load(Ordering::Relaxed);
-    assert!(started >= 20, "{started}");
+    // Neither one at a time, nor one a second.
+    assert!((11..18).contains(&started), "{started}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -18,7 +18,7 @@ use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{App, Doubt, MachineName, Moment, Obstacle};
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
 use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};
 use crate::probe::chain;
@@ -27,8 +27,11 @@ use crate::probe::chain;
 const SAMPLE: f64 = 0.2;
 /// The pause after a write that has failed. The next one usually needs a new connection.
 pub(super) const BACK_OFF: Duration = Duration::from_millis(400);
-/// The pause between two new clients.
-const NEW_CLIENT_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between the end of one new client and the start of the next.
+const NEW_CLIENT_PAUSE: Duration = Duration::from_secs(1);
+/// The next one starts after this time at the latest, so that a server that hangs does not hide the
+/// others. More often, they could overload a slow application.
+const NEW_CLIENT_INTERVAL: Duration = Duration::from_secs(3);
 /// A new client gives up after this time even if its `timeout` is longer, so that they do not pile up.
 const NEW_CLIENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time limit for reading all numbers.
@@ -160,19 +163,21 @@ impl Writer {
     }
 
     /// Keeps starting new clients that write one number each. A client that stays connected to an
-    /// old primary would never meet the new one. None waits for another, because a server that hangs
-    /// would hide the others. Returns only if a client crashes.
+    /// old primary would never meet the new one. Returns only if a client crashes.
     pub(super) async fn run_new_clients(&self, next: &AtomicU64) -> Result<Infallible, String> {
-        let mut ticks = interval(NEW_CLIENT_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut under_way = FuturesUnordered::new();
+        let mut due = Instant::now() + NEW_CLIENT_PAUSE;
         loop {
             tokio::select! {
-                _ = ticks.tick() => {
+                () = sleep_until(due) => {
                     let write = self.write_as_new_client(next.fetch_add(1, Ordering::Relaxed));
                     under_way.push(timeout(NEW_CLIENT_TIMEOUT * slowness(), write));
+                    due = Instant::now() + NEW_CLIENT_INTERVAL;
                 }
-                Some(ended) = under_way.next() => ended.unwrap_or(Ok(()))?,
+                Some(ended) = under_way.next() => {
+                    ended.unwrap_or(Ok(()))?;
+                    due = due.min(Instant::now() + NEW_CLIENT_PAUSE);
+                }
             }
         }
     }

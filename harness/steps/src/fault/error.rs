@@ -17,7 +17,10 @@ pub enum FaultError {
     /// is as it was.
     #[error("{0}")]
     Gone(String),
-    /// Quorate has reverted it, but cannot prove that it had its full effect until then.
+    /// Something else had ended a part of it, and Quorate has reverted the rest.
+    #[error("{0}")]
+    PartlyGone(String),
+    /// It was reverted, but its effect is not proven.
     #[error("{0}")]
     Missed(String),
     /// The fault has begun, but the cluster does not let it finish: pods do not leave. The run has

@@ -147,7 +147,7 @@ pause() {
     while read -r started pid; do
       ! is_stopped "$pid" || continue
       running=yes
-      grep -qx "resume $started $pid" "$undo" || remember resume "$started" "$pid"
+      grep -qx "resume $started $pid $uid" "$undo" || remember resume "$started" "$pid" "$uid"
       kill -STOP "$pid" 2> /dev/null || true
     done < <(quorate_processes "$uid" | sort -n -k 1,1 -k 2,2)
     [ "$running" = yes ] || return 0
@@ -155,7 +155,7 @@ pause() {
   done
   fail "a process of $name is still running after SIGSTOP"
 }
-resume() { # START_TIME PID
+resume() { # START_TIME PID UID
   local stat fields
   stat=$(cat "/proc/$2/stat" 2> /dev/null)
   read -r -a fields <<< "${stat##*) }"
@@ -164,8 +164,8 @@ resume() { # START_TIME PID
     return 0
   fi
   is_stopped "$2" && kill -CONT "$2" || return
-  # The process that only holds the pod's namespaces does no work.
-  [[ $stat == *' (pause) '* ]] || was_active=yes has_pods=yes
+  # The sandbox does no work, and no restart of a container replaces it. Only containers mount something from this folder.
+  if grep -qsF "/$3/containers/" "/proc/$2/mountinfo"; then was_active=yes has_pods=yes; fi
 }
 
 inject() {

@@ -36,7 +36,9 @@ const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
 /// fault before, its effect is not proven, or the cluster did not let it finish.
 fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)> {
     let (begun, error) = match result {
-        Err(error @ (FaultError::Gone(_) | FaultError::Missed(_))) => (Timestamp::now(), error),
+        Err(error @ (FaultError::Gone(_) | FaultError::PartlyGone(_) | FaultError::Missed(_))) => {
+            (Timestamp::now(), error)
+        }
         Err(error @ FaultError::Blocked { begun, .. }) => (begun, error),
         result => return Ok((result?, Ok(()))),
     };
@@ -76,7 +78,7 @@ pub struct FaultContext<'a> {
 pub struct RevertedFaults {
     /// Quorate reverted these.
     pub reverted: Vec<String>,
-    /// Why some of those have tested nothing.
+    /// Why some of those have not tested what the scenario says.
     pub missed: Vec<String>,
     /// Something else had ended these.
     pub gone: Vec<String>,
@@ -202,7 +204,7 @@ impl FaultContext<'_> {
         // A fault that may still be active matters more than one that had ended too early.
         results.sort_by_key(|result| match result {
             Err(FaultError::Missed(_)) => 2,
-            Err(FaultError::Gone(_)) => 1,
+            Err(FaultError::Gone(_) | FaultError::PartlyGone(_)) => 1,
             _ => 0,
         });
         results.into_iter().collect()
@@ -356,7 +358,7 @@ impl FaultContext<'_> {
                 match reverted {
                     Ok(Ok(EndedBy::Quorate)) => ended.reverted.push(fault),
                     Ok(Ok(EndedBy::Cluster)) => {}
-                    Ok(Err(FaultError::Missed(why))) => {
+                    Ok(Err(FaultError::Missed(why) | FaultError::PartlyGone(why))) => {
                         ended.reverted.push(fault);
                         ended.missed.push(why);
                     }

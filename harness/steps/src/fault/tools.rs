@@ -114,7 +114,7 @@ impl FaultTools<'_> {
             };
             match code {
                 Some(GONE) => FaultError::Gone(reason),
-                Some(PARTLY_GONE) => FaultError::Missed(reason),
+                Some(PARTLY_GONE) => FaultError::PartlyGone(reason),
                 Some(REFUSED) if reason.is_empty() => {
                     FaultError::Refused(format!("{machine}: {error}"))
                 }
