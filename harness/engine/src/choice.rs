@@ -141,7 +141,10 @@ impl Engine<'_> {
             Target::Except(except) => return others(self, step, except, span).await,
             Target::Machines(_) | Target::Chosen(_) => {
                 let known = known(target, &self.scenario.topology, &self.monitor.history());
-                return Ok(Selection::new(known.unwrap_or_default(), target));
+                return Ok(Selection::new(
+                    known.unwrap_or_default(),
+                    target.to_string(),
+                ));
             }
         };
         let target = &Target::NewChoice {
@@ -233,8 +236,8 @@ struct Selection {
 }
 
 impl Selection {
-    fn new(machines: Vec<MachineName>, why: impl ToString) -> Self {
-        let why = why.to_string();
+    fn new(machines: Vec<MachineName>, why: impl Into<String>) -> Self {
+        let why = why.into();
         Self { machines, why }
     }
 }
@@ -303,7 +306,7 @@ async fn others(
             "`{except}` leaves no machine: the choice is {without}"
         )));
     }
-    Ok(Selection::new(rest, except))
+    Ok(Selection::new(rest, except.to_string()))
 }
 
 /// Looks for the machines of a choice until they are found, or the time is up.
