@@ -720,16 +720,24 @@ impl<'a> Engine<'a> {
     /// Fails if machines still had a fault. They have none afterwards.
     async fn expect_repaired(&self, on: &[MachineName]) -> Result<()> {
         let RevertedFaults {
-            reverted, failed, ..
+            reverted,
+            missed,
+            failed,
+            ..
         } = self.world.revert(on).await;
-        match (failed.as_slice(), reverted.as_slice()) {
-            ([], []) => Ok(()),
-            ([], reverted) => Err(Failure::Failed(format!(
+        if !failed.is_empty() {
+            return Err(Failure::Broken(failed.join("; ")));
+        }
+        if !reverted.is_empty() {
+            return Err(Failure::Failed(format!(
                 "not repaired: {}",
                 reverted.join(", ")
-            ))),
-            (failed, _) => Err(Failure::Broken(failed.join("; "))),
+            )));
         }
+        if !missed.is_empty() {
+            return Err(Failure::Broken(missed.join("; ")));
+        }
+        Ok(())
     }
 
     /// Injects or reverts a fault, and returns the machines.

@@ -29,8 +29,7 @@ const SAMPLE: f64 = 0.2;
 pub(super) const BACK_OFF: Duration = Duration::from_millis(400);
 /// The pause between the end of one new client and the start of the next.
 const NEW_CLIENT_PAUSE: Duration = Duration::from_secs(1);
-/// The next one starts after this time at the latest, so that a server that hangs does not hide the
-/// others. More often, they could overload a slow application.
+/// If a new client hangs for this long, the next one may start, so that one server does not hide the others.
 const NEW_CLIENT_INTERVAL: Duration = Duration::from_secs(3);
 /// A new client gives up after this time even if its `timeout` is longer, so that they do not pile up.
 const NEW_CLIENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -170,8 +169,10 @@ impl Writer {
         loop {
             tokio::select! {
                 () = sleep_until(due) => {
-                    let write = self.write_as_new_client(next.fetch_add(1, Ordering::Relaxed));
-                    under_way.push(timeout(NEW_CLIENT_TIMEOUT * slowness(), write));
+                    if under_way.is_empty() || self.is_served_quickly() {
+                        let write = self.write_as_new_client(next.fetch_add(1, Ordering::Relaxed));
+                        under_way.push(timeout(NEW_CLIENT_TIMEOUT * slowness(), write));
+                    }
                     due = Instant::now() + NEW_CLIENT_INTERVAL;
                 }
                 Some(ended) = under_way.next() => {
@@ -180,6 +181,18 @@ impl Writer {
                 }
             }
         }
+    }
+
+    /// Whether this client keeps getting acknowledgements. If a new one hangs meanwhile, the application
+    /// is not merely overloaded.
+    fn is_served_quickly(&self) -> bool {
+        let since = self.recorder.now() - NEW_CLIENT_INTERVAL.as_secs_f64();
+        let writes = self.writes();
+        let recent = writes.iter().rev().take_while(|it| it.at > since);
+        recent
+            .filter(|it| it.outcome == WriteOutcome::Acknowledged)
+            .count()
+            >= 2
     }
 
     async fn write_as_new_client(&self, number: u64) -> Result<(), String> {

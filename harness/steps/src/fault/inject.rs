@@ -46,11 +46,19 @@ fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)
     Ok((Confirmation { begun, proof }, Err(error)))
 }
 
-/// Who has ended a fault that was reverted without a problem.
-enum EndedBy {
-    Quorate,
-    /// Kubernetes has replaced its pods or restarted their containers.
-    Cluster,
+/// What has become of a fault that `restore` has ended.
+#[derive(Default)]
+struct Restored {
+    /// Whether Kubernetes had ended it before, by replacing its pods or restarting their containers.
+    had_healed: bool,
+    /// Why it has tested nothing, if that is so.
+    missed: Option<String>,
+}
+
+impl Restored {
+    fn into_result(self) -> Result<()> {
+        self.missed.map(FaultError::Missed).map_or(Ok(()), Err)
+    }
 }
 
 /// What it takes to inject and revert faults.
@@ -78,7 +86,7 @@ pub struct FaultContext<'a> {
 pub struct RevertedFaults {
     /// Quorate reverted these.
     pub reverted: Vec<String>,
-    /// Why some of those have not tested what the scenario says.
+    /// Why some faults have not tested what the scenario says.
     pub missed: Vec<String>,
     /// Something else had ended these.
     pub gone: Vec<String>,
@@ -196,7 +204,11 @@ impl FaultContext<'_> {
                 // One after the other, because etcd accepts only one new member at a time.
                 None => {
                     for machine in &machines {
-                        results.push(self.restore_one(machine, &fault).await.map(drop));
+                        results.push(
+                            self.restore_one(machine, &fault)
+                                .await
+                                .and_then(Restored::into_result),
+                        );
                     }
                 }
             }
@@ -212,7 +224,7 @@ impl FaultContext<'_> {
 
     /// Reverts a fault without a verb of its own for that. If that fails, it is tried again at the end of the
     /// run.
-    async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<EndedBy> {
+    async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<Restored> {
         self.active.begin(machine, &FaultAction::Restore)?;
         let (done, problem) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
@@ -220,14 +232,11 @@ impl FaultContext<'_> {
         let has_missed = self
             .active
             .has_missed_everywhere(fault, done.proof.contains(DROPPED_NOTHING));
-        let ended_by = match done.proof.contains(PODS_ENDED) {
-            true => EndedBy::Cluster,
-            false => EndedBy::Quorate,
-        };
+        let had_healed = done.proof.contains(PODS_ENDED);
         self.record(machine, &FaultAction::Restore, vec![fault.clone()], done);
         self.active.touch([machine].into_iter(), false);
         problem?;
-        if has_missed {
+        let missed = has_missed.then(|| {
             let name = fault.as_str();
             let fix = match name {
                 "block" => {
@@ -235,11 +244,9 @@ impl FaultContext<'_> {
                 }
                 _ => "Let it last longer, or send traffic while it is active",
             };
-            return Err(FaultError::Missed(format!(
-                "`{name}` dropped no packet, so it has tested nothing. {fix}"
-            )));
-        }
-        Ok(ended_by)
+            format!("`{name}` dropped no packet, so it has tested nothing. {fix}")
+        });
+        Ok(Restored { had_healed, missed })
     }
 
     /// Injects a fault into a machine, or reverts it as a part of `restore`.
@@ -349,15 +356,17 @@ impl FaultContext<'_> {
                         _ => self
                             .inject(&verb, std::slice::from_ref(&machine))
                             .await
-                            .map(|()| EndedBy::Quorate),
+                            .map(|()| Restored::default()),
                     }
                 };
                 let limit = self.fleet.timeout(LIMIT);
                 let reverted = tokio::time::timeout(limit, revert).await;
                 let fault = format!("`{}`", describe(&fault, &machine));
                 match reverted {
-                    Ok(Ok(EndedBy::Quorate)) => ended.reverted.push(fault),
-                    Ok(Ok(EndedBy::Cluster)) => {}
+                    Ok(Ok(Restored { had_healed, missed })) => {
+                        ended.reverted.extend((!had_healed).then_some(fault));
+                        ended.missed.extend(missed);
+                    }
                     Ok(Err(FaultError::Missed(why) | FaultError::PartlyGone(why))) => {
                         ended.reverted.push(fault);
                         ended.missed.push(why);

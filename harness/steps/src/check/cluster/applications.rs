@@ -47,6 +47,8 @@ fn applications<'a: 'f, 'f>(
 ) -> impl Iterator<Item = Application<'a, 'f>> {
     let first_step = history.clock.first_step().unwrap_or(Moment::NEVER);
     let mut milestones = vec![(first_step, Milestone::FirstStep)];
+    let all_faults = history.injected().map(|it| it.begun.just_before());
+    milestones.extend(all_faults.map(|at| (at, Milestone::BeforeFault)));
     milestones.extend(faults.starts().map(|at| (at, Milestone::Fault)));
     milestones.sort_by(|(one, _), (other, _)| one.total_cmp(other));
 
@@ -71,6 +73,8 @@ fn applications<'a: 'f, 'f>(
 #[derive(Debug, Clone, Copy)]
 enum Milestone {
     FirstStep,
+    /// The last moment before any fault. Pods that an earlier fault has kept from counting count now.
+    BeforeFault,
     /// The start of a fault that is still active.
     Fault,
 }
@@ -88,6 +92,8 @@ struct Application<'a, 'f> {
     needs: Needs,
     /// How many ready pods it had when the first active fault began.
     ready_before_fault: Option<usize>,
+    /// How many of its pods the active faults have hit when they began.
+    hit_at_start: usize,
 }
 
 /// How many ready pods an application needs. Excused pods are left out of each number.
@@ -97,14 +103,10 @@ struct Needs {
     now: usize,
     /// The most that it has had.
     peak: usize,
-    /// How many pods have been left out.
-    excuses: usize,
 }
 
 impl Needs {
-    /// Leaves out one pod.
-    fn excuse(&mut self) {
-        self.excuses += 1;
+    fn lower_by_one(&mut self) {
         self.now = self.now.saturating_sub(1);
         self.peak = self.peak.saturating_sub(1);
     }
@@ -149,7 +151,7 @@ impl OwnerKind {
 enum ReadinessPattern {
     /// The steps have not begun.
     Unwatched,
-    /// Its pods have never all been ready.
+    /// Its pods have never all been ready. A single pod does not count, because standbys may follow.
     Incomplete,
     /// All of them.
     All,
@@ -168,12 +170,14 @@ impl<'a, 'f> Application<'a, 'f> {
             pattern: ReadinessPattern::Unwatched,
             needs: Needs::default(),
             ready_before_fault: None,
+            hit_at_start: 0,
         }
     }
 
     fn reach(&mut self, (at, milestone): (Moment, Milestone)) {
         match milestone {
             Milestone::FirstStep => self.begin_steps(at),
+            Milestone::BeforeFault => {}
             Milestone::Fault => self.begin_fault(at),
         }
         self.raise_needs(at);
@@ -200,12 +204,20 @@ impl<'a, 'f> Application<'a, 'f> {
                 self.needs.now = self.needs.now.min(self.live().count());
             }
         }
-        for tracked in self.pods.values_mut().filter(|it| !it.is_excused) {
-            tracked.is_excused = self.faults.was_hit_by(tracked.pod, at);
+        let may_have_standbys = match self.pattern {
+            ReadinessPattern::All => false,
+            ReadinessPattern::Only(_) => true,
+            ReadinessPattern::Unwatched | ReadinessPattern::Incomplete => self.pods.len() > 1,
+        };
+        for tracked in self.pods.values_mut() {
+            if tracked.is_excused || !self.faults.was_hit_by(tracked.pod, at) {
+                continue;
+            }
+            tracked.is_excused = true;
+            self.hit_at_start += 1;
             // A standby has never been among the pods that it needs.
-            let is_needed = tracked.pod.ready || self.pattern == ReadinessPattern::All;
-            if tracked.is_excused && is_needed {
-                self.needs.excuse();
+            if tracked.pod.ready || !may_have_standbys {
+                self.needs.lower_by_one();
             }
         }
     }
@@ -231,13 +243,7 @@ impl<'a, 'f> Application<'a, 'f> {
         tracked.pod = pod;
         if turns_ready {
             tracked.turned_ready = Some(at);
-        }
-        if turns_ready && !tracked.is_excused && self.faults.was_hit_by(pod, at) {
-            tracked.is_excused = true;
-            // If it replaces an excused pod, it takes over that excuse.
-            if self.excused() >= self.needs.excuses {
-                self.needs.excuse();
-            }
+            tracked.is_excused |= self.faults.was_hit_by(pod, at);
         }
         self.pods.insert(&pod.pod, tracked);
         if turns_ready {
@@ -254,7 +260,7 @@ impl<'a, 'f> Application<'a, 'f> {
         self.needs.now = self.needs.now.max(ready.min(self.most_needed()));
         self.needs.peak = self.needs.peak.max(self.needs.now);
         let wanted = self.replicas.unwrap_or(self.live().count());
-        if self.pattern == ReadinessPattern::Incomplete && ready >= wanted.max(1) {
+        if self.pattern == ReadinessPattern::Incomplete && ready >= wanted.max(2) {
             self.pattern = ReadinessPattern::All;
         }
     }
@@ -295,18 +301,22 @@ impl<'a, 'f> Application<'a, 'f> {
     fn ready_at(&self, at: Moment) -> usize {
         // An old leader or a replaced pod must not count beside its successor, unless `replicas` caps the sum.
         let is_capped = self.kind != OwnerKind::Other && self.pattern == ReadinessPattern::All;
-        self.count(|it| it.pod.ready && (is_capped || !self.may_be_stale(it, at)))
-    }
-
-    /// Whether a pod has a fault at this time, and has been ready since before that.
-    fn may_be_stale(&self, tracked: &TrackedPod<'_>, at: Moment) -> bool {
-        let had_fault = |at| self.faults.had_any_fault_at(tracked.pod, at);
-        had_fault(at) && !tracked.turned_ready.is_some_and(had_fault)
+        let may_be_stale = |it: &TrackedPod<'_>| {
+            let since = it.turned_ready.unwrap_or(Moment::LONG_AGO);
+            self.faults.had_newer_fault(it.pod, since, at)
+        };
+        self.count(|it| it.pod.ready && (is_capped || !may_be_stale(it)))
     }
 
     /// How many pods are ready now.
     fn ready(&self) -> usize {
         self.count(|it| self.faults.is_ready(it.pod))
+    }
+
+    /// Whether it has fewer ready pods than this. One that has moved to a node with a fault is not missing.
+    fn lacks(&self, needed: usize) -> bool {
+        let moved = self.excused().saturating_sub(self.hit_at_start);
+        self.ready() + moved < needed
     }
 
     /// The pods that are not ready, although no fault has hit them.
@@ -318,7 +328,7 @@ impl<'a, 'f> Application<'a, 'f> {
     /// Whether it has fewer ready pods than it once had and still wants.
     fn has_shrunk(&self) -> bool {
         let Needs { now, peak, .. } = self.needs;
-        self.ready() < now.max(peak.min(self.most_needed()))
+        self.lacks(now.max(peak.min(self.most_needed())))
     }
 
     fn judge(&self) -> Judgement {
@@ -328,7 +338,7 @@ impl<'a, 'f> Application<'a, 'f> {
             format!("{} on {node} is not ready", pod.pod)
         };
         let is_loss = |it: &TrackedPod<'_>| {
-            self.ready() < self.needs.now
+            self.lacks(self.needs.now)
                 || it.turned_ready.is_some() && self.pattern == ReadinessPattern::All
         };
         let needed_during_fault = self.needs.now.min(self.ready_before_fault.unwrap_or(0));
@@ -340,7 +350,7 @@ impl<'a, 'f> Application<'a, 'f> {
                 Obstacle::Cluster,
                 format!("{owner} was scaled up again, but {}", describe(it)),
             ),
-            _ if self.has_unknown_size() && self.ready() < needed_during_fault => Judgement::False(
+            _ if self.has_unknown_size() && self.lacks(needed_during_fault) => Judgement::False(
                 format!("{owner} has lost a pod during a fault, and has not replaced it"),
             ),
             _ => Judgement::True,

@@ -60,12 +60,13 @@ impl<'a> PodFaults<'a> {
         since.is_some_and(|since| since <= at) && self.is_hit_now(pod)
     }
 
-    /// Whether a pod or its node had a fault at this time, even if that is over now.
-    pub(super) fn had_any_fault_at(&self, pod: &Pod, at: Moment) -> bool {
+    /// Whether a pod or its node had a fault at the time `at` that began after `since`. It may be over now.
+    pub(super) fn had_newer_fault(&self, pod: &Pod, since: Moment, at: Moment) -> bool {
         let mut nodes = self.topology.nodes();
         let node = nodes.find(|it| pod.node.as_deref() == Some(it.name.as_str()));
         self.history.injected().any(|fault| {
-            fault.period().contains(&at)
+            fault.begun > since
+                && fault.period().contains(&at)
                 && (fault.pods.get(&pod.pod) == Some(&pod.uid)
                     || node.is_some_and(|it| has_fault(it, at, self.topology, self.history)))
         })

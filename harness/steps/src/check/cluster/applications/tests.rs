@@ -157,6 +157,8 @@ fn a_fault_excuses_only_the_pods_that_it_has_hit_and_only_while_it_lasts() {
         has 1: kill master1, b2 gone, a1 gone, c1 ready
         works: kill master1, a1 gone, c3 ready, kill master3, c3 gone, d2 pending
         has 1: kill master1, b2 gone, a1 terminating, c1 ready
+        fails: kill master1, c1 ready, a1 gone, b2 gone, d2 pending
+        works: kill master3, b2 gone, c3 ready, scale 3, d1 pending
         works: injecting master1, a1 unready
         fails: injecting master1, b2 unready
         fails: injecting master1, a1 unready, injected
@@ -237,9 +239,13 @@ fn a_later_application_has_standbys_until_all_its_pods_are_ready_without_a_fault
         works: a1 unready, b2 ready
         works: kill master1, b2 ready, start master1, a1 unready
         works: cut-off master1, b2 ready, restore master1, a1 unready
+        fails: cut-off master1, b2 ready, restore master1, kill master3, start master3, a1 unready
         fails: b2 ready, a1 unready";
     assert_results("begin, scale 2, a1 ready, b2 unready", cases);
-    let cases = "fails: cut-off master1, scale 1, a1 ready, restore master1, a1 unready";
+    let cases = "
+        works: a1 ready, b2 unready, a1 unready, b2 ready
+        fails: cut-off master1, scale 1, a1 ready, restore master1, a1 unready
+        works: cut-off master1, scale 2, a1 ready, b2 unready, restore master1, kill master1, b2 ready, start master1, a1 unready";
     assert_results("begin", cases);
 }
 
