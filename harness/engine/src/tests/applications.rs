@@ -119,10 +119,28 @@ fn after_a_fault_the_holder_of_a_lease_counts_only_if_it_renews_it() {
 
 #[test]
 fn each_side_of_a_partition_is_chosen_once_and_they_do_not_overlap() {
-    for sides in [
-        "on: one-worker, from: node-of role=primary",
-        "on: workers except node-of role=primary, from: one-worker",
-        "on: node-of $(echo worker1), from: one-worker",
+    // With both orders, luck cannot keep a random choice away from the other side.
+    for (sides, expected) in [
+        (
+            "on: one-worker, from: node-of $(echo worker1)",
+            "worker2 from worker1",
+        ),
+        (
+            "on: one-worker, from: node-of $(echo worker2)",
+            "worker1 from worker2",
+        ),
+        (
+            "on: node-of $(echo worker1), from: one-worker",
+            "worker1 from worker2",
+        ),
+        (
+            "on: node-of $(echo worker2), from: one-worker",
+            "worker2 from worker1",
+        ),
+        (
+            "on: workers except node-of role=primary, from: one-worker",
+            "worker1 from worker2",
+        ),
     ] {
         let events = events(&with_steps(&format!("partition: {{ {sides} }}")), &[]);
         let mut partitions = events.iter().filter_map(|event| match &event.what {
@@ -130,7 +148,7 @@ fn each_side_of_a_partition_is_chosen_once_and_they_do_not_overlap() {
             _ => None,
         });
         let first = partitions.next().unwrap();
-        assert_eq!(first, "partition worker1 from worker2", "{sides}");
+        assert_eq!(first, format!("partition {expected}"), "{sides}");
     }
 }
 
