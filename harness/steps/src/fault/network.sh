@@ -97,7 +97,7 @@ cut_peers() { # in|out PEER...
   networks=$(for peer in "${@:2}"; do echo "$peer" && routed "$peer"; done)
   if [ "$tool" = "$ipv6_tool" ]; then
     networks=$(grep : <<< "$networks" | paste -s -d ,)
-    # Like ARP, these still pass. Otherwise senders would be told that there is no route.
+    # Like ARP, these still pass. Otherwise a sender would get "No route to host".
     for type in neighbour-solicitation neighbour-advertisement; do
       ipt "$way" -A "quorate-$kind-$way" -p ipv6-icmp --icmpv6-type "$type" -j RETURN
     done
