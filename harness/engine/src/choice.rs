@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::event::{EventKind, names};
+use quorate_model::event::EventKind;
 use quorate_model::history::{History, Liveness};
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
@@ -155,10 +155,8 @@ impl Engine<'_> {
         match of {
             None => by_part(self, step, part, avoided, span).await,
             Some(ChoiceArgument::Workload(workload)) => {
-                let since = self.recorder.now();
-                self.world.refresh();
                 search(self, target, span, async || {
-                    most_pods(self, part, workload, &nodes_running(self, workload, since)?)
+                    most_pods(self, part, workload, &nodes_running(self, workload).await?)
                 })
                 .await
             }
@@ -353,12 +351,16 @@ async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
     } else {
         "all pods with these labels are on nodes that are down or NotReady"
     };
-    let history = engine.monitor.history();
-    pods.retain(|pod| history.liveness(&pod.machine, pod.started) == Liveness::Running);
+    pods.retain(|pod| really_runs(engine, pod));
     if pods.is_empty() {
         return Err(Doubt::new(Obstacle::Cluster, none));
     }
     Ok(pods)
+}
+
+fn really_runs(engine: &Engine<'_>, pod: &RunningPod) -> bool {
+    let history = engine.monitor.history();
+    history.liveness(&pod.machine, pod.started) == Liveness::Running
 }
 
 async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Selection, Doubt> {
@@ -514,29 +516,26 @@ async fn leader(engine: &Engine<'_>, part: ChoiceRule, span: &Span) -> Result<Ma
     in_topology(engine, &name).map_err(|doubt| broken(doubt.reason))
 }
 
-/// The node of each running pod of a workload, by a list from `since` or later.
-fn nodes_running(engine: &Engine<'_>, workload: &str, since: Moment) -> Result<Vec<String>, Doubt> {
-    let history = engine.monitor.history();
-    let listed = history.listed.get(names::PODS).and_then(|it| it.at);
-    if listed.is_none_or(|at| at < since) {
-        return Err(Doubt::new(
-            Obstacle::Cluster,
-            "the API does not list the pods",
-        ));
-    }
+/// The node of each running pod of a workload.
+async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String>, Doubt> {
+    let namespace = workload.split_once('/').map_or("default", |it| it.0);
+    let whole_namespace = Selector {
+        labels: String::new(),
+        namespace: Some(namespace.to_owned()),
+    };
     let owners = [
         workload.to_owned(),
         Replicated::Deployment.owner(workload),
         Replicated::StatefulSet.owner(workload),
     ];
-    let pods = history.pods.values();
-    let pods =
-        pods.filter(|it| owners.contains(&it.owner) && it.phase == "Running" && it.is_live());
-    let nodes = pods.filter_map(|pod| {
-        let node = pod.node.clone()?;
-        (history.liveness(&node, pod.started) == Liveness::Running).then_some(node)
+    let mut pods = engine.world.pods(&whole_namespace).await?;
+    pods.retain(|pod| {
+        pod.application
+            .as_ref()
+            .is_some_and(|it| owners.contains(it))
+            && really_runs(engine, pod)
     });
-    Ok(nodes.collect())
+    Ok(pods.into_iter().map(|pod| pod.machine).collect())
 }
 
 /// The machine with the most pods `of` an application, and how many it runs. `nodes` has the node of each.

@@ -221,9 +221,11 @@ fn decode_of(
         ChoiceRule::Except => {
             decode_except(about, place, scope, problems).map(ChoiceArgument::Rest)
         }
-        _ => scope
-            .has_object(&OWNERS, about, place, problems)
-            .then(|| ChoiceArgument::Workload(about.to_owned())),
+        _ => {
+            let workload = name::object(about).unwrap_or_else(|| about.to_owned());
+            let exists = scope.has_object(&OWNERS, &workload, place, problems);
+            exists.then_some(ChoiceArgument::Workload(workload))
+        }
     }
 }
 

@@ -674,7 +674,7 @@ fn targets_are_chosen_when_their_step_runs() {
             "balancer1 balancer2",
         ),
         (
-            "{ kill: worker-of web }, { kill: worker-of web }",
+            "{ kill: worker-of web }, { kill: worker-of default/web }",
             "worker1 worker2",
         ),
         ("{ kill: dns-master }", "master2"),

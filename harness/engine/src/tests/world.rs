@@ -1053,7 +1053,7 @@ impl World for Script<'_> {
             return Err(Doubt::new(Obstacle::Cluster, "connection refused"));
         }
         let machines = match selector.labels.as_str() {
-            "app=web" => self.workers().collect(),
+            "" | "app=web" => self.workers().collect(),
             "role=primary" => Vec::from_iter(self.workers().last()),
             "k8s-app=kube-dns" => self
                 .scenario
@@ -1072,6 +1072,7 @@ impl World for Script<'_> {
             address: None,
             namespace: "default".to_owned(),
             name: format!("pod-{index}"),
+            application: Some(Replicated::Deployment.owner("web")),
             machine: machine.to_string(),
         });
         Ok(pods.collect())

@@ -223,11 +223,6 @@ impl Fleet {
         self.topology.members()
     }
 
-    /// The address that moves between machines, if there is one.
-    pub fn virtual_address(&self) -> Option<Ipv4Addr> {
-        self.topology.virtual_address()
-    }
-
     /// The address that moves between the balancers, if all of them are among these machines.
     pub fn virtual_address_of(&self, machines: &[MachineName]) -> Option<Ipv4Addr> {
         let mut balancers = self.topology.balancers();

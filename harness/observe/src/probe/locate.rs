@@ -13,7 +13,7 @@ use quorate_model::{Doubt, Obstacle, Selector, Topology};
 
 use super::answer::ask;
 use super::machine;
-use super::watch::starts;
+use super::watch::{application, starts};
 
 const RUNNING: &str = "status.phase=Running";
 const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
@@ -25,6 +25,8 @@ pub struct RunningPod {
     pub namespace: String,
     /// Its name.
     pub name: String,
+    /// The [application] that it belongs to.
+    pub application: Option<String>,
     /// The machine that it runs on.
     pub machine: String,
     /// Its IP address.
@@ -140,6 +142,7 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
         Some(RunningPod {
             namespace: pod.namespace()?,
             name: pod.name_any(),
+            application: application(pod),
             started: starts(pod).max(),
             address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
             host_network: pod.spec.as_ref()?.host_network == Some(true),
@@ -185,7 +188,9 @@ fn machine_of(
     nodes: &[&str],
 ) -> Option<String> {
     let host = identity.split('_').next()?;
-    let mut named: Vec<&RunningPod> = pods.iter().filter(|pod| pod.name == host).collect();
+    let is_named =
+        |pod: &&RunningPod| pod.name == host || Some(&*pod.name) == host.split('.').next();
+    let mut named = Vec::from_iter(pods.iter().filter(is_named));
     if named.is_empty() && nodes.contains(&machine(host).as_str()) {
         return Some(machine(host));
     }
@@ -210,6 +215,7 @@ mod tests {
         RunningPod {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
+            application: None,
             machine: machine.to_owned(),
             address: None,
             host_network: false,
@@ -231,6 +237,7 @@ mod tests {
             ("op-1", Some("worker1")),
             ("op-1_5c1e", Some("worker1")),
             ("op-1-external-controller", Some("worker1")),
+            ("op-1.op.ops.svc.cluster.local_5c1e", Some("worker1")),
             ("alone_5c1e", Some("worker2")),
             ("master1_5c1e", Some("master1")),
             ("master1.example.com_5c1e", Some("master1")),

@@ -93,7 +93,8 @@ pub(super) fn host_and_port(address: &str) -> (&str, u16) {
     (host, port.parse().unwrap_or_default())
 }
 
-/// Sends `count` requests at once, and returns the errors of those that have failed.
+/// Sends `count` requests at once, and returns the errors of those that have failed. An application that
+/// answers was reached, whatever its HTTP status is.
 ///
 /// # Errors
 /// If they could not be sent, which says nothing about their destination.
@@ -109,7 +110,7 @@ pub async fn failures(
     let started = Instant::now();
     from.doubt_since(started).map_or(Ok(()), Err)?;
     let send = async || match request.send(&mut None).await? {
-        status if is_success(&probe.to, status) => Ok(()),
+        status if probe.to != Destination::Api || is_success(&probe.to, status) => Ok(()),
         status => Err(RequestError::Status(status)),
     };
     let answers =

@@ -27,6 +27,13 @@ for need in "$@"; do
         echo "$need it is a container without a memory limit"
       fi
       ;;
-    *) command -v "$need" > /dev/null || echo "$need it does not have the program \`$need\`" ;;
+    *)
+      if ! command -v "$need" > /dev/null; then
+        echo "$need it does not have the program \`$need\`"
+      # This may load the module. iptables says that it is missing only from version 1.8.8 on.
+      elif [[ $need = iptables && $(iptables --wait 10 --table mangle --check POSTROUTING --jump NFQUEUE 2>&1) == *'not supported'* ]]; then
+        echo "$need its kernel lacks the module xt_NFQUEUE"
+      fi
+      ;;
   esac
 done

@@ -1,5 +1,6 @@
 //! Runs the user's procedures while the cluster is observed.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 
@@ -103,8 +104,8 @@ fn shell(
     let Some(machine) = on else {
         return Ok(bash(text, folder, &variables(testbed)?).label(title));
     };
-    let function = script_function(folder, &procedure.command).map_err(broken)?;
-    let script = format!("{}{function}{text}", testbed.exports(machine));
+    let functions = script_functions(folder, &procedure.command).map_err(broken)?;
+    let script = format!("{}{functions}{text}", testbed.exports(machine));
     let session = testbed.fleet.ssh(machine).map_err(broken)?;
     Ok(session
         .script(&script, &[])
@@ -192,23 +193,23 @@ fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
     Err(broken(Problem::new(error, fix)))
 }
 
-/// If a command begins with a script next to the scenario, a function of the same name that runs
+/// For each script next to the scenario that a command names, a function of the same name that runs
 /// the script on a machine.
-fn script_function(folder: &Path, command: &str) -> Result<String, Error> {
-    let program = command
-        .split(|c: char| c.is_whitespace() || ";&|".contains(c))
-        .next()
-        .unwrap_or_default();
-    let Some(file) = program.strip_prefix("./") else {
-        return Ok(String::new());
-    };
-    let script = std::fs::read_to_string(folder.join(file))
-        .map_err(|error| format!("cannot read {program}: {error}"))?;
-    quorate_model::secret::learn(&script);
-    Ok(format!(
-        "{program}() {{ bash -c {} {program} \"$@\"; }}\n",
-        shlex::try_quote(&script)?
-    ))
+fn script_functions(folder: &Path, command: &str) -> Result<String, Error> {
+    let programs = BTreeSet::from_iter(command::words(command).filter(|it| it.starts_with("./")));
+    let mut functions = String::new();
+    for program in programs {
+        // Otherwise it is a file on the machine.
+        let Ok(script) = std::fs::read_to_string(folder.join(program)) else {
+            continue;
+        };
+        quorate_model::secret::learn(&script);
+        let first_line = script.lines().next().unwrap_or_default();
+        let interpreter = first_line.strip_prefix("#!").unwrap_or("bash");
+        let text = shlex::try_quote(&script)?;
+        functions += &format!("{program}() {{ {interpreter} <(printf %s {text}) \"$@\"; }}\n");
+    }
+    Ok(functions)
 }
 
 /// The environment variables of a procedure on this host.
@@ -245,8 +246,13 @@ mod tests {
     fn verdict(procedure: &Procedure) -> Verdict {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("script.sh"), "exit \"$1\"\n").unwrap();
-        let function = script_function(folder.path(), &procedure.command).unwrap();
-        let shell = Command::new("bash").args(["-c", &(function + &shell_text(procedure))]);
+        std::fs::write(
+            folder.path().join("strict.sh"),
+            "#!/bin/sh -e\nfalse\ntrue\n",
+        )
+        .unwrap();
+        let functions = script_functions(folder.path(), &procedure.command).unwrap();
+        let shell = Command::new("bash").args(["-c", &(functions + &shell_text(procedure))]);
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
         judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
     }
@@ -283,6 +289,15 @@ mod tests {
             ("./script.sh 0\nfalse\ntrue", Failed),
             ("./script.sh 3; true", Failed),
             ("./script.sh 0", Passed),
+            ("true\n./script.sh 0 && ./script.sh 3", Failed),
+            ("./strict.sh", Failed),
+            ("./missing.sh", Broken),
+            ("! ./missing.sh", Broken),
+            ("! /dev/null", Broken),
+            ("! timeout 5 no-such-program", Broken),
+            ("! yes | grep -q y", Broken),
+            ("if yes | grep -q y; then false; fi", Broken),
+            ("! echo y | grep -q n", Passed),
             ("no-such-program list", Broken),
             ("! no-such-program", Broken),
             ("until no-such-program; do sleep 1; done", Broken),

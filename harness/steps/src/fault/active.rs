@@ -118,10 +118,19 @@ struct Known {
     touched: BTreeMap<MachineName, (Instant, bool)>,
     /// What the look-ups of each fault have found since its injection.
     found: Vec<(MachineName, FaultAction, BTreeSet<String>)>,
-    /// The faults that have had an effect on a machine, while they are still active on others.
-    effective: Vec<FaultAction>,
+    /// What each step has injected, the latest last.
+    steps: Vec<StepFault>,
     /// The pods that each fault in pods has hit, the latest fault last.
     hit: Vec<(MachineName, FaultAction, Vec<Pod>)>,
+}
+
+/// The fault of one step.
+struct StepFault {
+    fault: FaultAction,
+    /// The machines on which it has not been reverted.
+    machines: Vec<MachineName>,
+    /// Whether it had an effect on one of the others.
+    had_effect: bool,
 }
 
 impl FaultTracker {
@@ -180,13 +189,31 @@ impl FaultTracker {
         reverted
     }
 
+    /// A step is about to inject a fault into these machines.
+    pub(super) fn begin_step(&self, machines: &[MachineName], fault: &FaultAction) {
+        self.known().steps.push(StepFault {
+            fault: fault.clone(),
+            machines: machines.to_vec(),
+            had_effect: false,
+        });
+    }
+
     /// Notes whether a fault that was just reverted on a machine had no effect there. Returns whether
-    /// that was its last machine, and it had none on any.
-    pub(super) fn has_missed_everywhere(&self, fault: &FaultAction, has_missed: bool) -> bool {
-        let mut known = self.known();
-        known.effective.extend((!has_missed).then(|| fault.clone()));
-        let is_over = known.faults.0.iter().all(|(_, it)| it != fault);
-        is_over && known.effective.extract_if(.., |it| it == fault).count() == 0
+    /// that was the last machine of its step, and it had none on any.
+    pub(super) fn has_missed_everywhere(
+        &self,
+        machine: &MachineName,
+        fault: &FaultAction,
+        has_missed: bool,
+    ) -> bool {
+        let Known { steps, faults, .. } = &mut *self.known();
+        let is_meant = |it: &&mut StepFault| it.fault == *fault && it.machines.contains(machine);
+        let Some(step) = steps.iter_mut().rfind(is_meant) else {
+            return has_missed;
+        };
+        step.machines.retain(|it| faults.has(it, fault));
+        step.had_effect |= !has_missed;
+        step.machines.is_empty() && !step.had_effect
     }
 
     /// Adds what a look-up of a fault has found, and returns all that it has found so far.
@@ -369,20 +396,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_has_missed_only_if_it_had_no_effect_on_any_machine() {
+    fn a_fault_has_missed_only_if_it_had_no_effect_on_any_machine_of_its_step() {
         let active = FaultTracker::default();
+        let fault = &FaultAction::Isolate;
         let machines = ["a", "b"].map(|it| MachineName(it.to_owned()));
-        for missed_first in [false, true] {
-            machines
-                .iter()
-                .for_each(|it| active.begin(it, &FaultAction::Isolate).unwrap());
-            active.forget(&machines[0], &FaultAction::Isolate);
-            assert!(!active.has_missed_everywhere(&FaultAction::Isolate, missed_first));
-            active.forget(&machines[1], &FaultAction::Isolate);
-            assert_eq!(
-                active.has_missed_everywhere(&FaultAction::Isolate, true),
-                missed_first
-            );
+        let revert = |index: usize, has_missed| {
+            active.forget(&machines[index], fault);
+            active.has_missed_everywhere(&machines[index], fault, has_missed)
+        };
+        for (per_step, missed_first, expected) in [
+            (2, false, [false, false]),
+            (2, true, [false, true]),
+            (1, false, [false, true]),
+            (1, true, [true, true]),
+        ] {
+            for step in machines.chunks(per_step) {
+                active.begin_step(step, fault);
+                step.iter().for_each(|it| active.begin(it, fault).unwrap());
+            }
+            assert_eq!([revert(0, missed_first), revert(1, true)], expected);
         }
     }
 

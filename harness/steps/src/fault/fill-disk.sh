@@ -5,6 +5,8 @@
 verb=$2 leave=${3:-0}
 state=/run/quorate/fill-disk # after a reboot, only the manifest says where etcd's data is
 free() { df --output=avail --block-size=1 "$1" | tail -n 1 | tr -d ' '; }
+# is_full FOLDER LEAVE
+is_full() { [ "$(free "$1")" -le "$(($2 + 1048576))" ]; }
 # Whether etcd has been running for a minute. If it started later, the full disk may be about to stop it.
 runs() { [ "$(ps -o etimes= -p "$(static_pod_pid etcd)" 2> /dev/null || echo 0)" -ge 60 ]; }
 
@@ -40,7 +42,7 @@ fill() {
   top_up "$data" "$leave" || true
   sync "$fill"
   now=$(free "$data")
-  if [ "$now" -gt "$((leave + 1048576))" ]; then fail "$now bytes are still free instead of $leave"; fi
+  is_full "$data" "$leave" || fail "$now bytes are still free instead of $leave"
   told="free space on the $size MiB file system went from $before to $now bytes"
   if [ "$leave" = 0 ]; then
     if said=$(LC_ALL=C dd if=/dev/zero of="$data/quorate-probe" bs=64k count=1 conv=fsync status=none 2>&1); then
@@ -68,6 +70,7 @@ fill)
   changing
   mkdir -p "$(dirname "$state")"
   echo "$folders" > "$state"
+  echo "$leave" > "$state.leave"
   while read -r data; do fill "$data"; done <<< "$folders"
   { declare -f free top_up keep_full && echo "keep_full $leave $state"; } > "$state.sh"
   systemd-run --quiet --collect --unit quorate-fill-disk bash "$state.sh"
@@ -75,19 +78,24 @@ fill)
 free)
   if [ -e "$state" ]; then folders=$(cat "$state"); else folders=$(etcd_option "$1" data-dir); fi
   systemctl stop quorate-fill-disk 2> /dev/null || true
-  ran=yes missing='' told=''
+  leave=$(cat "$state.leave" 2> /dev/null || echo 0)
+  ran=yes missing='' told='' was_full=no
   [[ $folders == /var/lib/quorate/volumes/* ]] || runs || ran=no
   while read -r data; do
     if [ ! -e "$data/quorate-fill" ]; then
       missing=$data/quorate-fill
+      if is_full "$data" "$leave" 2> /dev/null; then was_full=yes; fi
+      # It may only have been moved.
+      find "$data" -xdev -type f -name quorate-fill -delete 2> /dev/null || true
       continue
     fi
+    was_full=yes
     rm "$data/quorate-fill"
     sync "$data"
     told="${told:+$told; }$(free "$data") bytes are free again"
   done <<< "$folders"
-  rm -f "$state" "$state.sh"
-  [ -z "$missing" ] || [ -z "$told" ] || partly_gone "$missing does not exist"
+  rm -f "$state" "$state.sh" "$state.leave"
+  [ -z "$missing" ] || [ "$was_full" = no ] || partly_gone "$missing does not exist"
   [ -z "$missing" ] || gone "$missing does not exist"
   if [ "$ran" = no ] && systemctl is-active --quiet kubelet; then
     told="$told; etcd was not running or had just started"

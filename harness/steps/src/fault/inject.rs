@@ -110,6 +110,7 @@ impl FaultContext<'_> {
         if let Some(look) = verb.spec().look {
             look(&self.tools(), on).await.map_err(FaultError::refused)?;
         }
+        self.active.begin_step(on, verb);
         // Every machine finishes, even if another one refuses. Otherwise nobody would know whether
         // it was changed.
         let each = on
@@ -229,9 +230,9 @@ impl FaultContext<'_> {
         let (done, problem) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
-        let has_missed = self
-            .active
-            .has_missed_everywhere(fault, done.proof.contains(DROPPED_NOTHING));
+        let has_missed =
+            self.active
+                .has_missed_everywhere(machine, fault, done.proof.contains(DROPPED_NOTHING));
         let had_healed = done.proof.contains(PODS_ENDED);
         self.record(machine, &FaultAction::Restore, vec![fault.clone()], done);
         self.active.touch([machine].into_iter(), false);

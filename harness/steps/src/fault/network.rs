@@ -205,10 +205,6 @@ fn partition(from: &Peers, direction: Direction) -> FaultSpec {
             let peers = addresses.chain(tools.fleet.virtual_address_of(&named));
             let peers: Vec<String> = peers.map(|address| address.to_string()).collect();
             let own = tools.address(machine);
-            let shared = tools
-                .fleet
-                .virtual_address()
-                .map_or("-".to_owned(), |it| it.to_string());
             let mut bystanders = Vec::from_iter(tools.others(machine));
             bystanders.retain(|it| !peers.contains(it));
             let bystanders = if bystanders.is_empty() {
@@ -219,7 +215,7 @@ fn partition(from: &Peers, direction: Direction) -> FaultSpec {
             Script {
                 text: SCRIPT,
                 inject: [
-                    args(&[&"partition", &own, &direction, &shared, &bystanders]),
+                    args(&[&"partition", &own, &direction, &bystanders]),
                     peers.clone(),
                 ]
                 .concat(),

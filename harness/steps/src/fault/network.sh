@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Drops packets between a machine and the private network, and prints the proof:
-#   network.sh partition ADDRESS both|in|out VIRTUAL_ADDRESS|- BYSTANDER,...|- PEER...
+#   network.sh partition ADDRESS both|in|out BYSTANDER,...|- PEER...
 #   network.sh block ADDRESS both|in|out PORT...
 #   network.sh restore ADDRESS partition|block PEER...
 # ADDRESS is the machine's own address on the private network. Only the interface with this address is affected, so SSH still works.
 # The rules see packets to and from pods too, on new and established connections. Incoming ones are dropped in the table raw, before the
 # addresses of Services are translated, and before Calico accepts open connections in mangle. Outgoing ones are dropped in mangle.
-# The rules for a peer cover its own address and everything that is routed through it. A PEER can be an IPv6 address too.
+# The rules for a peer cover its own address, everything that is routed through it, and all that comes from its network card.
+# A PEER can be an IPv6 address too.
 # shellcheck disable=SC2154 # common.sh sets `discard`
 verb=$1 address=$2
 [ "$verb" = restore ] || looking
@@ -81,37 +82,38 @@ cut_multicast() { # BYSTANDER...
   done
   lose out "${to_many[@]}"
 }
-# The virtual address moves, so its packets are recognized by the machine that sends them.
-cut_virtual_address() { # ADDRESS PEER...
-  local peer mac
-  for peer in "${@:2}"; do
-    [[ $peer != *:* ]] || continue
-    mac=$(ip neighbour show to "$peer" dev "$interface" | awk '$2 == "lladdr" { print $3 }')
-    [ -z "$mac" ] || lose in -s "$1" -m mac --mac-source "$mac"
-  done
+macs_of() { # ADDRESS...
+  local neighbour
+  for neighbour; do ip neighbour show to "$neighbour" dev "$interface"; done | awk '$2 == "lladdr" { print $3 }' | sort --unique
+}
+# Prints the MAC addresses that only the peers have. In some networks, a router answers for all machines.
+own_macs_of() { # PEER...
+  local gateways
+  mapfile -t gateways < <(ip route show default | awk '$2 == "via" { print $3 }')
+  comm -23 <(macs_of "$@") <(macs_of "${gateways[@]}" "${bystanders[@]}")
 }
 
 cut_peers() { # in|out PEER...
-  local way=$1 side=--destination peer type networks
+  local way=$1 side=--destination own_pings=for_own_pings of_version='^[^:]*$' peer type networks mac
   [ "$way" = out ] || side=--source
-  networks=$(for peer in "${@:2}"; do echo "$peer" && routed "$peer"; done)
   if [ "$tool" = "$ipv6_tool" ]; then
-    networks=$(grep : <<< "$networks" | paste -s -d ,)
+    own_pings=for_own_ipv6_pings of_version=:
     # Like ARP, these still pass. Otherwise a sender would get "No route to host".
     for type in neighbour-solicitation neighbour-advertisement; do
       ipt "$way" -A "quorate-$kind-$way" -p ipv6-icmp --icmpv6-type "$type" -j RETURN
     done
-    for_own_ipv6_pings lose "$way" "$side" "$networks"
-    lose "$way" "$side" "$networks"
-    return
   fi
-  networks=$(grep -v : <<< "$networks" | paste -s -d ,)
-  for_own_pings lose "$way" "$side" "$networks"
-  lose "$way" "$side" "$networks"
-  case $way in
-  in) [ -z "$virtual" ] || cut_virtual_address "$virtual" "${@:2}" ;;
-  out) cut_multicast "${bystanders[@]}" ;;
-  esac
+  networks=$(for peer in "${@:2}"; do echo "$peer" && routed "$peer"; done | sed -n "/$of_version/p" | paste -s -d ,)
+  if [ -n "$networks" ]; then
+    "$own_pings" lose "$way" "$side" "$networks"
+    lose "$way" "$side" "$networks"
+  fi
+  if [ "$way" = in ]; then
+    # A peer may have more addresses, and a virtual one may move to it.
+    for mac in $(own_macs_of "${@:2}"); do lose in -m mac --mac-source "$mac"; done
+  elif [ "$tool" != "$ipv6_tool" ]; then
+    cut_multicast "${bystanders[@]}"
+  fi
 }
 cut_ports() { # in|out PORT...
   local protocol
@@ -123,28 +125,27 @@ add_chain() { # in|out PEER...|PORT...
   ipt "$1" -N "quorate-$kind-$1"
   if [ "$verb" = partition ]; then cut_peers "$@"; else cut_ports "$@"; fi
   hook "$1"
-  [[ $(cut_ways) == *$1* ]] || fail "no rule sends packets of $interface through the chain quorate-$kind-$1"
 }
 
 inject() {
-  local direction=$1 ways='in out' way before after virtual bystanders count remark='' has_ipv6=no
+  local direction=$1 ways='in out' way before after bystanders count remark='' has_ipv6=no
   shift
   case $direction in in | out) ways=$direction ;; esac
   if [ -n "$(rules)" ]; then refuse "there are still rules of an earlier $verb"; fi
   if [ "$verb" = partition ]; then
-    virtual=${1#-}
-    IFS=, read -r -a bystanders <<< "${2#-}"
-    shift 2
+    IFS=, read -r -a bystanders <<< "${1#-}"
+    shift
     before=$(answering "$@")
-    [[ $* != *:* ]] || has_ipv6=yes
-  elif [ -n "$(ip -o -6 address show scope global)" ]; then
-    has_ipv6=yes
   fi
+  [ -z "$(ip -o -6 address show scope global && ip -o -6 address show dev "$interface")" ] || has_ipv6=yes
   [ "$has_ipv6" = no ] || tool=$ipv6_tool both_ways -S > /dev/null || refuse "this machine uses IPv6, but $ipv6_tool does not work"
   changing
   mkdir -p "$state"
   if [ "$has_ipv6" = yes ]; then touch "$with_ipv6"; fi
-  for way in $ways; do each_version add_chain "$way" "$@"; done
+  for way in $ways; do
+    each_version add_chain "$way" "$@"
+    [[ $(cut_ways) == *$way* ]] || fail "no rule sends packets of $interface through the chain quorate-$kind-$way"
+  done
   each_version rules > "$state/$verb"
   count=$(grep -c NFQUEUE "$state/$verb")
   if [ "$verb" = partition ]; then

@@ -49,10 +49,10 @@ add)
   shaped > "$state"
   [ -s "$state" ] || fail "$interface still has no traffic shaping"
   if ! after=$(measure "$@"); then
-    # Any loss can hit all three pings.
-    dropped=$(tc -statistics qdisc show dev "$interface" | sed -n 's/.*(dropped \([0-9]*\).*/\1/p')
-    if [ "$loss" = - ] || [ "${dropped:-0}" = 0 ]; then exit 1; fi
-    echo "$(cat "$state"): dropped $dropped packets, and no ping was answered"
+    # Any loss can hit all three pings, and so can a queue that other traffic has filled.
+    held=$(tc -statistics qdisc show dev "$interface" | awk '$1 == "Sent" { sum += $7 } $1 == "backlog" { sum += $3 } END { print sum + 0 }')
+    if [ "$rate$loss" = -- ] || [ "$held" = 0 ]; then exit 1; fi
+    echo "$(cat "$state"): dropped or queued $held packets, and no ping was answered"
     exit
   fi
   read -r time peer <<< "$after"
@@ -69,8 +69,10 @@ remove)
   # Never remove what somebody else has set up.
   if [ -n "$now" ] && { [ "$now" = "$was" ] || [ "$was" = incomplete ]; }; then tc qdisc del dev "$interface" root; fi
   rm -f "$state"
-  if [ -z "$now" ] || [ "$now" != "$was" ]; then
-    gone "the traffic shaping of $interface was changed or removed"
+  [ -n "$now" ] || gone "the traffic shaping of $interface was removed"
+  if [ "$now" != "$was" ]; then
+    [ -z "$(shaped)" ] || partly_gone "the traffic shaping of $interface was changed"
+    gone "the traffic shaping of $interface was incomplete"
   fi
   [ -z "$(shaped)" ] || fail "$interface still has traffic shaping: $(shaped)"
   echo "removed the traffic shaping from $interface"

@@ -10,7 +10,10 @@ while [[ $verb != start && $SECONDS -lt 30 && $(show ActiveState) == activating 
 before=$(describe) pid=$(show MainPID) invocation=$(show InvocationID)
 case $verb-$before in
 stop-active* | kill-active* | restart-active* | start-inactive* | start-failed* | start-deactivating*) ;;
-start-*) gone "unit $unit is $before" ;;
+start-*)
+  [ "$(show SubState)" != auto-restart ] || partly_gone "unit $unit was started, but has ended again"
+  gone "unit $unit is $before"
+  ;;
 *) refuse "unit $unit is $before, so $verb would do nothing" ;;
 esac
 if [ "$verb" = kill ] && [ "${pid:-0}" = 0 ]; then refuse "unit $unit has no process to kill"; fi

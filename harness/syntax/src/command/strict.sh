@@ -10,13 +10,25 @@ command_not_found_handle() {
   return 127
 }
 
+# `!` and `if` take any error for "no". But a program that could not run, or whose pipe was closed, has not said that.
+quorate_ended() { # STATUS PIPESTATUS...
+  if [ "$1" = 0 ]; then
+    case " $* " in
+    *' 126 '*) exit 126 ;;
+    *' 127 '*) exit 127 ;;
+    *' 141 '*) if [[ -o pipefail ]]; then exit 141; fi ;;
+    esac
+  fi
+  return "$1"
+}
+
 # `set -e` ignores the result of `! a` and `a && b`, but not that of `eval`. So each complete command gets its own.
 quorate_split() {
   local line part=''
   while IFS= read -r line; do
     part+=$line$'\n'
     if [[ $line =~ ^[[:space:]]*(#|$)|\\$ || -n $(bash -O extglob -n -c "$part" 2>&1) ]]; then continue; fi
-    printf 'eval %q\n' "$part"
+    printf 'eval %q\n' "${part}quorate_ended \$? \"\${PIPESTATUS[@]}\""
     part=''
   done
   printf '%s' "$part"

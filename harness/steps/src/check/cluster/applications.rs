@@ -90,8 +90,9 @@ struct Application<'a, 'f> {
     replicas: Option<usize>,
     pattern: ReadinessPattern,
     needs: Needs,
-    /// How many ready pods it had when the first active fault began.
-    ready_before_fault: Option<usize>,
+    /// How many pods it seems to want: the most that were ready, lowered each time one was deleted.
+    /// During a fault it stays the same, because a new pod may be a replacement. It catches up before the next one.
+    apparent_size: usize,
     /// How many of its pods the active faults have hit when they began.
     hit_at_start: usize,
 }
@@ -122,13 +123,21 @@ struct TrackedPod<'a> {
     is_excused: bool,
 }
 
+impl TrackedPod<'_> {
+    fn ready_since(&self) -> Moment {
+        self.turned_ready.unwrap_or(Moment::LONG_AGO)
+    }
+}
+
 /// What decides how many pods an application wants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum OwnerKind {
     /// A Deployment, a StatefulSet or a ReplicaSet.
     Replicated,
     DaemonSet,
-    /// An operator, or the pod has no owner. The API cannot tell how many it wants.
+    /// The pod has no owner, so nobody would replace it.
+    Nobody,
+    /// An operator. The API cannot tell how many it wants.
     Other,
 }
 
@@ -137,6 +146,8 @@ impl OwnerKind {
         let replicated = ["deployment/", "replicaset/", "statefulset/"];
         if replicated.iter().any(|it| pod.owner.starts_with(it)) {
             Self::Replicated
+        } else if pod.owner.starts_with("pod/") {
+            Self::Nobody
         } else if pod.pod.starts_with(&pod.owner) {
             // Only a DaemonSet has no kind before its name.
             Self::DaemonSet
@@ -169,7 +180,7 @@ impl<'a, 'f> Application<'a, 'f> {
             replicas: None,
             pattern: ReadinessPattern::Unwatched,
             needs: Needs::default(),
-            ready_before_fault: None,
+            apparent_size: 0,
             hit_at_start: 0,
         }
     }
@@ -177,7 +188,7 @@ impl<'a, 'f> Application<'a, 'f> {
     fn reach(&mut self, (at, milestone): (Moment, Milestone)) {
         match milestone {
             Milestone::FirstStep => self.begin_steps(at),
-            Milestone::BeforeFault => {}
+            Milestone::BeforeFault => self.raise_apparent_size(at),
             Milestone::Fault => self.begin_fault(at),
         }
         self.raise_needs(at);
@@ -197,12 +208,10 @@ impl<'a, 'f> Application<'a, 'f> {
     }
 
     fn begin_fault(&mut self, at: Moment) {
-        if self.ready_before_fault.is_none() {
-            self.ready_before_fault = Some(self.count(|it| it.pod.ready));
-            // Its operator may have scaled it down.
-            if self.has_unknown_size() {
-                self.needs.now = self.needs.now.min(self.live().count());
-            }
+        // A pod that starts during the fault does not undo an earlier scaling.
+        if self.has_unknown_size() {
+            let size = self.needs.now.max(self.live().count());
+            self.needs.peak = self.needs.peak.min(size);
         }
         let may_have_standbys = match self.pattern {
             ReadinessPattern::All => false,
@@ -229,7 +238,19 @@ impl<'a, 'f> Application<'a, 'f> {
 
     fn update(&mut self, at: Moment, pod: &'a Pod) {
         self.kind = OwnerKind::of(pod);
+        if self.rules_out_handover(at, pod) {
+            self.raise_needs(at);
+        }
         let before = self.pods.remove(pod.pod.as_str());
+        let counted = |it: &TrackedPod<'_>| it.pod.is_live() && it.turned_ready.is_some();
+        let is_deleted = !pod.is_live() && before.as_ref().is_some_and(counted);
+        if !pod.is_live() && self.kind == OwnerKind::Nobody {
+            self.needs = Needs::default();
+        } else if is_deleted && self.has_unknown_size() && !self.faults.any_at(at) {
+            // Its operator may be scaling it down.
+            self.apparent_size = self.apparent_size.min(self.live().count());
+            self.needs.now = self.needs.now.min(self.apparent_size);
+        }
         if pod.is_gone() || pod.has_ended() {
             return;
         }
@@ -251,6 +272,14 @@ impl<'a, 'f> Application<'a, 'f> {
         }
     }
 
+    /// Whether a ready pod that had no fault stops being ready. That is no handover, so all ready pods count.
+    fn rules_out_handover(&self, at: Moment, pod: &Pod) -> bool {
+        let before = self.pods.get(pod.pod.as_str()).filter(|it| it.pod.ready);
+        self.pattern == ReadinessPattern::Incomplete
+            && !(pod.ready && pod.is_live())
+            && before.is_some_and(|it| !self.faults.had_fault_between(it.pod, it.ready_since(), at))
+    }
+
     /// From now on, it needs the ready pods that it has at this time.
     fn raise_needs(&mut self, at: Moment) {
         if self.pattern == ReadinessPattern::Unwatched {
@@ -259,10 +288,18 @@ impl<'a, 'f> Application<'a, 'f> {
         let ready = self.ready_at(at);
         self.needs.now = self.needs.now.max(ready.min(self.most_needed()));
         self.needs.peak = self.needs.peak.max(self.needs.now);
+        if !self.faults.any_at(at) {
+            self.raise_apparent_size(at);
+        }
         let wanted = self.replicas.unwrap_or(self.live().count());
         if self.pattern == ReadinessPattern::Incomplete && ready >= wanted.max(2) {
             self.pattern = ReadinessPattern::All;
         }
+    }
+
+    fn raise_apparent_size(&mut self, at: Moment) {
+        let size = self.ready_at(at) + self.still_hit();
+        self.apparent_size = self.apparent_size.max(size);
     }
 
     /// More ready pods than this are only there for a while, as in a rollout or a handover.
@@ -287,6 +324,11 @@ impl<'a, 'f> Application<'a, 'f> {
         self.live().filter(|it| it.is_excused).count()
     }
 
+    /// How many of the pods that the active faults have hit when they began still exist.
+    fn still_hit(&self) -> usize {
+        self.excused().min(self.hit_at_start)
+    }
+
     /// Counts some of the pods that are not excused. A DaemonSet may have two on a node during a rollout,
     /// and they count as one.
     fn count(&self, is_meant: impl Fn(&TrackedPod<'_>) -> bool) -> usize {
@@ -301,10 +343,8 @@ impl<'a, 'f> Application<'a, 'f> {
     fn ready_at(&self, at: Moment) -> usize {
         // An old leader or a replaced pod must not count beside its successor, unless `replicas` caps the sum.
         let is_capped = self.kind != OwnerKind::Other && self.pattern == ReadinessPattern::All;
-        let may_be_stale = |it: &TrackedPod<'_>| {
-            let since = it.turned_ready.unwrap_or(Moment::LONG_AGO);
-            self.faults.had_newer_fault(it.pod, since, at)
-        };
+        let may_be_stale =
+            |it: &TrackedPod<'_>| self.faults.had_newer_fault(it.pod, it.ready_since(), at);
         self.count(|it| it.pod.ready && (is_capped || !may_be_stale(it)))
     }
 
@@ -319,10 +359,24 @@ impl<'a, 'f> Application<'a, 'f> {
         self.ready() + moved < needed
     }
 
-    /// The pods that are not ready, although no fault has hit them.
+    /// The pods that are not ready, although no fault has hit them. A DaemonSet needs only one on each node,
+    /// so its pods count once they have a node.
     fn unready(&self) -> impl Iterator<Item = &TrackedPod<'a>> {
+        let is_covered = |pod: &Pod| match self.kind {
+            OwnerKind::DaemonSet => {
+                let mut neighbours = self.live().filter(|it| it.pod.node == pod.node);
+                pod.node.is_none() || neighbours.any(|it| self.faults.is_ready(it.pod))
+            }
+            _ => self.faults.is_ready(pod),
+        };
         self.live()
-            .filter(|it| !self.faults.is_ready(it.pod) && !self.faults.is_hit_now(it.pod))
+            .filter(move |it| !is_covered(it.pod) && !self.faults.is_hit_now(it.pod))
+    }
+
+    /// Whether it has lost a pod during a fault, although the API cannot tell how many it wants.
+    fn is_below_apparent_size(&self) -> bool {
+        let size = self.apparent_size.saturating_sub(self.still_hit());
+        self.has_unknown_size() && self.lacks(size.min(self.needs.now))
     }
 
     /// Whether it has fewer ready pods than it once had and still wants.
@@ -341,18 +395,17 @@ impl<'a, 'f> Application<'a, 'f> {
             self.lacks(self.needs.now)
                 || it.turned_ready.is_some() && self.pattern == ReadinessPattern::All
         };
-        let needed_during_fault = self.needs.now.min(self.ready_before_fault.unwrap_or(0));
         match self.unready().min_by_key(|it| it.turned_ready.is_none()) {
             Some(it) if is_loss(it) => {
                 Judgement::False(format!("{owner} has lost a ready pod: {}", describe(it)))
             }
-            Some(it) if self.replicas.is_some() && self.has_shrunk() => Judgement::unknown(
+            Some(it) if self.has_shrunk() => Judgement::unknown(
                 Obstacle::Cluster,
                 format!("{owner} was scaled up again, but {}", describe(it)),
             ),
-            _ if self.has_unknown_size() && self.lacks(needed_during_fault) => Judgement::False(
-                format!("{owner} has lost a pod during a fault, and has not replaced it"),
-            ),
+            _ if self.is_below_apparent_size() => Judgement::False(format!(
+                "{owner} has lost a pod during a fault, and has not replaced it"
+            )),
             _ => Judgement::True,
         }
     }

@@ -29,6 +29,12 @@ impl<'a> PodFaults<'a> {
         active.map(|it| it.begun).chain(new.map(|it| it.begun))
     }
 
+    /// Whether there was any fault at this time.
+    pub(super) fn any_at(&self, at: Moment) -> bool {
+        let mut verified = self.history.injected();
+        verified.any(|it| it.period().contains(&at)) || self.starts().any(|it| it <= at)
+    }
+
     /// Whether a pod is ready now. The API does not know at once that its machine has booted.
     pub(super) fn is_ready(&self, pod: &Pod) -> bool {
         let is_dead = |node| self.history.liveness(node, pod.started) == Liveness::Dead;
@@ -58,6 +64,12 @@ impl<'a> PodFaults<'a> {
         // If its node has no fault of its own, any other may have cut it off.
         let since = own.or(new.map(|it| it.begun)).or(self.starts().next());
         since.is_some_and(|since| since <= at) && self.is_hit_now(pod)
+    }
+
+    /// Whether a pod or its node got a fault between these times.
+    pub(super) fn had_fault_between(&self, pod: &Pod, since: Moment, until: Moment) -> bool {
+        let mut faults = self.history.injected().filter(|it| it.begun <= until);
+        faults.any(|it| self.had_newer_fault(pod, since, it.begun))
     }
 
     /// Whether a pod or its node had a fault at the time `at` that began after `since`. It may be over now.

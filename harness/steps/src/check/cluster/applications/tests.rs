@@ -11,16 +11,19 @@ use crate::check::tests::story::{Story, name, topology, wall};
 fn pod(uid: &str, state: &str) -> Pod {
     let name = uid.trim_end_matches('\'');
     let phase = match state {
-        "pending" => "Pending",
+        "pending" | "unscheduled" => "Pending",
         "gone" => "absent",
-        "ready" | "unready" | "terminating" | "released" => "Running",
+        "ready" | "unready" | "terminating" | "released" | "released-unready" => "Running",
         _ => panic!("unknown state: {state}"),
     };
     Pod {
-        owner: if state == "released" { uid } else { "app" }.to_owned(),
+        owner: match state.starts_with("released") {
+            true => format!("pod/{name}"),
+            false => "app".to_owned(),
+        },
         pod: name.to_owned(),
         uid: uid.to_owned(),
-        node: Some(format!("master{}", &name[name.len() - 1..])),
+        node: (state != "unscheduled").then(|| format!("master{}", &name[name.len() - 1..])),
         phase: phase.to_owned(),
         ready: matches!(state, "ready" | "terminating" | "released"),
         terminating: state == "terminating",
@@ -78,6 +81,10 @@ fn history(events: &str) -> History {
             ("injected", _) => story = story.add(at, EventKind::InjectionEnded),
             ("kill", machine) => story = story.fault(at, at, FaultAction::Kill, machine),
             ("start", machine) => story = story.fault(at, at, FaultAction::Start, machine),
+            ("reboot", machine) => {
+                // It is over after the next event.
+                story = story.fault(at, at + 1.5, FaultAction::Reboot, machine);
+            }
             ("cut-off", _) => story = on_other_masters(story, at, &from_master1()),
             ("restore", _) => story = on_other_masters(story, at, &FaultAction::Restore),
             ("pause", name) => story = pause(story, at, pod(name, "ready")),
@@ -238,8 +245,11 @@ fn a_later_application_has_standbys_until_all_its_pods_are_ready_without_a_fault
         fails: a1 unready
         works: a1 unready, b2 ready
         works: kill master1, b2 ready, start master1, a1 unready
+        works: reboot master1, b2 ready, a1 unready
         works: cut-off master1, b2 ready, restore master1, a1 unready
         fails: cut-off master1, b2 ready, restore master1, kill master3, start master3, a1 unready
+        fails: cut-off master1, b2 ready, restore master1, b2 unready
+        fails: cut-off master1, b2 ready, restore master1, b2 gone, c3 pending
         fails: b2 ready, a1 unready";
     assert_results("begin, scale 2, a1 ready, b2 unready", cases);
     let cases = "
@@ -254,6 +264,8 @@ fn a_daemon_set_needs_one_pod_on_each_node() {
     let cases = "
         works: app-c1 ready, app-a1 gone, app-d2 pending
         fails: app-a1 gone, app-c1 pending
+        has 1: app-b2 gone, app-c1 pending
+        has 1: app-b2 gone, app-c1 unscheduled
         fails: app-c1 ready, app-b2 gone, app-d2 pending";
     assert_results("app-a1 ready, app-b2 ready, begin", cases);
 }
@@ -268,19 +280,38 @@ fn what_was_broken_before_the_steps_counts_only_once_it_has_recovered() {
 }
 
 #[test]
-fn an_application_of_unknown_size_must_keep_its_pods_during_a_fault() {
+fn an_application_of_unknown_size_must_replace_the_pods_that_it_loses_during_a_fault() {
     let cases = "
         has 0: a1 gone, b2 gone
-        has 1: a1 gone, kill master3
+        works: a1 gone, kill master3
+        waits: a1 gone, c3 pending
+        waits: c1 ready, a1 gone, d2 pending
+        fails: kill master3, a1 gone, start master3, c3 pending, c3 gone
         fails: a1 gone, kill master3, b2 gone
         fails: kill master3, a1 gone
         works: kill master3, a1 gone, c1 ready
         works: kill master1, a1 gone
         fails: kill master1, a1 gone, c3 ready, c3 gone
         works: b2 gone, kill master1, a1 gone, c3 pending
+        has 2: kill master1, c2 ready, b2 gone
+        fails: kill master1, c3 ready, pause x1, c3 gone
+        fails: kill master3, a1 gone, start master3
+        fails: kill master3, a1 gone, start master3, kill master3
+        fails: kill master1, a1 terminating, start master1, a1 gone
+        works: kill master1, a1 gone, start master1, c3 ready
+        has 1: kill master3, start master3, a1 gone
         fails: kill master1, a1 unready, b2 gone";
     assert_results("a1 ready, b2 ready, begin", cases);
     assert_results("begin", "has 0: kill master3, a1 ready, a1 gone");
+}
+
+#[test]
+fn a_pod_without_an_owner_must_stay_ready_until_it_is_deleted_or_adopted() {
+    let cases = "
+        fails: a1 released-unready
+        works: kill master3, a1 ready
+        has 0: a1 ready, a1' released-unready";
+    assert_results("a1 released, begin", cases);
 }
 
 #[test]
