@@ -24,7 +24,8 @@ use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
-    Ci, OwnLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
+    Ci, OneMaster: an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run;
+    Attached, OwnLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
     Attached, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
     Attached, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
     Attached, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
@@ -235,6 +236,34 @@ fn on_masters(tutorial: &Tutorial, script: &str) -> Vec<String> {
 
 fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
+}
+
+/// The machines of a shared cluster stand in for the tutorial, which takes minutes to build.
+fn an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run(bench: Bench) {
+    let vagrant = bench.standing().unwrap().join("vagrant");
+    let file = bench.folder().join("cluster.yaml");
+    let [from, to] = [&vagrant, &file].map(|it| it.to_str().unwrap());
+    bench.succeed(&["attach", from, "--output", to]);
+    let scenario = fixture("attached-for-a-moment.yaml");
+    let refused = bench.run_on(&scenario, &file).finish();
+    assert_eq!(refused.exit_code(), Some(2), "{}", refused.output);
+
+    let found = std::fs::read_to_string(&file).unwrap();
+    let allowed = found.replace("may-be-broken: false", "may-be-broken: true");
+    std::fs::write(&file, allowed).unwrap();
+    let mut killed = bench.run_on(&scenario, &file);
+    killed.wait_for_start("hold for");
+    killed.signal(Signal::KILL);
+    killed.finish();
+
+    let on_master = |command| bench.succeed(&["ssh", "master1", command]);
+    let rules = "sudo iptables --table raw --list-rules";
+    assert!(on_master(rules).contains("quorate-block"));
+    assert!(bench.ls().contains("active fault: block"), "{}", bench.ls());
+    bench.succeed(&["clean"]);
+    assert!(!on_master(rules).contains("quorate-block"));
+    let namespaces = on_master("sudo kubectl --kubeconfig /etc/kubernetes/admin.conf get ns");
+    assert!(!namespaces.contains("quorate"), "{namespaces}");
 }
 
 fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {

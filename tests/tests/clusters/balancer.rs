@@ -7,7 +7,7 @@ use quorate_scenarios::{Bench, Finished, fixture, workspace};
 crate::case::cases! {
     Ci, Company: a_configuration_for_another_cluster_works_unchanged;
     Lifecycle, OwnLarge, KubeVip: kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_its_lease_ends;
-    Ci, OwnSmall: nginx_and_keepalived_of_another_cluster_work_unchanged;
+    Lifecycle, OwnSmall: nginx_and_keepalived_of_another_cluster_work_unchanged;
     Ci, Separate: a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason;
     Lifecycle, OwnLarge: keepalived_checks_its_file_and_the_error_names_the_users_line;
     Lifecycle, OwnLarge: a_script_that_needs_another_host_breaks_the_run;

@@ -11,11 +11,11 @@ use rustix::process::Signal;
 crate::case::cases! {
     Quick, OwnSmall: without_a_docker_daemon_the_fix_is_to_start_it;
     Quick, OwnSmall: without_vagrant_the_fix_is_to_install_it;
-    Ci, OwnSmall: haproxy_errors_in_a_template_are_shown;
+    Lifecycle, OwnSmall: haproxy_errors_in_a_template_are_shown;
     Quick, OwnSmall: a_chosen_network_in_use_is_reported_and_not_removed;
-    Ci, OwnSmall: runs_that_start_at_the_same_time_use_different_networks;
+    Lifecycle, OwnSmall: runs_that_start_at_the_same_time_use_different_networks;
     Ci, OwnSmall: if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept;
-    Ci, OwnSmall: if_vagrant_fails_halfway_the_created_machines_are_removed;
+    Lifecycle, OwnSmall: if_vagrant_fails_halfway_the_created_machines_are_removed;
     Quick, OwnSmall, Root: a_full_disk_ends_the_run_but_machines_are_still_removed;
 }
 

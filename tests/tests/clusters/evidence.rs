@@ -10,7 +10,7 @@ crate::case::cases! {
     Ci, Separate: members_that_are_seen_to_be_stopped_have_no_leader;
     Ci, OneMaster: quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof;
     Verdicts, OneMaster: nodes_are_not_known_to_be_ready_without_masters;
-    Verdicts, OneMaster: a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named;
+    Ci, OneMaster: a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named;
     Verdicts, OneMaster: a_short_freeze_is_an_outage;
     Verdicts, OneMaster: the_first_line_of_a_command_counts;
     Verdicts, OneMaster: a_pod_that_has_ended_does_not_count;

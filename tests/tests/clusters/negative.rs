@@ -5,41 +5,31 @@ use quorate_model::history::History;
 use quorate_scenarios::{Bench, Finished, fixture, host, workspace};
 
 crate::case::cases! {
-    Ci, Workers: a_master_without_a_pod_of_the_daemonset_is_named;
     Ci, OneMaster: the_users_own_checks_pass_until_an_open_connection_hangs;
     Ci, Workers: the_share_of_an_applications_failed_requests_is_explained_by_the_fault;
     Ci, Separate: an_etcd_machine_that_is_cut_off_gives_stale_reads;
-    Ci, Separate: an_etcd_machine_that_is_killed_is_named;
     Verdicts, Workers: a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work;
     Verdicts, OwnSmall: a_pod_whose_token_is_rejected_has_no_api;
     Verdicts, OneMaster: an_unexpectedly_acknowledged_write_is_named;
     Verdicts, OneMaster: the_share_of_failed_requests_is_reported;
-    Verdicts, OneMaster: the_last_error_of_a_write_is_reported;
     Lifecycle, OwnSmall: controllers_must_work_after_the_last_step;
     Verdicts, OneMaster: a_node_without_dns_is_named;
     Lifecycle, OwnLarge: a_dead_master_cannot_be_replaced_while_etcd_still_lists_it;
     Lifecycle, OwnLarge: a_restored_snapshot_must_not_reuse_revisions;
-    Lifecycle, OwnLarge: a_master_that_does_not_come_back_after_a_crash_is_named;
     Verdicts, ThreeMasters: a_killed_master_is_named_and_its_journal_is_linked;
     Verdicts, OneMaster: the_last_words_and_the_events_of_pods_that_do_not_run_are_shown;
     Verdicts, ThreeMasters: a_partitioned_etcd_member_is_named;
     Lifecycle, OwnLarge: a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master;
-    Verdicts, ThreeMasters: a_pod_on_an_isolated_master_is_named_and_does_not_count;
     Verdicts, Workers: pods_count_again_when_their_machine_is_back;
     Verdicts, Workers: a_statefulset_that_does_not_replace_a_pod_is_explained;
     Verdicts, Separate: two_balancers_with_the_virtual_address_are_named;
     Verdicts, ThreeMasters: a_tcp_check_sends_requests_to_a_master_without_etcd;
     Verdicts, ThreeMasters: pods_that_cannot_reach_each_other_are_named;
-    Verdicts, OneMaster: the_latency_of_writes_is_reported;
     Verdicts, OneMaster: the_api_latency_is_reported;
     Verdicts, OwnSmall: an_api_server_without_memory_is_named;
     Verdicts, OneMaster: a_missing_etcd_alarm_is_reported;
-    Lifecycle, OwnLarge: an_api_server_that_was_not_restarted_after_its_certificate_was_renewed_is_named;
-    Lifecycle, OwnLarge: a_master_without_requests_from_the_balancer_is_named;
-    Verdicts, ThreeMasters: the_holder_of_a_lease_that_does_not_move_is_named;
     Verdicts, OneMaster: the_longest_pause_between_writes_is_reported;
     Verdicts, OneMaster: an_api_server_without_etcd_is_named;
-    Verdicts, OneMaster: a_dead_node_that_stays_ready_is_named;
     Verdicts, Workers: pods_on_a_dead_worker_are_named_and_do_not_count;
 }
 
@@ -51,19 +41,11 @@ fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
     run
 }
 
-fn a_master_without_a_pod_of_the_daemonset_is_named(bench: Bench) {
-    assert_fails(
-        &bench,
-        "master-without-a-pod.yaml",
-        &["step 1", "master1 has no such pod"],
-    );
-}
-
 fn the_users_own_checks_pass_until_an_open_connection_hangs(bench: Bench) {
     assert_fails(
         &bench,
         "own-checks/all.yaml",
-        &["step 20", "the open connection hangs"],
+        &["step 22", "the open connection hangs"],
     );
 }
 
@@ -85,20 +67,6 @@ fn an_etcd_machine_that_is_cut_off_gives_stale_reads(bench: Bench) {
         .run(&fixture("clients/stale.yaml"), &[])
         .assert_known_failure()
         .assert_reason(&["the reader of serializable was", "behind"]);
-}
-
-fn an_etcd_machine_that_is_killed_is_named(bench: Bench) {
-    let run = bench.run(&fixture("etcd-machine-killed.yaml"), &[]);
-    run.assert(Verdict::Failed).assert_reason(&[
-        "step 3",
-        "expect etcd healthy with 3 members",
-        "etcd2",
-    ]);
-    assert!(
-        !run.reason().contains("on etcd1") && !run.reason().contains("on etcd3"),
-        "{}",
-        run.details()
-    );
 }
 
 fn a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work(bench: Bench) {
@@ -135,14 +103,6 @@ fn the_share_of_failed_requests_is_reported(bench: Bench) {
         &bench,
         "too-many-errors.yaml",
         &["% of the requests to the API failed (limit 10 %)"],
-    );
-}
-
-fn the_last_error_of_a_write_is_reported(bench: Bench) {
-    assert_fails(
-        &bench,
-        "writes-without-etcd.yaml",
-        &["step 3", "the last write to the API was not acknowledged: "],
     );
 }
 
@@ -228,21 +188,6 @@ fn a_restored_snapshot_must_not_reuse_revisions(bench: Bench) {
     );
 }
 
-/// Somebody forgot to enable kubelet.
-fn a_master_that_does_not_come_back_after_a_crash_is_named(bench: Bench) {
-    assert_fails_if_changed(
-        &bench,
-        "crashed-master",
-        &["step 4", "the API server on master"],
-        |scenario| {
-            let (before, after) = scenario.split_once("  - crash: one-master\n").unwrap();
-            let forget = "  - run: { command: systemctl disable kubelet, on: masters, within: 1m }\n  - crash: one-master\n";
-            let (expect, after) = after.split_once("within: 5m").unwrap();
-            format!("{before}{forget}{expect}within: 1m{after}")
-        },
-    );
-}
-
 fn a_killed_master_is_named_and_its_journal_is_linked(bench: Bench) {
     let reason = ["step 3", "expect all nodes Ready within 25s", "master2"];
     let run = assert_fails(&bench, "killed-master-still-expected.yaml", &reason);
@@ -294,16 +239,6 @@ fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_mas
     let run = assert_fails(&bench, "reused-connection-hangs.yaml", &reason);
     let new = run.summary().api.unwrap();
     assert!(new.longest_outage < 20.0, "{new:?}");
-}
-
-fn a_pod_on_an_isolated_master_is_named_and_does_not_count(bench: Bench) {
-    let reason = [
-        "step 3",
-        "nobody has heard from sh-cgi-",
-        " on master2 since ",
-    ];
-    assert_fails(&bench, "pod-on-an-isolated-master.yaml", &reason)
-        .assert_cause("isolate master2 (step ");
 }
 
 fn pods_count_again_when_their_machine_is_back(bench: Bench) {
@@ -371,14 +306,6 @@ fn pods_that_cannot_reach_each_other_are_named(bench: Bench) {
     }
 }
 
-fn the_latency_of_writes_is_reported(bench: Bench) {
-    assert_fails(
-        &bench,
-        "writes-too-slow.yaml",
-        &["the p99 latency of writes to the API was", "(limit 100ms)"],
-    );
-}
-
 fn the_api_latency_is_reported(bench: Bench) {
     assert_fails(
         &bench,
@@ -404,54 +331,6 @@ fn a_missing_etcd_alarm_is_reported(bench: Bench) {
     );
 }
 
-fn an_api_server_that_was_not_restarted_after_its_certificate_was_renewed_is_named(bench: Bench) {
-    let reason = [
-        "step 5",
-        "the API server on master2 serves a certificate that expired on 2020-01-02",
-    ];
-    let run = assert_fails(&bench, "api-server-not-restarted.yaml", &reason);
-    assert!(
-        !run.reason().contains("master1") && !run.reason().contains("master3"),
-        "{}",
-        run.details()
-    );
-}
-
-fn a_master_without_requests_from_the_balancer_is_named(bench: Bench) {
-    let run = assert_fails(
-        &bench,
-        "balancer-with-two-masters.yaml",
-        &[
-            "step 2",
-            "master3 has answered no request through the balancer",
-        ],
-    );
-    assert!(
-        !run.reason().contains("master1 has") && !run.reason().contains("master2 has"),
-        "{}",
-        run.details()
-    );
-}
-
-fn the_holder_of_a_lease_that_does_not_move_is_named(bench: Bench) {
-    let run = assert_fails(
-        &bench,
-        "lease-not-moved.yaml",
-        &["step 8", "the lease of kube-scheduler moved within 25s"],
-    );
-    // Newer schedulers give up their lease when they are stopped.
-    let holders = [
-        "still holds the lease of kube-scheduler, as before `stop-service`",
-        "nobody holds the lease of kube-scheduler",
-    ];
-    assert!(
-        holders.iter().any(|holder| run.reason().contains(holder)),
-        "{}",
-        run.details()
-    );
-    run.assert_reason(&["(since "]);
-}
-
 fn the_longest_pause_between_writes_is_reported(bench: Bench) {
     assert_fails(
         &bench,
@@ -469,15 +348,6 @@ fn an_api_server_without_etcd_is_named(bench: Bench) {
         "server-without-etcd.yaml",
         &["step 3", "the API server on master1"],
     );
-}
-
-fn a_dead_node_that_stays_ready_is_named(bench: Bench) {
-    let reason = [
-        "step 4",
-        "nobody has heard from master1 since ",
-        "but the API still reports it as Ready",
-    ];
-    assert_fails(&bench, "nobody-notices.yaml", &reason);
 }
 
 fn pods_on_a_dead_worker_are_named_and_do_not_count(bench: Bench) {

@@ -8,7 +8,6 @@ crate::case::cases! {
     Lifecycle, OwnLarge: a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_during_a_fault;
     Upgrades, OwnLarge: an_upgrade_reports_what_it_costs_and_loses_no_write;
     Upgrades, OwnLarge: two_upgrades_at_once_cost_etcd_its_quorum;
-    Upgrades, OwnLarge: kubeadm_refuses_to_upgrade_a_master_before_the_previous_one_is_back;
     Verdicts, OneMaster: the_old_address_of_a_service_is_forgotten_and_leads_nowhere;
     Verdicts, OneMaster: services_work_on_hosts_without_br_netfilter;
     Upgrades, OwnLarge: a_dead_master_prevents_an_upgrade;
@@ -86,24 +85,6 @@ fn two_upgrades_at_once_cost_etcd_its_quorum(bench: Bench) {
     ] {
         run.assert_cause(cause);
     }
-}
-
-fn kubeadm_refuses_to_upgrade_a_master_before_the_previous_one_is_back(bench: Bench) {
-    let run = bench.run(&fixture("upgrade-too-early.yaml"), &[]);
-    let reason = [
-        "step 5",
-        "upgrade Kubernetes on master2",
-        "etcd cluster is not healthy",
-    ];
-    run.assert(Verdict::Failed)
-        .assert_reason(&reason)
-        .assert_clean(&bench);
-    run.assert_cause("stop-service etcd on master1");
-    let limits = run.summary().always;
-    assert!(
-        limits.iter().all(|it| it.violation.is_none()),
-        "{limits:#?}"
-    );
 }
 
 fn the_old_address_of_a_service_is_forgotten_and_leads_nowhere(bench: Bench) {

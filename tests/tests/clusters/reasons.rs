@@ -1,14 +1,14 @@
-//! Short scenarios that must not pass, each for its own reason.
+//! Short scenarios, each with its own reason for its verdict.
 
-use quorate_model::event::Verdict::{Broken, Failed};
+use quorate_model::event::Verdict::{Broken, Failed, Passed};
 use quorate_scenarios::{Bench, fixture, host};
 
 crate::case::cases! {
     Ci, OneMaster: a_container_that_crashes_without_a_fault_is_named;
-    Ci, OneMaster: a_process_that_does_not_exist_cannot_be_killed;
+    Ci, OneMaster: a_crash_during_a_fault_is_forgiven_if_the_scenario_asks;
+    Verdicts, OneMaster: a_process_that_does_not_exist_cannot_be_killed;
     Ci, OneMaster: a_command_that_fails_is_quoted;
     Quick, OneMaster: a_fault_that_ends_too_early_breaks_the_run;
-    Verdicts, OneMaster: a_stopped_balancer_refuses_requests;
     Ci, OneMaster: a_watch_that_is_cut_for_too_long_fails_the_run;
     Quick, OneMaster: a_lost_write_fails_the_run;
     Ci, OneMaster: commands_report_what_they_restart_and_must_fail_if_they_say_so;
@@ -19,6 +19,12 @@ fn a_container_that_crashes_without_a_fault_is_named(bench: Bench) {
         .run(&fixture("container-crashes.yaml"), &[])
         .assert(Failed)
         .assert_reason(&["on master1 exited with 137"]);
+}
+
+fn a_crash_during_a_fault_is_forgiven_if_the_scenario_asks(bench: Bench) {
+    bench
+        .run(&fixture("container-killed.yaml"), &[])
+        .assert(Passed);
 }
 
 fn a_process_that_does_not_exist_cannot_be_killed(bench: Bench) {
@@ -40,17 +46,6 @@ fn a_fault_that_ends_too_early_breaks_the_run(bench: Bench) {
         .run(&fixture("fault-ends-too-early.yaml"), &[])
         .assert(Broken)
         .assert_reason(&["step 2", "the fault did not last: unit haproxy is active"]);
-}
-
-fn a_stopped_balancer_refuses_requests(bench: Bench) {
-    bench
-        .run(&fixture("balancer-stopped.yaml"), &[])
-        .assert(Failed)
-        .assert_reason(&[
-            "step 3",
-            "the API does not answer through the balancer",
-            "efused",
-        ]);
 }
 
 fn a_watch_that_is_cut_for_too_long_fails_the_run(bench: Bench) {

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 crate::case::cases! {
-    Ci, OwnSmall: a_series_goes_on_after_it_was_killed;
+    Lifecycle, OwnSmall: a_series_goes_on_after_it_was_killed;
     Lifecycle, OwnLarge: variants_get_their_own_settings;
     Lifecycle, OwnLarge: an_exploration_writes_a_scenario_that_fails_again;
 }

@@ -4,7 +4,7 @@ use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture};
 
 crate::case::cases! {
-    Ci, ThreeMasters: a_kubelet_that_depends_on_one_master_is_found_and_named;
+    Verdicts, ThreeMasters: a_kubelet_that_depends_on_one_master_is_found_and_named;
 }
 
 fn a_kubelet_that_depends_on_one_master_is_found_and_named(bench: Bench) {
