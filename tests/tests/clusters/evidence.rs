@@ -57,6 +57,11 @@ crate::case::cases! {
     Verdicts, Workers: network_faults_cover_ipv6_and_tell_no_sender;
     Verdicts, Workers: a_partition_from_a_machine_covers_new_pods_behind_a_tunnel;
     Verdicts, Workers: a_command_must_repair_all_of_a_fault;
+    Verdicts, Workers: a_disk_that_is_still_full_is_not_repaired;
+    Verdicts, Workers: a_link_that_is_still_slow_is_not_repaired;
+    Verdicts, Workers: a_unit_that_keeps_crashing_is_not_repaired;
+    Verdicts, Workers: a_busy_link_can_be_slowed_down;
+    Verdicts, Workers: pods_that_answer_with_an_error_are_connected;
     Verdicts, OneMaster: a_watch_that_hangs_with_the_api_has_a_gap;
     Verdicts, OneMaster: a_frozen_quorate_is_not_blamed_on_the_cluster;
 }
@@ -412,6 +417,26 @@ fn network_faults_cover_ipv6_and_tell_no_sender(bench: Bench) {
 
 fn a_partition_from_a_machine_covers_new_pods_behind_a_tunnel(bench: Bench) {
     assert_verdict(&bench, "behind-a-tunnel", Passed, &[]);
+}
+
+fn a_disk_that_is_still_full_is_not_repaired(bench: Bench) {
+    assert_verdict(&bench, "moved-aside", Failed, &["step 3", "not repaired"]);
+}
+
+fn a_link_that_is_still_slow_is_not_repaired(bench: Bench) {
+    assert_verdict(&bench, "still-slow", Failed, &["step 2", "not repaired"]);
+}
+
+fn a_unit_that_keeps_crashing_is_not_repaired(bench: Bench) {
+    assert_verdict(&bench, "crash-loop", Failed, &["step 3", "not repaired"]);
+}
+
+fn a_busy_link_can_be_slowed_down(bench: Bench) {
+    assert_verdict(&bench, "busy-link", Passed, &[]);
+}
+
+fn pods_that_answer_with_an_error_are_connected(bench: Bench) {
+    assert_verdict(&bench, "answers-404", Passed, &[]);
 }
 
 fn a_command_must_repair_all_of_a_fault(bench: Bench) {
