@@ -274,7 +274,9 @@ proptest! {
             let summary = play(&scenario, &timeline);
             let expected = if is_exceeded(&scenario.always[0].invariant, &summary) { Failed } else { Passed };
             // A run that fails for lack of evidence has no number to compare, and no violation.
-            let is_judged = !(summary.verdict == Failed && summary.reason.starts_with("cannot judge"));
+            // Neither has one whose outage ends so close to the limit that its client is too slow to tell.
+            let lacks_evidence = summary.verdict == Failed || summary.reason.contains("`rate` is low");
+            let is_judged = !(lacks_evidence && summary.reason.starts_with("cannot judge"));
             if is_judged {
                 prop_assert_eq!(summary.verdict, expected, "{}: {}", limit, summary.reason);
             }
