@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::event::EventKind;
-use quorate_model::history::{History, Liveness};
+use quorate_model::history::{FaultRecord, History, Liveness};
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
     ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Moment, Obstacle, Peers,
-    Replicated, Selector, Service, Target, Topology,
+    Replicated, Selector, Service, Target, Topology, qualified_name,
 };
 use quorate_observe::probe::locate::RunningPod;
 use quorate_steps::fault::Fault;
@@ -198,22 +198,29 @@ impl Engine<'_> {
         }
     }
 
-    /// The faults that `restore` leaves alone on its machines: the pods of two faults may happen to
-    /// share a node.
-    pub(super) fn spared_by(&self, step: usize, restore: &Fault) -> Vec<FaultAction> {
+    /// The faults that `restore` leaves alone on the machines `on`: two choices may happen to share a
+    /// machine.
+    pub(super) fn spared_by(
+        &self,
+        step: usize,
+        restore: &Fault,
+        on: &[MachineName],
+    ) -> Vec<FaultAction> {
+        let own = self.choosing_step(step, restore);
+        let history = self.monitor.history();
         if restore.earlier_choice.is_none() {
-            let history = self.monitor.history();
             let faults = history.injected().map(|it| it.verb.clone());
             return faults.filter(|it| restore.spares(it)).collect();
         }
-        let own = self.choosing_step(step, restore);
-        let faults = self.faults_in_pods.borrow();
-        let verbs = faults
-            .iter()
-            .filter(|(choice, _)| choice.is_some())
-            .map(|(_, verb)| verb.clone());
-        verbs
-            .filter(|verb| !faults.contains(&(own, verb.clone())))
+        let choosing_steps = self.choosing_steps.borrow();
+        let is_of_another_choice = |fault: &&FaultRecord| {
+            let choice = fault.step.and_then(|it| choosing_steps.get(&it));
+            choice.is_some_and(|it| Some(*it) != own)
+        };
+        let active = on.iter().flat_map(|it| history.active_faults(it.as_str()));
+        active
+            .filter(is_of_another_choice)
+            .map(|it| it.verb.clone())
             .collect()
     }
 
@@ -349,7 +356,7 @@ async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
     let none = if pods.is_empty() {
         "no running pod has these labels"
     } else {
-        "all pods with these labels are on nodes that are down or NotReady"
+        "all pods with these labels are paused, or on nodes that are down or NotReady"
     };
     pods.retain(|pod| really_runs(engine, pod));
     if pods.is_empty() {
@@ -360,7 +367,8 @@ async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
 
 fn really_runs(engine: &Engine<'_>, pod: &RunningPod) -> bool {
     let history = engine.monitor.history();
-    history.liveness(&pod.machine, pod.started) == Liveness::Running
+    let name = qualified_name(&pod.namespace, &pod.name);
+    history.pod_liveness(&name, &pod.machine, pod.started) == Liveness::Running
 }
 
 async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Selection, Doubt> {

@@ -32,7 +32,7 @@ mod verdict;
 mod world;
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::pin::pin;
 use std::time::Duration;
@@ -98,8 +98,8 @@ pub struct Engine<'a> {
     steps_began: Cell<Option<Moment>>,
     /// Once a step has failed: whether its scenario has announced that.
     step_failed_as_known: OnceCell<bool>,
-    /// All faults in pods, each with the step that has chosen its machines.
-    faults_in_pods: RefCell<Vec<(Option<usize>, FaultAction)>>,
+    /// For each step that has injected a fault into chosen machines, the step that has chosen them.
+    choosing_steps: RefCell<BTreeMap<usize, usize>>,
     /// What tests could not try on this cluster.
     untried: RefCell<BTreeSet<String>>,
     /// The targets that a search has found, such as `node-of role=primary`.
@@ -210,7 +210,7 @@ impl<'a> Engine<'a> {
             invariants: scenario.always.iter().map(WatchedInvariant::new).collect(),
             steps_began: Cell::default(),
             step_failed_as_known: OnceCell::new(),
-            faults_in_pods: RefCell::default(),
+            choosing_steps: RefCell::default(),
             untried: RefCell::default(),
             found_targets: RefCell::default(),
             turn: Cell::default(),
@@ -755,11 +755,8 @@ impl<'a> Engine<'a> {
                 Some(from) => self.sides(step, target, from, span).await?,
                 None => self.machines(step, target, span).await?,
             };
-            if verb.hits_only_pods() {
-                let choice = self.choosing_step(step, fault);
-                self.faults_in_pods
-                    .borrow_mut()
-                    .push((choice, verb.clone()));
+            if let Some(choice) = self.choosing_step(step, fault) {
+                self.choosing_steps.borrow_mut().insert(step, choice);
             }
             // Choosing takes time, and no fault may follow a failure.
             if !verb.reverts() {
@@ -768,7 +765,7 @@ impl<'a> Engine<'a> {
             self.recorder.record(injection_began(&verb, &on));
             match verb {
                 FaultAction::Restore => {
-                    let spared = self.spared_by(step, fault);
+                    let spared = self.spared_by(step, fault, &on);
                     self.world
                         .restore(step, &on, only.as_deref(), &spared)
                         .await?;

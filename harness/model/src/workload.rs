@@ -16,6 +16,14 @@ pub const DEFAULT_WORKLOAD: &str = "sh-cgi";
 /// The namespace of objects that name none.
 pub const DEFAULT_NAMESPACE: &str = "default";
 
+/// The name of an object in checks and events: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+pub fn qualified_name(namespace: &str, name: &str) -> String {
+    match namespace {
+        DEFAULT_NAMESPACE => name.to_owned(),
+        _ => format!("{namespace}/{name}"),
+    }
+}
+
 /// The default storage class of the clusters that Quorate builds.
 pub const STORAGE_CLASS: &str = "standard";
 
@@ -245,13 +253,9 @@ impl Object {
             .unwrap_or(("", &self.api_version))
     }
 
-    /// Its name in checks: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    /// Its [`qualified_name`].
     pub fn qualified_name(&self) -> String {
-        if self.namespace == DEFAULT_NAMESPACE {
-            self.name.clone()
-        } else {
-            format!("{}/{}", self.namespace, self.name)
-        }
+        qualified_name(&self.namespace, &self.name)
     }
 
     /// Whether its kind comes from outside the Kubernetes project, so an operator looks after it.

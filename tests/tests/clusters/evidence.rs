@@ -34,6 +34,9 @@ crate::case::cases! {
     Verdicts, Workers: a_pod_that_has_stopped_just_before_a_fault_does_not_count;
     Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
     Verdicts, Workers: a_paused_client_has_no_outage;
+    Verdicts, Workers: a_pod_must_report_again_after_a_fault_on_another_node;
+    Verdicts, Workers: a_frozen_primary_is_not_its_own_successor;
+    Verdicts, Workers: a_first_crash_counts_before_its_restart_is_reported;
     Verdicts, Workers: the_pings_that_prove_a_partition_are_no_effect_of_another;
     Verdicts, Workers: a_job_that_is_deleted_behind_a_partition_may_have_crashed;
     Verdicts, Workers: a_kubelet_without_its_runtime_cannot_rule_out_a_crash;
@@ -441,4 +444,16 @@ fn pods_that_answer_with_an_error_are_connected(bench: Bench) {
 
 fn a_command_must_repair_all_of_a_fault(bench: Bench) {
     assert_verdict(&bench, "half-repaired", Failed, &["step 6", "not repaired"]);
+}
+
+fn a_pod_must_report_again_after_a_fault_on_another_node(bench: Bench) {
+    assert_verdict(&bench, "far-side-of-a-partition", Failed, &["step 2"]);
+}
+
+fn a_frozen_primary_is_not_its_own_successor(bench: Bench) {
+    assert_verdict(&bench, "frozen-primary", Failed, &["step 2", "are paused"]);
+}
+
+fn a_first_crash_counts_before_its_restart_is_reported(bench: Bench) {
+    assert_verdict(&bench, "first-crash", Failed, &["exited with 1"]);
 }

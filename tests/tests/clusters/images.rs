@@ -35,7 +35,9 @@ impl AnyImage {
             let text = std::fs::read_to_string(fixture("images").join(name)).unwrap();
             std::fs::write(folder.join(name), text.replace("DIGEST", &digest)).unwrap();
         }
-        std::fs::copy(fixture("shared/workers.yaml"), folder.join("workers.yaml")).unwrap();
+        for name in ["workers.yaml", "one-master.yaml"] {
+            std::fs::copy(fixture("shared").join(name), folder.join(name)).unwrap();
+        }
         // What `docker login` writes for `ada:secret`.
         let url = registry.url();
         let login = json!({ "auths": { url.as_str(): { "auth": "YWRhOnNlY3JldA==" } } });

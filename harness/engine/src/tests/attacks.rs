@@ -299,3 +299,15 @@ fn the_cluster_is_to_blame_if_no_new_primary_can_be_chosen() {
     let text = "steps: [{ kill: node-of role=primary as old }, { pause: node-of role=primary }]";
     assert_verdict(text, &[], Failed, "cannot choose");
 }
+
+#[test]
+fn restore_of_a_choice_spares_the_fault_of_another_choice_on_the_same_machine() {
+    let text = "
+        steps:
+          - slow-disk: { on: etcd-leader as first, rate: 1MiB }
+          - eat-memory: { on: etcd-leader as second, leave: 1GiB }
+          - restore: second
+          - hold: 5s
+          - restore: first";
+    assert_verdict(text, &[], Passed, "");
+}

@@ -17,15 +17,21 @@ static_pod_pid() {
 }
 
 # Prints the oldest process in the pods whose names begin with NAME, and fails if there is none: pod_pid [NAMESPACE/]NAME
+# The status is 2 if a pod waits for its containers: it keeps its network, so nobody can tell that a fault in it has ended.
 pod_pid() {
-  local name=$1 logs pid
+  local name=$1 pods pid
   [[ $name == */* ]] || name=default/$name
-  pid=$(for logs in "${FAKE_ROOT-}/var/log/pods/${name/\//_}"*; do quorate_processes "${logs##*_}" containers/; done | quorate_oldest)
-  if [ -z "$pid" ]; then
+  pods=("${FAKE_ROOT-}/var/log/pods/${name/\//_}"*)
+  pid=$(for pod in "${pods[@]##*_}"; do quorate_processes "$pod" containers/; done | quorate_oldest)
+  if [ -n "$pid" ]; then
+    echo "$pid"
+  elif [ -n "$(for pod in "${pods[@]##*_}"; do quorate_processes "$pod"; done)" ]; then
+    echo "the pod $name… waits for its containers" >&2
+    return 2
+  else
     echo "no pod $name… runs on this machine" >&2
     return 1
   fi
-  echo "$pid"
 }
 
 # Prints the start time and the id of each process in a pod: quorate_processes UID [containers/[NAME/]]
@@ -46,3 +52,6 @@ quorate_processes() {
 
 # The oldest process is the main one. Probes and `kubectl exec` start others.
 quorate_oldest() { sort -n -k 1,1 -k 2,2 | sed -n '1s/.* //p'; }
+
+# The user's scripts run in shells of their own.
+export -f static_pod_pid pod_pid quorate_processes quorate_oldest

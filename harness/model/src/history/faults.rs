@@ -14,6 +14,8 @@ use crate::{FaultAction, Machine, Moment, State, Topology};
 pub struct FaultRecord {
     /// The fault. This can also be a revert that found no active fault.
     pub verb: FaultAction,
+    /// The step that has injected it, if any.
+    pub step: Option<usize>,
     /// The machine that it acts on.
     pub machine: String,
     /// The pods that it acts on, if it spares the rest of the machine: their uids by their names.
@@ -224,6 +226,7 @@ impl History {
 /// Adds a step that acted on a machine.
 pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
     let EventKind::Fault {
+        step,
         verb,
         machine,
         reverted,
@@ -251,6 +254,7 @@ pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
     let proof = proof.clone();
     faults.push(FaultRecord {
         verb,
+        step: *step,
         machine,
         pods: BTreeMap::new(),
         hits_runtime: false,

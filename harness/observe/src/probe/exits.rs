@@ -117,8 +117,7 @@ fn is_live(pod: &Pod) -> bool {
     matches!(phase, Some("Pending" | "Running")) && pod.metadata.deletion_timestamp.is_none()
 }
 
-/// Whether a container has ended, and kubelet will start it again after a back-off. The first restart
-/// comes at once.
+/// Whether a container has ended, and kubelet will start it again.
 fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
     let end = container
         .state
@@ -137,7 +136,7 @@ fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
         Some("OnFailure") => end.exit_code != 0,
         _ => false,
     };
-    restarts && container.restart_count > 0 && is_live(pod)
+    restarts && is_live(pod)
 }
 
 #[cfg(test)]
@@ -185,7 +184,7 @@ mod tests {
     #[test]
     fn a_container_that_waits_for_its_restart_has_an_exit_unless_its_pod_has_ended() {
         for (phase, exits) in [("Running", 1), ("Failed", 0)] {
-            let container = json!({ "restartCount": 1, "state": ended(1, 1) });
+            let container = json!({ "state": ended(1, 1) });
             let status = json!({ "phase": phase, "containerStatuses": [container] });
             assert_eq!(codes([status]).len(), exits);
         }
@@ -199,7 +198,10 @@ mod tests {
             (vec![(none(), none()), (none(), running(1))], &[][..]),
             (vec![(none(), running(5))], &[LOST]),
             (vec![(missed(), none())], &[LOST]),
-            (vec![(none(), ended(1, 0)), (none(), running(5))], &[LOST]),
+            (
+                vec![(none(), ended(1, 0)), (none(), running(5))],
+                &[1, LOST],
+            ),
             (vec![(missed(), none()), (missed(), running(5))], &[LOST]),
             (vec![(none(), ended(1, 1)), (none(), running(5))], &[1]),
             (vec![(ended(1, 1), none()), (none(), running(5))], &[1]),

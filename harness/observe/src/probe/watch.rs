@@ -17,7 +17,7 @@ use quorate_model::event::names::{
 use quorate_model::event::{EventKind, Ready, RestartPolicy};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
-use quorate_model::{Replicated, Service, event};
+use quorate_model::{DEFAULT_NAMESPACE, Replicated, Service, event, qualified_name};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
@@ -218,10 +218,8 @@ pub fn key(object: &impl ResourceExt) -> String {
 
 /// An object as checks name it: with its namespace, unless that is `default`.
 fn qualified(object: &impl ResourceExt, name: &str) -> String {
-    match object.namespace().as_deref() {
-        None | Some("default") => name.to_owned(),
-        Some(namespace) => format!("{namespace}/{name}"),
-    }
+    let namespace = object.namespace();
+    qualified_name(namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE), name)
 }
 
 /// The machine of a node. On some distributions of Linux, nodes have names with a domain.

@@ -141,6 +141,7 @@ fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
         .args(["-c", text])
         .dir(Path::new(".").join(folder))
         .envs(variables.iter().cloned())
+        .kill_leftovers()
 }
 
 /// What the shell gets, so that it stops at the first error of a procedure.
@@ -308,9 +309,18 @@ mod tests {
             ("false\necho \"a", Broken),
             ("! (no-such-program)", Broken),
             ("exit 255", Broken),
+            ("! sh -c 'exit 255'", Broken),
+            ("sh <<END\nset -e\nEND\nfalse | cat", Failed),
         ] {
             assert_eq!(verdict(&procedure(command)), expected, "{command}");
         }
+    }
+
+    #[test]
+    fn a_command_does_not_wait_for_its_helpers_in_the_background() {
+        let shell = bash("sleep 600 &", Path::new(""), &[]);
+        let shell = shell.deadline(std::time::Duration::from_secs(120));
+        shell.run(&CancellationToken::new()).unwrap();
     }
 
     #[test]

@@ -68,11 +68,7 @@ fn a_clock_can_be_skewed_and_restored() {
             "{}",
             text(&skewed)
         );
-        assert!(
-            (machine.offset() - by).abs() < 1000,
-            "off by {}",
-            machine.offset()
-        );
+        assert_eq!(machine.offset(), by);
         assert_eq!(machine.running_services(), "");
         let restored = machine.run_script(&["right"]);
         assert!(
@@ -80,9 +76,20 @@ fn a_clock_can_be_skewed_and_restored() {
             "{}",
             text(&restored)
         );
-        assert!(machine.offset().abs() < 1000, "off by {}", machine.offset());
+        assert_eq!(machine.offset(), 0);
         assert_eq!(machine.running_services(), "chrony\n");
     }
+}
+
+#[test]
+fn a_slow_command_is_not_mistaken_for_a_change_of_the_clock() {
+    let machine = FakeMachine::new();
+    for args in [&["skew", "300000"][..], &["right"]] {
+        std::fs::write(machine.file("clock.delay"), "1.2").unwrap();
+        let output = machine.run_script(args);
+        assert!(output.status.success(), "{}", text(&output));
+    }
+    assert_eq!(machine.offset(), 0);
 }
 
 #[test]
@@ -96,6 +103,6 @@ fn restore_notices_if_something_else_changed_the_clock() {
         "{}",
         text(&restored)
     );
-    assert!(machine.offset().abs() < 1000, "off by {}", machine.offset());
+    assert_eq!(machine.offset(), 0);
     assert_eq!(machine.running_services(), "chrony\n");
 }

@@ -57,10 +57,11 @@ pub(super) fn confirms_node(
     topology: &Topology,
     history: &History,
 ) -> Result<(), KubeletSilence> {
-    has_renewed(machine, 1, topology, history)
+    let step = disturbed(machine, topology, history);
+    has_renewed(machine, 1, step, topology, history)
 }
 
-/// The same for a pod.
+/// The same for a pod, which may also depend on what a step has done to any other machine.
 ///
 /// When a kubelet renews its lease again, it is back. It reports within 10 s how its pods have
 /// changed in the meantime, so they count with the first renewal after that, or earlier if they
@@ -72,10 +73,10 @@ pub(super) fn confirms_pod(
     history: &History,
 ) -> Result<(), KubeletSilence> {
     sees_containers(machine, history)?;
-    let is_new = is_after_last_step(started, machine, topology, history);
+    let is_new = is_after_last_step(started, history);
     let within_period = (0..).take_while(|n| f64::from(*n) * renewal(topology) < PERIOD);
     let needed = if is_new { 1 } else { 1 + within_period.count() };
-    has_renewed(machine, needed, topology, history)
+    has_renewed(machine, needed, last_step(history), topology, history)
 }
 
 /// Fails while a kubelet cannot see its containers.
@@ -89,15 +90,15 @@ pub(super) fn sees_containers(machine: &str, history: &History) -> Result<(), Ku
     })
 }
 
-/// Whether a step has acted on a machine or its balancers, and this time is after the last such step.
-pub(super) fn is_after_last_step(
-    time: Option<Timestamp>,
-    machine: &str,
-    topology: &Topology,
-    history: &History,
-) -> bool {
+/// When a step last acted on any machine.
+fn last_step(history: &History) -> Option<Timestamp> {
+    history.disturbed.values().map(|it| it.wall).max()
+}
+
+/// Whether a step has acted on a machine, and this time is after the last such step.
+pub(super) fn is_after_last_step(time: Option<Timestamp>, history: &History) -> bool {
     // Kubernetes reports whole seconds.
-    time.zip(disturbed(machine, topology, history))
+    time.zip(last_step(history))
         .is_some_and(|(time, step)| time.as_second() >= step.as_second())
 }
 
@@ -229,11 +230,11 @@ fn disturbed(machine: &str, topology: &Topology, history: &History) -> Option<Ti
         .max()
 }
 
-/// Fails if a kubelet is silent, or has renewed its lease fewer than `needed` times since a step
-/// acted on its machine.
+/// Fails if a kubelet is silent, or has renewed its lease fewer than `needed` times since a step.
 fn has_renewed(
     machine: &str,
     needed: usize,
+    step: Option<Timestamp>,
     topology: &Topology,
     history: &History,
 ) -> Result<(), KubeletSilence> {
@@ -255,11 +256,11 @@ fn has_renewed(
     if renewals.is_empty() || is_older(alive, SILENT * period(topology), history) {
         return Err(unconfirmed(alive));
     }
-    let Some(disturbed) = disturbed(machine, topology, history) else {
+    let Some(step) = step else {
         return Ok(());
     };
     let (before, after) =
-        renewals.split_at(renewals.partition_point(|(_, renewed)| *renewed <= disturbed));
+        renewals.split_at(renewals.partition_point(|(_, renewed)| *renewed <= step));
     if after.len() < needed {
         Err(unconfirmed(last(before)))
     } else {

@@ -8,7 +8,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings, PodDeletion};
-use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Moment, Obstacle, Topology};
+use quorate_model::{
+    DEFAULT_NAMESPACE, Doubt, Judgement, Moment, Obstacle, Topology, qualified_name,
+};
 use quorate_observe::probe;
 use quorate_observe::probe::object::{Kind, ObjectSelector};
 use quorate_syntax::table::{Field, number, number_schema, text_schema};
@@ -310,10 +312,7 @@ impl ObjectHas {
     /// The name of a pod in the history.
     fn in_history(&self, pod: &ObjectReading) -> String {
         let name = pod.name.rsplit('/').next().unwrap_or_default();
-        match self.namespace.as_str() {
-            DEFAULT_NAMESPACE => name.to_owned(),
-            namespace => format!("{namespace}/{name}"),
-        }
+        qualified_name(&self.namespace, name)
     }
 
     /// The pods of the same application that were deleted before this check read them, and may still run.
@@ -395,8 +394,7 @@ impl ObjectHas {
             }
             _ => {
                 // A container can be in a state for less time than its kubelet needs to confirm it.
-                let is_fresh =
-                    kubelet::is_after_last_step(object.reported, machine, topology, history);
+                let is_fresh = kubelet::is_after_last_step(object.reported, history);
                 let needs_kubelet = |obstacle| match claims_life {
                     Some(true) => *has == Judgement::True || may_have_it_unseen,
                     Some(false) => self.at_most.is_some() && *has != Judgement::True,

@@ -224,6 +224,7 @@ fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
     let restarted = Story::healthy()
         .fault(20.0, 20.5, FaultAction::Kill, "master2")
         .fault(30.5, 34.0, FaultAction::Start, "master2")
+        .leases(34.0)
         .leases(34.5)
         .listed(35.0);
     restarted.misses(
@@ -669,7 +670,7 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
     for pod in ["web-a", "web-b"] {
         moved = moved.deleted_pod("deployment/web", 80.0, pod, "master1");
     }
-    let moved = moved.leases(81.0).listed(81.0);
+    let moved = moved.leases(80.0).leases(81.0).listed(81.0);
     moved.misses(
         &on_master2,
         20.5,
@@ -692,6 +693,7 @@ fn a_pod_that_started_in_the_same_second_as_the_reboot_does_not_count_as_restart
     rebooted
         .pod(28.0, "sh-cgi-master2", Some("master2"), 28.0)
         .leases(28.5)
+        .leases(38.5)
         .holds(&PODS(), 27.0);
 }
 
@@ -761,9 +763,16 @@ fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
     back.unknown(&web, 10.0, UNHEARD);
     back.clone().leases(27.0).holds(&web, 10.0);
     // Only the kubelet can have reported that pods have started since then.
-    let anew =
-        |story: Story, pod| story.owned_pod("deployment/web", 18.0, pod, Some("master2"), 16.0);
-    anew(anew(back, "web-c"), "web-d").holds(&web, 10.0);
+    let mut anew = back;
+    for (pod, node) in [
+        ("web-a", "master1"),
+        ("web-b", "master1"),
+        ("web-c", "master2"),
+        ("web-d", "master2"),
+    ] {
+        anew = anew.owned_pod("deployment/web", 18.0, pod, Some(node), 16.0);
+    }
+    anew.holds(&web, 10.0);
 }
 
 #[test]
@@ -909,11 +918,11 @@ fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
             turns.push(event.at.since_start().round());
         }
     }
-    // master3 is off until 102 s. master1 is paused until 142 s, and its kubelet reports the pod at
-    // 151 s. Then master2 reboots, is NotReady for a moment at 172 s, and reports its pod at
+    // master3 is off until 102 s. master1 is paused until 142 s, and all kubelets have reported by
+    // 155 s. Then master2 reboots, is NotReady for a moment at 172 s, and reports its pod at
     // 175 s.
     assert_eq!(
         turns,
-        [22.0, 45.0, 104.0, 105.0, 152.0, 172.0, 172.0, 175.0]
+        [22.0, 45.0, 104.0, 105.0, 155.0, 172.0, 172.0, 175.0]
     );
 }

@@ -123,7 +123,9 @@ impl WaitCondition {
                 (if is_status { observed } else { &Json::Null }, problem)
             }
         };
-        match (observed.as_i64(), object["metadata"]["generation"].as_i64()) {
+        // Some controllers write it as a string.
+        let observed = text(observed).parse::<i64>().ok();
+        match (observed, object["metadata"]["generation"].as_i64()) {
             (Some(observed), Some(latest)) if observed < latest => Judgement::unknown(
                 Obstacle::Cluster,
                 format!(
@@ -284,6 +286,15 @@ mod tests {
             let expected = Judgement::unless(problem.map(str::to_owned));
             assert_eq!(judged(wanted, 1), expected, "{wanted}");
         }
+    }
+
+    #[test]
+    fn an_observed_generation_may_be_a_string() {
+        let status = json!({ "observedGeneration": "1", "phase": "Healthy" });
+        let object = json!({ "metadata": { "generation": 2 }, "status": status });
+        let wanted = WaitCondition::parse("jsonpath={.status.phase}").unwrap();
+        let judgement = wanted.judge("web", &object, false);
+        assert!(matches!(judgement, Judgement::Unknown(_)), "{judgement:?}");
     }
 
     #[test]

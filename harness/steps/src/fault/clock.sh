@@ -4,10 +4,24 @@ verb=$1
 state=${RUNTIME_DIRECTORY:-/run/quorate}/clock
 keepers='chrony chronyd ntp ntpd systemd-timesyncd vboxadd-service qemu-guest-agent'
 
-# How far the clock is ahead of the uptime, in milliseconds. Setting the clock does not change the uptime.
-ahead() { awk -v now="$(date +%s%3N)" '{ printf "%.0f\n", now - $1 * 1000 }' /proc/uptime; }
-shift_clock() { date --set "@$(awk -v now="$(date +%s%3N)" -v by="$1" 'BEGIN { printf "%.3f", (now + by) / 1000 }')" > /dev/null; }
-# check BY BEFORE: fails unless the clock has moved by BY since BEFORE. Allows one second for the commands in between.
+centiseconds_up() {
+  local up
+  read -r up _ < /proc/uptime
+  echo "$((10#${up/./}))"
+}
+# How far the clock is ahead of the uptime, in milliseconds. Setting the clock does not change the uptime. On a busy machine, much time
+# can pass between reading the one and the other, so this tries until it has not.
+ahead() {
+  local up now
+  while :; do
+    up=$(centiseconds_up) now=$(date +%s%3N)
+    (($(centiseconds_up) - up > 40)) || break
+  done
+  echo "$((now - up * 10))"
+}
+# The time is relative, so none is lost between reading the clock and setting it.
+shift_clock() { TZ=UTC date --set "$(awk -v by="$1" 'BEGIN { printf "%+.3f seconds", by / 1000 }')" > /dev/null; }
+# check BY BEFORE: fails unless the clock has moved by BY since BEFORE. Allows one second for the errors of both readings.
 check() {
   local off=$(($(ahead) - $2 - $1))
   if [ "${off#-}" -gt 1000 ]; then fail "the clock is off by $off ms after it was set"; fi

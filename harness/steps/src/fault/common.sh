@@ -20,6 +20,11 @@ partly_gone() {
   echo "the fault did not last: $1" >&2
   exit 6
 }
+# The machine is as it was, but nobody knows whether the fault was still active.
+unverified() {
+  echo "cannot check that the fault has lasted: $1" >&2
+  exit 7
+}
 fail() {
   echo "$1" >&2
   exit 1

@@ -20,6 +20,9 @@ pub enum FaultError {
     /// Something else had ended a part of it, and Quorate has reverted the rest.
     #[error("{0}")]
     PartlyGone(String),
+    /// It has ended, but nobody knows whether Quorate or something else has ended it.
+    #[error("{0}")]
+    Unverified(String),
     /// It was reverted, but its effect is not proven.
     #[error("{0}")]
     Missed(String),

@@ -36,9 +36,12 @@ const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
 /// fault before, its effect is not proven, or the cluster did not let it finish.
 fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)> {
     let (begun, error) = match result {
-        Err(error @ (FaultError::Gone(_) | FaultError::PartlyGone(_) | FaultError::Missed(_))) => {
-            (Timestamp::now(), error)
-        }
+        Err(
+            error @ (FaultError::Gone(_)
+            | FaultError::PartlyGone(_)
+            | FaultError::Unverified(_)
+            | FaultError::Missed(_)),
+        ) => (Timestamp::now(), error),
         Err(error @ FaultError::Blocked { begun, .. }) => (begun, error),
         result => return Ok((result?, Ok(()))),
     };
@@ -217,7 +220,7 @@ impl FaultContext<'_> {
         // A fault that may still be active matters more than one that had ended too early.
         results.sort_by_key(|result| match result {
             Err(FaultError::Missed(_)) => 2,
-            Err(FaultError::Gone(_) | FaultError::PartlyGone(_)) => 1,
+            Err(FaultError::Gone(_) | FaultError::PartlyGone(_) | FaultError::Unverified(_)) => 1,
             _ => 0,
         });
         results.into_iter().collect()
@@ -372,6 +375,7 @@ impl FaultContext<'_> {
                         ended.reverted.push(fault);
                         ended.missed.push(why);
                     }
+                    Ok(Err(FaultError::Unverified(why))) => ended.missed.push(why),
                     Ok(Err(FaultError::Gone(why))) => ended.gone.push(format!("{fault}: {why}")),
                     Ok(Err(error)) => ended.failed.push(format!("{fault}: {error}")),
                     Err(_) => ended.failed.push(format!(

@@ -6,6 +6,17 @@ name=$1
 find_processes() {
   pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" || true
   ps -e -o pid=,stat=,comm= | awk -v name="$name" '$2 !~ /^Z/ && $3 == name && NF == 3 && length(name) < 15 { print $1 }'
+  find_scripts
+}
+# With `#!/usr/bin/env`, a process has the name of its interpreter. An editor that has the same file open is not meant.
+find_scripts() {
+  local pid words script line
+  for pid in $(pgrep --full "^[^ ]+ ([^ ]*/)?${name//./\\.}( |\$)"); do
+    mapfile -d '' words < "/proc/$pid/cmdline" || continue
+    script=${words[1]-}
+    [[ $script == /* ]] && script=/proc/$pid/root$script || script=/proc/$pid/cwd/$script
+    if [ -f "$script" ] && read -r line < "$script" && [[ $line == '#!'*[/\ ]"${words[0]##*/}" ]]; then echo "$pid"; fi
+  done 2> /dev/null
 }
 own=$BASHPID
 mapfile -t pids < <(find_processes | sort -nu | grep -vx -e "$$" -e "$own" || true)

@@ -187,7 +187,7 @@ mod tests {
     use super::*;
     use crate::constructors::Fault;
     use crate::constructors::tests::assert_documented;
-    use crate::fault::tools::{COMMON, EXPLAINED, GONE, REFUSED};
+    use crate::fault::tools::{COMMON, EXPLAINED, GONE, REFUSED, UNVERIFIED};
 
     const INJECT: &str = "touch $FLAG";
     const VERIFY: &str = "test -e $FLAG";
@@ -302,6 +302,16 @@ mod tests {
         machine.inject([INJECT, VERIFY, REVERT]);
         std::fs::remove_file(machine.flag()).unwrap();
         assert_ends(machine.revert(), GONE, "before `revert`");
+        assert!(!machine.has_traces());
+    }
+
+    #[test]
+    fn a_fault_has_not_ended_by_itself_if_verify_cannot_look() {
+        let machine = Machine::new();
+        let verify = format!("! test -e $FLAG.hidden || exit 127; {VERIFY}");
+        machine.inject([INJECT, &verify, "rm $FLAG $FLAG.hidden"]);
+        std::fs::write(format!("{}.hidden", machine.flag().display()), "").unwrap();
+        assert_ends(machine.revert(), UNVERIFIED, "could not look");
         assert!(!machine.has_traces());
     }
 

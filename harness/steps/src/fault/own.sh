@@ -7,7 +7,6 @@ verb=$1 name=$2 limit=$3 patience=$4
 root=${FAKE_ROOT-} # only tests set this
 # Not in /run, which may forbid programs, and which a reboot empties.
 folder=$root/var/lib/quorate-fault-$name
-export -f static_pod_pid pod_pid quorate_processes quorate_oldest
 unanswered='connect to the server|connection to the server|Error from server \((Timeout|Internal|ServiceUnavailable)|etcdserver:'
 
 # Runs a command of the fault. Sets `status`, and `said` to the end of its output: run COMMAND SECONDS
@@ -123,7 +122,10 @@ case $verb in
       report "the fault is no longer active, but $error"
     fi
     forget
-    [ "$status_before" = 0 ] || gone "$before"
-    outcome verify
+    case $status_before in
+      0) outcome verify ;;
+      1) gone "$before" ;;
+      *) unverified "$before" ;;
+    esac
     ;;
 esac

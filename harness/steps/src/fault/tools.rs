@@ -38,6 +38,8 @@ pub(super) const REFUSED: i32 = 4;
 pub(super) const EXPLAINED: i32 = 5;
 /// The exit code of a script that has reverted a fault after something else had ended a part of it.
 const PARTLY_GONE: i32 = 6;
+/// The exit code of a script that has reverted a fault, but could not see whether it was still active.
+pub(super) const UNVERIFIED: i32 = 7;
 
 /// The cluster, as a fault sees it.
 pub struct FaultTools<'a> {
@@ -115,6 +117,7 @@ impl FaultTools<'_> {
             match code {
                 Some(GONE) => FaultError::Gone(reason),
                 Some(PARTLY_GONE) => FaultError::PartlyGone(reason),
+                Some(UNVERIFIED) => FaultError::Unverified(reason),
                 Some(REFUSED) if reason.is_empty() => {
                     FaultError::Refused(format!("{machine}: {error}"))
                 }

@@ -54,9 +54,11 @@ pub fn quote(text: &str) -> String {
 
 /// Bash that runs commands and stops at their first error, with `pipefail` also within a pipeline.
 pub fn strict(command: &str, pipefail: bool) -> String {
-    // With `pipefail`, `head` can make a pipeline fail. A command with its own `set -e` has chosen
-    // its options.
-    let has_decided = command.lines().any(|it| it.trim().starts_with("set -e"));
+    // With `pipefail`, `head` can make a pipeline fail. A command that begins with `set -e` has chosen
+    // its options. A later one may be meant for another shell.
+    let lines = command.lines().map(str::trim);
+    let mut code = lines.filter(|it| !it.is_empty() && !it.starts_with('#'));
+    let has_decided = code.next().is_some_and(|it| it.starts_with("set -e"));
     let options = if pipefail && !has_decided {
         "set -o pipefail\n"
     } else {

@@ -10,12 +10,13 @@ command_not_found_handle() {
   return 127
 }
 
-# `!` and `if` take any error for "no". But a program that could not run, or whose pipe was closed, has not said that.
+# `!` and `if` take any error for "no". But a program that could not run or connect, or whose pipe was closed, has not said that.
 quorate_ended() { # STATUS PIPESTATUS...
   if [ "$1" = 0 ]; then
     case " $* " in
     *' 126 '*) exit 126 ;;
     *' 127 '*) exit 127 ;;
+    *' 255 '*) exit 255 ;;
     *' 141 '*) if [[ -o pipefail ]]; then exit 141; fi ;;
     esac
   fi

@@ -107,7 +107,10 @@ fn any_pod_is_found_by_its_namespace_and_the_start_of_its_name() {
         machine.process(800, 40, &group.replace("UID", uid), "");
         assert_eq!(machine.run("pod_pid db"), "900\n", "{group}");
         assert_eq!(machine.run("pod_pid default/db-0"), "900\n", "{group}");
-        assert_eq!(machine.run("pod_pid shop/db || echo none"), "none\n");
+        assert_eq!(machine.run("pod_pid shop/db || echo $?"), "1\n");
+        assert_eq!(machine.run("bash -c 'pod_pid db'"), "900\n", "{group}");
+        let after_crash = r#"rm -r "$FAKE_ROOT/proc/900"; pod_pid db || echo $?"#;
+        assert_eq!(machine.run(after_crash), "2\n", "{group}");
     }
 }
 

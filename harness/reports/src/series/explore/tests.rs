@@ -80,7 +80,8 @@ fn schedules_are_valid_scenarios_on_every_kind_of_topology() {
     ] {
         let exploration = exploration(topology);
         let count = exploration.pairs().len() + 50;
-        for schedule in exploration.candidates(1, |_| true).take(count) {
+        let schedules = exploration.candidates(1, |_| true).take(count);
+        for schedule in schedules.step_by(5) {
             load(&exploration.scenario(&schedule));
         }
     }

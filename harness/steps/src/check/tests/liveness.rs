@@ -42,10 +42,10 @@ fn after(verb: &FaultAction) -> Story {
     for pod in story.0.pods.values_mut() {
         pod.address = Some("10.244.0.5".into());
     }
-    story
-        .lease(NOW, "master2", NOW)
-        .lease(NOW, "master3", NOW)
-        .listed(NOW)
+    for at in [90.0, NOW] {
+        story = story.lease(at, "master2", at).lease(at, "master3", at);
+    }
+    story.listed(NOW)
 }
 
 /// `y` for true, `n` for false, and `?` for unknown.
@@ -188,8 +188,10 @@ fn a_kubelet_without_its_runtime_has_not_stopped_a_deleted_pod() {
 
 #[test]
 fn a_status_from_before_a_fault_is_no_evidence_even_if_the_kubelet_works() {
-    let killed = after(&FaultAction::FillEtcd).fault(NOW, NOW, FaultAction::FillEtcd, VICTIM);
-    assert_eq!(answer(&ready_pods(None), &killed), '?');
+    for machine in [VICTIM, "worker1"] {
+        let hit = after(&FaultAction::FillEtcd).fault(NOW, NOW, FaultAction::FillEtcd, machine);
+        assert_eq!(answer(&ready_pods(None), &hit), '?', "{machine}");
+    }
 }
 
 #[test]
