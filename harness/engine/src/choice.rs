@@ -161,7 +161,16 @@ impl Engine<'_> {
                 .await
             }
             Some(ChoiceArgument::Pods(selector)) => {
-                search(self, target, span, async || nodes_of(self, selector).await).await
+                search(self, target, span, async || {
+                    nodes_of(self, selector, &serving_pods(self, selector).await?)
+                })
+                .await
+            }
+            Some(ChoiceArgument::PodsOfFault(selector)) => {
+                search(self, target, span, async || {
+                    nodes_of(self, selector, &running_pods(self, selector).await?)
+                })
+                .await
             }
             Some(ChoiceArgument::Command(command)) => {
                 search(self, target, span, async || named_by(self, command).await).await
@@ -213,14 +222,15 @@ impl Engine<'_> {
             return faults.filter(|it| restore.spares(it)).collect();
         }
         let choosing_steps = self.choosing_steps.borrow();
-        let is_of_another_choice = |fault: &&FaultRecord| {
-            let choice = fault.step.and_then(|it| choosing_steps.get(&it));
-            choice.is_some_and(|it| Some(*it) != own)
-        };
+        let choice_of = |fault: &FaultRecord| choosing_steps.get(&fault.step?).copied();
         let active = on.iter().flat_map(|it| history.active_faults(it.as_str()));
-        active
-            .filter(is_of_another_choice)
-            .map(|it| it.verb.clone())
+        let chosen = active.filter(|it| choice_of(it).is_some());
+        let (own, others): (Vec<_>, Vec<_>) = chosen.partition(|it| choice_of(it) == own);
+        // Only a step that has chosen machines, and not just pods, restores the machines.
+        let is_about_pods = !own.is_empty() && own.iter().all(|it| it.verb.hits_only_pods());
+        let verbs = others.into_iter().map(|it| it.verb.clone());
+        verbs
+            .filter(|it| is_about_pods || it.hits_only_pods())
             .collect()
     }
 
@@ -356,7 +366,7 @@ async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
     let none = if pods.is_empty() {
         "no running pod has these labels"
     } else {
-        "all pods with these labels are paused, or on nodes that are down or NotReady"
+        "all pods with these labels are on nodes that are down or NotReady"
     };
     pods.retain(|pod| really_runs(engine, pod));
     if pods.is_empty() {
@@ -365,14 +375,34 @@ async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
     Ok(pods)
 }
 
-fn really_runs(engine: &Engine<'_>, pod: &RunningPod) -> bool {
+/// The same without those that are paused or wait for a restart. They keep their labels, but serve nobody.
+async fn serving_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+    let mut pods = running_pods(engine, selector).await?;
     let history = engine.monitor.history();
-    let name = qualified_name(&pod.namespace, &pod.name);
-    history.pod_liveness(&name, &pod.machine, pod.started) == Liveness::Running
+    pods.retain(|pod| {
+        let name = qualified_name(&pod.namespace, &pod.name);
+        let liveness = history.pod_liveness(&name, &pod.machine, pod.started);
+        liveness == Liveness::Running && pod.started.is_some()
+    });
+    if pods.is_empty() {
+        return Err(Doubt::new(
+            Obstacle::Cluster,
+            "all pods with these labels are paused or wait for a restart",
+        ));
+    }
+    Ok(pods)
 }
 
-async fn nodes_of(engine: &Engine<'_>, selector: &Selector) -> Result<Selection, Doubt> {
-    let pods = running_pods(engine, selector).await?;
+fn really_runs(engine: &Engine<'_>, pod: &RunningPod) -> bool {
+    let history = engine.monitor.history();
+    history.liveness(&pod.machine, pod.started) == Liveness::Running
+}
+
+fn nodes_of(
+    engine: &Engine<'_>,
+    selector: &Selector,
+    pods: &[RunningPod],
+) -> Result<Selection, Doubt> {
     let machines = in_order(engine, pods.iter().map(|pod| &pod.machine))?;
     let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
     let why = format!("`{selector}` matches {}", names.join(", "));

@@ -30,8 +30,10 @@ pub enum Target {
 pub enum ChoiceArgument {
     /// The workload of [`ChoiceRule::WorkerOf`].
     Workload(String),
-    /// The pods of [`ChoiceRule::NodeOf`].
+    /// The pods of [`ChoiceRule::NodeOf`], except those that are paused or wait for a restart.
     Pods(Selector),
+    /// The pods of a fault that does not say `on`. These may also be paused or wait for a restart.
+    PodsOfFault(Selector),
     /// A command that prints the pods or nodes of [`ChoiceRule::NodeOf`].
     Command(String),
     /// The Lease of [`ChoiceRule::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
@@ -108,7 +110,9 @@ impl fmt::Display for Target {
                     Some(ChoiceArgument::Workload(of) | ChoiceArgument::Lease(of)) => {
                         write!(f, "{part} {of}")
                     }
-                    Some(ChoiceArgument::Pods(pods)) => write!(f, "{part} {pods}"),
+                    Some(ChoiceArgument::Pods(pods) | ChoiceArgument::PodsOfFault(pods)) => {
+                        write!(f, "{part} {pods}")
+                    }
                     Some(ChoiceArgument::Command(command)) => write!(f, "{part} $({command})"),
                     Some(ChoiceArgument::Rest(rest)) => write!(f, "{rest}"),
                 }?;

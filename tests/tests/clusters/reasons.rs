@@ -5,7 +5,7 @@ use quorate_scenarios::{Bench, fixture, host};
 
 crate::case::cases! {
     Ci, OneMaster: a_container_that_crashes_without_a_fault_is_named;
-    Ci, OneMaster: a_crash_during_a_fault_is_forgiven_if_the_scenario_asks;
+    Verdicts, OneMaster: a_crash_during_a_fault_is_forgiven_if_the_scenario_asks;
     Verdicts, OneMaster: a_process_that_does_not_exist_cannot_be_killed;
     Ci, OneMaster: a_command_that_fails_is_quoted;
     Quick, OneMaster: a_fault_that_ends_too_early_breaks_the_run;

@@ -559,6 +559,7 @@ impl<'a> Walk<'a> {
                     // These follow the pods, also to a machine with a fault.
                     Some(
                         ChoiceArgument::Pods(_)
+                        | ChoiceArgument::PodsOfFault(_)
                         | ChoiceArgument::Command(_)
                         | ChoiceArgument::Lease(_),
                     ) => 1,

@@ -301,13 +301,13 @@ fn the_cluster_is_to_blame_if_no_new_primary_can_be_chosen() {
 }
 
 #[test]
-fn restore_of_a_choice_spares_the_fault_of_another_choice_on_the_same_machine() {
+fn restoring_chosen_pods_spares_the_fault_of_another_choice_on_their_node() {
     let text = "
         steps:
-          - slow-disk: { on: etcd-leader as first, rate: 1MiB }
-          - eat-memory: { on: etcd-leader as second, leave: 1GiB }
-          - restore: second
+          - slow: { on: node-of role=primary as node, rate: 100mbit }
+          - pause: { pods: role=primary }
+          - restore: chosen
           - hold: 5s
-          - restore: first";
+          - restore: node";
     assert_verdict(text, &[], Passed, "");
 }

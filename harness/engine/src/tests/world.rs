@@ -1068,7 +1068,7 @@ impl World for Script<'_> {
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
             host_network: false,
             is_terminating: false,
-            started: None,
+            started: Some(self.recorder.wall()),
             address: None,
             namespace: "default".to_owned(),
             name: format!("pod-{index}"),

@@ -12,6 +12,8 @@ use std::time::Duration;
 use quorate_model::paths;
 use quorate_model::text::gib;
 use semver::Version;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
@@ -165,6 +167,22 @@ pub(super) fn releases(folder: &Path, origin: &str) -> Vec<(Version, PathBuf)> {
     let mut releases: Vec<_> = entries.filter_map(|entry| release(entry.path())).collect();
     releases.sort();
     releases
+}
+
+/// The result of inspecting a release in the cache. That takes long, so it is kept in a file beside the
+/// programs, which never change.
+pub(super) async fn remembered<T: Serialize + DeserializeOwned>(
+    file: &Path,
+    inspect: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let text = std::fs::read(file).unwrap_or_default();
+    if let Ok(known) = serde_json::from_slice(&text) {
+        return Ok(known);
+    }
+    let found = inspect.await?;
+    let write = || std::fs::write(file, serde_json::to_vec_pretty(&found)?);
+    write().map_err(ArtifactError::file("write", file))?;
+    Ok(found)
 }
 
 /// Where a release in the cache came from, as reports show it.

@@ -276,9 +276,12 @@ impl Component for RequiredVersion {
                     .await?
             }
         };
-        project
-            .inspect(&folder, cache::origin(&folder)?, &context.cancel)
-            .await
+        let inspect = project.inspect(&folder, cache::origin(&folder)?, &context.cancel);
+        let programs = cache::remembered(&folder.join("programs.json"), inspect).await?;
+        Ok(Programs {
+            folder: Some(folder),
+            ..programs
+        })
     }
 }
 

@@ -119,24 +119,34 @@ fn is_live(pod: &Pod) -> bool {
 
 /// Whether a container has ended, and kubelet will start it again.
 fn awaits_restart(pod: &Pod, container: &ContainerStatus) -> bool {
-    let end = container
-        .state
+    let is_done = |it| will_restart(pod, it) == Some(false);
+    let main = pod
+        .status
         .as_ref()
-        .and_then(|it| it.terminated.as_ref());
-    let (Some(spec), Some(end)) = (&pod.spec, end) else {
-        return false;
-    };
+        .and_then(|it| it.container_statuses.as_ref());
+    // Then kubelet stops the sidecars, although the pod is still running.
+    let has_finished = main.is_some_and(|all| all.iter().all(is_done));
+    will_restart(pod, container) == Some(true) && is_live(pod) && !has_finished
+}
+
+/// What the restart policy says about a container, if that has ended.
+fn will_restart(pod: &Pod, container: &ContainerStatus) -> Option<bool> {
+    let end = container.state.as_ref()?.terminated.as_ref()?;
+    let spec = pod.spec.as_ref()?;
     let mut init_containers = spec.init_containers.iter().flatten();
     let policy = match init_containers.find(|it| it.name == container.name) {
-        Some(init) => &init.restart_policy,
-        None => &spec.restart_policy,
+        Some(init) => init.restart_policy.as_ref(),
+        None => {
+            let own = spec.containers.iter().find(|it| it.name == container.name);
+            own.and_then(|it| it.restart_policy.as_ref())
+                .or(spec.restart_policy.as_ref())
+        }
     };
-    let restarts = match policy.as_deref() {
+    Some(match policy.map(String::as_str) {
         Some("Always") => true,
         Some("OnFailure") => end.exit_code != 0,
         _ => false,
-    };
-    restarts && is_live(pod)
+    })
 }
 
 #[cfg(test)]
@@ -187,6 +197,23 @@ mod tests {
             let container = json!({ "state": ended(1, 1) });
             let status = json!({ "phase": phase, "containerStatuses": [container] });
             assert_eq!(codes([status]).len(), exits);
+        }
+    }
+
+    #[test]
+    fn a_sidecar_may_end_when_its_job_has_finished() {
+        for (main, exits) in [(running(1), 1), (ended(0, 1), 0)] {
+            let sidecar = json!({ "name": "proxy", "restartPolicy": "Always" });
+            let pod = json!({
+                "spec": { "nodeName": "m1", "restartPolicy": "Never", "initContainers": [sidecar] },
+                "status": {
+                    "phase": "Running",
+                    "initContainerStatuses": [{ "name": "proxy", "state": ended(143, 1) }],
+                    "containerStatuses": [{ "state": main }],
+                },
+            });
+            let pod = serde_json::from_value(pod).unwrap();
+            assert_eq!(SeenContainers::default().exits(&pod, false).len(), exits);
         }
     }
 

@@ -137,8 +137,10 @@ pub(super) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) ->
 }
 
 fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
+    // As an argument, `pgrep --full` would find the text that names the program.
     Command::new("bash")
-        .args(["-c", text])
+        .args(["-c", r#"eval "unset QUORATE_TEXT; $QUORATE_TEXT""#])
+        .envs([("QUORATE_TEXT".to_owned(), text.to_owned())])
         .dir(Path::new(".").join(folder))
         .envs(variables.iter().cloned())
         .kill_leftovers()
@@ -253,7 +255,7 @@ mod tests {
         )
         .unwrap();
         let functions = script_functions(folder.path(), &procedure.command).unwrap();
-        let shell = Command::new("bash").args(["-c", &(functions + &shell_text(procedure))]);
+        let shell = bash(&(functions + &shell_text(procedure)), Path::new(""), &[]);
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
         judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
     }
@@ -310,6 +312,9 @@ mod tests {
             ("! (no-such-program)", Broken),
             ("exit 255", Broken),
             ("! sh -c 'exit 255'", Broken),
+            ("while sh -c 'exit 255'; do :; done", Passed),
+            ("set -e\nfalse | cat\nexit \"${PIPESTATUS[0]}\"", Failed),
+            ("grep -qs its-own-text /proc/$$/cmdline", Failed),
             ("sh <<END\nset -e\nEND\nfalse | cat", Failed),
         ] {
             assert_eq!(verdict(&procedure(command)), expected, "{command}");

@@ -20,16 +20,13 @@ const SILENT: f64 = 2.0;
 /// If the API shows no renewal for this many periods, the kubelet has missed one.
 const OVERDUE: f64 = 1.2;
 
-/// The seconds between two renewals of a lease. The user's settings can change them.
-fn renewal(topology: &Topology) -> f64 {
-    topology
-        .kubeadm()
-        .map_or(PERIOD, |it| it.lease_renewal().as_secs_f64())
-}
-
-/// The seconds within which a healthy kubelet renews its lease and reports its pods.
+/// The seconds within which a healthy kubelet renews its lease and reports its pods. The user's settings
+/// can make that longer.
 fn period(topology: &Topology) -> f64 {
-    renewal(topology).max(PERIOD)
+    let renewal = topology
+        .kubeadm()
+        .map(|it| it.lease_renewal().as_secs_f64());
+    renewal.map_or(PERIOD, |it| it.max(PERIOD))
 }
 
 /// A kubelet has not confirmed what the API says.
@@ -58,7 +55,7 @@ pub(super) fn confirms_node(
     history: &History,
 ) -> Result<(), KubeletSilence> {
     let step = disturbed(machine, topology, history);
-    has_renewed(machine, 1, step, topology, history)
+    has_renewed(machine, 0.0, step, topology, history)
 }
 
 /// The same for a pod, which may also depend on what a step has done to any other machine.
@@ -74,9 +71,9 @@ pub(super) fn confirms_pod(
 ) -> Result<(), KubeletSilence> {
     sees_containers(machine, history)?;
     let is_new = is_after_last_step(started, history);
-    let within_period = (0..).take_while(|n| f64::from(*n) * renewal(topology) < PERIOD);
-    let needed = if is_new { 1 } else { 1 + within_period.count() };
-    has_renewed(machine, needed, last_step(history), topology, history)
+    // The next renewal can come a little early.
+    let seconds = if is_new { 0.0 } else { 0.95 * PERIOD };
+    has_renewed(machine, seconds, last_step(history), topology, history)
 }
 
 /// Fails while a kubelet cannot see its containers.
@@ -230,10 +227,10 @@ fn disturbed(machine: &str, topology: &Topology, history: &History) -> Option<Ti
         .max()
 }
 
-/// Fails if a kubelet is silent, or has renewed its lease fewer than `needed` times since a step.
+/// Fails if a kubelet is silent, or has not been renewing its lease for this many `seconds` since a step.
 fn has_renewed(
     machine: &str,
-    needed: usize,
+    seconds: f64,
     step: Option<Timestamp>,
     topology: &Topology,
     history: &History,
@@ -261,10 +258,13 @@ fn has_renewed(
     };
     let (before, after) =
         renewals.split_at(renewals.partition_point(|(_, renewed)| *renewed <= step));
-    if after.len() < needed {
-        Err(unconfirmed(last(before)))
-    } else {
-        Ok(())
+    match after.first().zip(after.last()) {
+        Some(((_, first), (_, latest)))
+            if latest.duration_since(*first).as_secs_f64() >= seconds =>
+        {
+            Ok(())
+        }
+        _ => Err(unconfirmed(last(before))),
     }
 }
 

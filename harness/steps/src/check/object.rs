@@ -1,6 +1,7 @@
 //! Whether objects of any kind have a condition or a value, exist, or are gone.
 
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use jiff::Timestamp;
@@ -393,14 +394,21 @@ impl ObjectHas {
                 Judgement::False(format!("{name} is frozen on {machine}"))
             }
             _ => {
-                // A container can be in a state for less time than its kubelet needs to confirm it.
-                let is_fresh = kubelet::is_after_last_step(object.reported, history);
-                let needs_kubelet = |obstacle| match claims_life {
-                    Some(true) => *has == Judgement::True || may_have_it_unseen,
-                    Some(false) => self.at_most.is_some() && *has != Judgement::True,
-                    None => {
-                        self.wanted.is_about_containers()
-                            && (obstacle == Obstacle::Cluster || !is_fresh)
+                // A pod can be in a state for less time than its kubelet needs to confirm it. The time of a
+                // report has no fraction, so one from the same second as the step may be older.
+                let is_fresh = |time| kubelet::is_after_last_step(time, history);
+                let second_before = object
+                    .reported
+                    .and_then(|it| it.checked_sub(Duration::from_secs(1)).ok());
+                let needs_kubelet = |obstacle| {
+                    let is_outdated = |time| obstacle == Obstacle::Cluster || !is_fresh(time);
+                    match claims_life {
+                        Some(true) => {
+                            *has == Judgement::True && is_outdated(second_before)
+                                || may_have_it_unseen
+                        }
+                        Some(false) => self.at_most.is_some() && *has != Judgement::True,
+                        None => self.wanted.is_about_containers() && is_outdated(object.reported),
                     }
                 };
                 match kubelet::confirms_pod(*started, machine, topology, history) {

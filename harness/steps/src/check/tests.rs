@@ -224,9 +224,9 @@ fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
     let restarted = Story::healthy()
         .fault(20.0, 20.5, FaultAction::Kill, "master2")
         .fault(30.5, 34.0, FaultAction::Start, "master2")
-        .leases(34.0)
         .leases(34.5)
-        .listed(35.0);
+        .leases(44.5)
+        .listed(45.0);
     restarted.misses(
         &PODS(),
         34.0,
@@ -237,11 +237,11 @@ fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
     );
     let anew = restarted
         .clone()
-        .pod(36.0, "sh-cgi-master2", Some("master2"), 35.0);
+        .pod(46.0, "sh-cgi-master2", Some("master2"), 35.0);
     anew.holds(&PODS(), 34.0);
     // Kubernetes reports start times in whole seconds, so a start in the same second counts.
     restarted
-        .pod(36.0, "sh-cgi-master2", Some("master2"), 30.0)
+        .pod(46.0, "sh-cgi-master2", Some("master2"), 30.0)
         .holds(&PODS(), 34.0);
 }
 
@@ -670,7 +670,7 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
     for pod in ["web-a", "web-b"] {
         moved = moved.deleted_pod("deployment/web", 80.0, pod, "master1");
     }
-    let moved = moved.leases(80.0).leases(81.0).listed(81.0);
+    let moved = moved.leases(71.0).leases(81.0).listed(81.0);
     moved.misses(
         &on_master2,
         20.5,

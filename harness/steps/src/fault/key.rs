@@ -166,11 +166,11 @@ impl<'a> FaultYaml<'a> {
     }
 }
 
-/// The target `node-of`.
+/// The target of a fault in these pods that does not say `on`.
 pub(super) fn nodes_of(pods: Selector) -> Target {
     Target::NewChoice {
         part: ChoiceRule::NodeOf,
-        of: Some(ChoiceArgument::Pods(pods)),
+        of: Some(ChoiceArgument::PodsOfFault(pods)),
         name: None,
     }
 }

@@ -10,13 +10,14 @@ command_not_found_handle() {
   return 127
 }
 
-# `!` and `if` take any error for "no". But a program that could not run or connect, or whose pipe was closed, has not said that.
+# `!` and `if` take any error for "no". But a program that could not run, or whose pipe was closed, has not said that.
+# Nor has an ssh without a connection, although `if` and `while` may ask just that.
 quorate_ended() { # STATUS PIPESTATUS...
   if [ "$1" = 0 ]; then
     case " $* " in
     *' 126 '*) exit 126 ;;
     *' 127 '*) exit 127 ;;
-    *' 255 '*) exit 255 ;;
+    *' 255 '*) if [ -n "${negated-}" ]; then exit 255; fi ;;
     *' 141 '*) if [[ -o pipefail ]]; then exit 141; fi ;;
     esac
   fi
@@ -25,11 +26,15 @@ quorate_ended() { # STATUS PIPESTATUS...
 
 # `set -e` ignores the result of `! a` and `a && b`, but not that of `eval`. So each complete command gets its own.
 quorate_split() {
-  local line part=''
-  while IFS= read -r line; do
+  local lines index line part='' negated
+  mapfile -t lines
+  for index in "${!lines[@]}"; do
+    line=${lines[index]}
     part+=$line$'\n'
-    if [[ $line =~ ^[[:space:]]*(#|$)|\\$ || -n $(bash -O extglob -n -c "$part" 2>&1) ]]; then continue; fi
-    printf 'eval %q\n' "${part}quorate_ended \$? \"\${PIPESTATUS[@]}\""
+    if [[ $line =~ ^[[:space:]]*(#|$)|\\$ || ${lines[index + 1]-} == *PIPESTATUS* ]]; then continue; fi
+    if [ -n "$(bash -O extglob -n -c "$part" 2>&1)" ]; then continue; fi
+    if [[ $line == '! '* ]]; then negated=yes; else negated=''; fi
+    printf 'eval %q\n' "${part}negated=$negated quorate_ended \$? \"\${PIPESTATUS[@]}\""
     part=''
   done
   printf '%s' "$part"

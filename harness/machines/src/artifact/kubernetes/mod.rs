@@ -163,20 +163,11 @@ impl Kubernetes {
         parse_version(self.images.iter().find_map(tag)?.split('-').next()?)
     }
 
-    /// A release in the cache. Inspecting it takes seconds, so the result is kept beside the
-    /// programs, which never change.
+    /// A release in the cache.
     pub(super) async fn in_cache(folder: &Path, cancel: &CancellationToken) -> Result<Self> {
-        let record = folder.join("kubernetes.json");
-        let known = std::fs::read(&record)
-            .ok()
-            .and_then(|text| serde_json::from_slice::<Self>(&text).ok());
-        if let Some(mut kubernetes) = known {
-            kubernetes.programs.folder = Some(folder.to_owned());
-            return Ok(kubernetes);
-        }
-        let kubernetes = Self::inspect(folder, cache::origin(folder)?, cancel).await?;
-        let write = || std::fs::write(&record, serde_json::to_vec_pretty(&kubernetes)?);
-        write().map_err(ArtifactError::file("write", &record))?;
+        let inspect = async { Self::inspect(folder, cache::origin(folder)?, cancel).await };
+        let mut kubernetes = cache::remembered(&folder.join("kubernetes.json"), inspect).await?;
+        kubernetes.programs.folder = Some(folder.to_owned());
         Ok(kubernetes)
     }
 

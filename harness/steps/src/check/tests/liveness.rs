@@ -195,6 +195,13 @@ fn a_status_from_before_a_fault_is_no_evidence_even_if_the_kubelet_works() {
 }
 
 #[test]
+fn a_status_that_kubelet_has_changed_since_a_fault_counts_at_once() {
+    let hit = after(&FaultAction::FillEtcd).fault(98.0, 98.0, FaultAction::FillEtcd, "worker1");
+    assert_eq!(answer_after_report(&ready_pods(None), &hit, 98.0), '?');
+    assert_eq!(answer_after_report(&ready_pods(None), &hit, 99.0), 'y');
+}
+
+#[test]
 fn pods_that_are_not_ready_do_not_count_as_replicas() {
     let mut story = after(&FaultAction::Kill);
     for pod in story.0.pods.values_mut() {
