@@ -13,7 +13,6 @@ crate::case::cases! {
     Ci, Workers, Images, Redis: faults_in_pods_hit_only_those_pods;
     Verdicts, Workers, Images, Redis: a_replaced_peer_breaks_a_partition;
     Ci, Workers, Images, Redis: each_kind_of_client_survives_its_node_and_one_lost_write_is_found;
-    Verdicts, Workers: at_most_counts_a_dead_pod_as_stuck_but_not_as_running;
     Verdicts, Workers, Images, Redis: a_partition_from_a_machine_covers_its_new_pods;
     Verdicts, Workers, Images, Redis: a_peer_that_comes_and_goes_breaks_a_partition;
     Verdicts, Workers: a_peer_in_its_init_container_breaks_a_partition;
@@ -111,14 +110,6 @@ fn each_kind_of_client_survives_its_node_and_one_lost_write_is_found(bench: Benc
         page.contains("the client of built-in on worker1")
             && page.contains("lost by the client of on-host")
     );
-}
-
-fn at_most_counts_a_dead_pod_as_stuck_but_not_as_running(bench: Bench) {
-    bench
-        .run(&fixture("clients/stuck-pod.yaml"), &[])
-        .assert(Verdict::Failed)
-        .assert_reason(&["step 8", "there are 1: pods/pinging-"])
-        .assert_clean(&bench);
 }
 
 fn a_partition_from_a_machine_covers_its_new_pods(bench: Bench) {

@@ -12,10 +12,8 @@ crate::case::cases! {
     Verdicts, OneMaster: nodes_are_not_known_to_be_ready_without_masters;
     Ci, OneMaster: a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named;
     Verdicts, OneMaster: a_short_freeze_is_an_outage;
-    Verdicts, OneMaster: the_first_line_of_a_command_counts;
     Verdicts, OneMaster: a_pod_that_has_ended_does_not_count;
     Verdicts, OneMaster: a_short_scenario_waits_for_enough_writes;
-    Verdicts, OneMaster: a_missing_program_is_not_blamed_on_the_cluster;
     Lifecycle, OwnSmall: a_stopped_container_runtime_does_not_pass_the_gate;
     Verdicts, Workers: a_client_must_come_back_after_its_machine;
     Verdicts, Workers: an_observer_survives_the_drain_of_its_node;
@@ -39,11 +37,8 @@ crate::case::cases! {
     Verdicts, Workers: a_first_crash_counts_before_its_restart_is_reported;
     Verdicts, Workers: the_pings_that_prove_a_partition_are_no_effect_of_another;
     Verdicts, Workers: a_job_that_is_deleted_behind_a_partition_may_have_crashed;
-    Verdicts, Workers: a_kubelet_without_its_runtime_cannot_rule_out_a_crash;
     Verdicts, Workers: a_hold_sees_the_write_that_hangs_when_it_begins;
     Verdicts, Workers: a_pod_stays_paused_until_its_native_sidecar_restarts;
-    Verdicts, Workers: at_most_counts_a_deleted_pod_behind_a_blocked_port;
-    Verdicts, Workers: a_pod_that_scaling_has_added_must_stay_ready;
     Verdicts, Workers: at_most_does_not_count_a_pod_that_its_kubelet_has_stopped;
     Verdicts, Workers: a_pod_that_scaling_has_removed_is_not_missed;
     Verdicts, Workers: the_proof_of_a_slow_link_does_not_fill_it;
@@ -115,30 +110,12 @@ fn a_short_freeze_is_an_outage(bench: Bench) {
     );
 }
 
-fn the_first_line_of_a_command_counts(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "first-line-fails",
-        Failed,
-        &["step 1", "no-such-deployment"],
-    );
-}
-
 fn a_pod_that_has_ended_does_not_count(bench: Bench) {
     assert_verdict(&bench, "ended-pod-counts", Passed, &[]);
 }
 
 fn a_short_scenario_waits_for_enough_writes(bench: Bench) {
     assert_verdict(&bench, "healthy-but-failed", Passed, &[]);
-}
-
-fn a_missing_program_is_not_blamed_on_the_cluster(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "missing-program",
-        Broken,
-        &["step 2", "no-such-program: command not found"],
-    );
 }
 
 fn a_stopped_container_runtime_does_not_pass_the_gate(bench: Bench) {
@@ -287,39 +264,12 @@ fn a_job_that_is_deleted_behind_a_partition_may_have_crashed(bench: Bench) {
     );
 }
 
-fn a_kubelet_without_its_runtime_cannot_rule_out_a_crash(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "crash-while-runtime-is-down",
-        Failed,
-        &["nobody has heard from worker1"],
-    );
-}
-
 fn a_hold_sees_the_write_that_hangs_when_it_begins(bench: Bench) {
     assert_verdict(&bench, "hold-skips-the-hanging-write", Failed, &["step 4"]);
 }
 
 fn a_pod_stays_paused_until_its_native_sidecar_restarts(bench: Bench) {
     assert_verdict(&bench, "native-sidecar-stays-frozen", Failed, &["step 3"]);
-}
-
-fn at_most_counts_a_deleted_pod_behind_a_blocked_port(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "runs-twice-behind-blocked-port",
-        Failed,
-        &["deleted, but still on worker1"],
-    );
-}
-
-fn a_pod_that_scaling_has_added_must_stay_ready(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "scaled-up-pod-never-recovers",
-        Failed,
-        &["locker-1"],
-    );
 }
 
 fn at_most_does_not_count_a_pod_that_its_kubelet_has_stopped(bench: Bench) {

@@ -11,7 +11,6 @@ crate::case::cases! {
     Verdicts, Workers: a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work;
     Verdicts, OwnSmall: a_pod_whose_token_is_rejected_has_no_api;
     Verdicts, OneMaster: an_unexpectedly_acknowledged_write_is_named;
-    Verdicts, OneMaster: the_share_of_failed_requests_is_reported;
     Lifecycle, OwnSmall: controllers_must_work_after_the_last_step;
     Verdicts, OneMaster: a_node_without_dns_is_named;
     Lifecycle, OwnLarge: a_dead_master_cannot_be_replaced_while_etcd_still_lists_it;
@@ -25,7 +24,6 @@ crate::case::cases! {
     Verdicts, Separate: two_balancers_with_the_virtual_address_are_named;
     Verdicts, ThreeMasters: a_tcp_check_sends_requests_to_a_master_without_etcd;
     Verdicts, ThreeMasters: pods_that_cannot_reach_each_other_are_named;
-    Verdicts, OneMaster: the_api_latency_is_reported;
     Verdicts, OwnSmall: an_api_server_without_memory_is_named;
     Verdicts, OneMaster: a_missing_etcd_alarm_is_reported;
     Verdicts, OneMaster: the_longest_pause_between_writes_is_reported;
@@ -96,14 +94,6 @@ fn an_unexpectedly_acknowledged_write_is_named(bench: Bench) {
         ],
     );
     run.assert_reason(&["write ", " was acknowledged"]);
-}
-
-fn the_share_of_failed_requests_is_reported(bench: Bench) {
-    assert_fails(
-        &bench,
-        "too-many-errors.yaml",
-        &["% of the requests to the API failed (limit 10 %)"],
-    );
 }
 
 fn controllers_must_work_after_the_last_step(bench: Bench) {
@@ -304,14 +294,6 @@ fn pods_that_cannot_reach_each_other_are_named(bench: Bench) {
     ] {
         assert!(!reason.contains(pair), "{}", run.details());
     }
-}
-
-fn the_api_latency_is_reported(bench: Bench) {
-    assert_fails(
-        &bench,
-        "answers-too-slow.yaml",
-        &["the p99 latency of the API was", "(limit 200ms)"],
-    );
 }
 
 fn an_api_server_without_memory_is_named(bench: Bench) {

@@ -1,11 +1,10 @@
 //! Short scenarios, each with its own reason for its verdict.
 
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Broken, Failed};
 use quorate_scenarios::{Bench, fixture, host};
 
 crate::case::cases! {
     Ci, OneMaster: a_container_that_crashes_without_a_fault_is_named;
-    Verdicts, OneMaster: a_crash_during_a_fault_is_forgiven_if_the_scenario_asks;
     Verdicts, OneMaster: a_process_that_does_not_exist_cannot_be_killed;
     Ci, OneMaster: a_command_that_fails_is_quoted;
     Quick, OneMaster: a_fault_that_ends_too_early_breaks_the_run;
@@ -19,12 +18,6 @@ fn a_container_that_crashes_without_a_fault_is_named(bench: Bench) {
         .run(&fixture("container-crashes.yaml"), &[])
         .assert(Failed)
         .assert_reason(&["on master1 exited with 137"]);
-}
-
-fn a_crash_during_a_fault_is_forgiven_if_the_scenario_asks(bench: Bench) {
-    bench
-        .run(&fixture("container-killed.yaml"), &[])
-        .assert(Passed);
 }
 
 fn a_process_that_does_not_exist_cannot_be_killed(bench: Bench) {

@@ -162,11 +162,11 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
             & 0o777,
         0o755
     );
-    assert!(
-        std::fs::read_dir(&folder)
-            .unwrap()
-            .flatten()
-            .all(|entry| entry.path().extension().is_none())
+    let files = std::fs::read_dir(&folder).unwrap().flatten();
+    let others = files.filter(|it| it.path().extension().is_some());
+    assert_eq!(
+        Vec::from_iter(others.map(|it| it.file_name())),
+        ["programs.json"]
     );
     for sources in [&mirror[..], &[SoftwareSource::Cache]] {
         assert_eq!(obtain_from(sources, &needed, &cache).await.unwrap(), etcd);
