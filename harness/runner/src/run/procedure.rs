@@ -137,7 +137,7 @@ pub(super) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) ->
 }
 
 fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
-    // As an argument, `pgrep --full` would find the text that names the program.
+    // If the text were an argument, a `pgrep --full` in it would find this shell.
     Command::new("bash")
         .args(["-c", r#"eval "unset QUORATE_TEXT; $QUORATE_TEXT""#])
         .envs([("QUORATE_TEXT".to_owned(), text.to_owned())])

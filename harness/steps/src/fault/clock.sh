@@ -9,8 +9,8 @@ centiseconds_up() {
   read -r up _ < /proc/uptime
   echo "$((10#${up/./}))"
 }
-# How far the clock is ahead of the uptime, in milliseconds. Setting the clock does not change the uptime. On a busy machine, much time
-# can pass between reading the one and the other, so this tries until it has not.
+# How far the clock is ahead of the uptime, in milliseconds. Setting the clock does not change the uptime. On a busy machine, reading
+# both can take long, so this tries until it takes at most 0.4 s.
 ahead() {
   local up now
   while :; do

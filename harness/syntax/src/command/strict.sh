@@ -11,7 +11,7 @@ command_not_found_handle() {
 }
 
 # `!` and `if` take any error for "no". But a program that could not run, or whose pipe was closed, has not said that.
-# Nor has an ssh without a connection, although `if` and `while` may ask just that.
+# After `!`, the same goes for an ssh without a connection. `if ssh` and `while ssh` may be meant to test the connection.
 quorate_ended() { # STATUS PIPESTATUS...
   if [ "$1" = 0 ]; then
     case " $* " in
