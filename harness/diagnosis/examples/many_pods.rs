@@ -51,6 +51,7 @@ fn events() -> Vec<Event> {
             started: None,
             first_started: None,
             restart_policy: Default::default(),
+            reports_readiness: false,
             uid: String::new(),
         })
     };

@@ -14,7 +14,7 @@ use quorate_model::{
     ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Moment, Obstacle, Peers,
     Replicated, Selector, Service, Target, Topology, qualified_name,
 };
-use quorate_observe::probe::locate::RunningPod;
+use quorate_observe::probe::locate::{NodeOrPod, RunningPod};
 use quorate_steps::fault::Fault;
 use sha2::{Digest, Sha256};
 
@@ -194,34 +194,48 @@ impl Engine<'_> {
 
     /// The step that has chosen the machines of a fault. That may be the current `step`.
     pub(super) fn choosing_step(&self, step: usize, fault: &Fault) -> Option<usize> {
-        let choices = &self.monitor.history().choices;
         match fault.earlier_choice.as_ref().unwrap_or(&fault.on) {
             Target::NewChoice { .. } => Some(step),
-            Target::Chosen(name) => Some(
-                choices
-                    .iter()
-                    .rfind(|it| name.is_none() || it.name == *name)?
-                    .step,
-            ),
-            Target::Machines(_) | Target::Except(_) => None,
+            target => self.step_of_choice(target),
         }
     }
 
-    /// The faults that `restore` leaves alone on the machines `on`: two choices may happen to share a
-    /// machine.
-    pub(super) fn spared_by(
+    /// The step that has made the earlier choice to which a target refers.
+    fn step_of_choice(&self, target: &Target) -> Option<usize> {
+        let Target::Chosen(name) = target else {
+            return None;
+        };
+        let choices = &self.monitor.history().choices;
+        let choice = choices
+            .iter()
+            .rfind(|it| name.is_none() || it.name == *name);
+        choice.map(|it| it.step)
+    }
+
+    /// The faults that `restore` leaves alone on the machines `on`.
+    pub(super) fn spared_by(&self, restore: &Fault, on: &[MachineName]) -> Vec<FaultAction> {
+        if let Some(choice) = &restore.earlier_choice {
+            return self.faults_of_other_choices(choice, on);
+        }
+        let history = self.monitor.history();
+        let faults = history.injected().map(|it| it.verb.clone());
+        faults.filter(|it| restore.spares(it)).collect()
+    }
+
+    /// The faults on the machines `on` that have nothing to do with an earlier choice: two choices may
+    /// happen to share a machine.
+    pub(super) fn faults_of_other_choices(
         &self,
-        step: usize,
-        restore: &Fault,
+        choice: &Target,
         on: &[MachineName],
     ) -> Vec<FaultAction> {
-        let own = self.choosing_step(step, restore);
+        let own = self.step_of_choice(choice);
         let history = self.monitor.history();
-        if restore.earlier_choice.is_none() {
-            let faults = history.injected().map(|it| it.verb.clone());
-            return faults.filter(|it| restore.spares(it)).collect();
-        }
         let choosing_steps = self.choosing_steps.borrow();
+        // Otherwise the choice only names machines.
+        if !choosing_steps.values().any(|it| Some(*it) == own) {
+            return Vec::new();
+        }
         let choice_of = |fault: &FaultRecord| choosing_steps.get(&fault.step?).copied();
         let active = on.iter().flat_map(|it| history.active_faults(it.as_str()));
         let chosen = active.filter(|it| choice_of(it).is_some());
@@ -378,12 +392,7 @@ async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
 /// The same without those that are paused or wait for a restart. They keep their labels, but serve nobody.
 async fn serving_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
     let mut pods = running_pods(engine, selector).await?;
-    let history = engine.monitor.history();
-    pods.retain(|pod| {
-        let name = qualified_name(&pod.namespace, &pod.name);
-        let liveness = history.pod_liveness(&name, &pod.machine, pod.started);
-        liveness == Liveness::Running && pod.started.is_some()
-    });
+    pods.retain(|pod| serves(engine, pod));
     if pods.is_empty() {
         return Err(Doubt::new(
             Obstacle::Cluster,
@@ -391,6 +400,13 @@ async fn serving_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
         ));
     }
     Ok(pods)
+}
+
+fn serves(engine: &Engine<'_>, pod: &RunningPod) -> bool {
+    let name = qualified_name(&pod.namespace, &pod.name);
+    let history = engine.monitor.history();
+    let liveness = history.pod_liveness(&name, &pod.machine, pod.started);
+    liveness == Liveness::Running && pod.is_complete
 }
 
 fn really_runs(engine: &Engine<'_>, pod: &RunningPod) -> bool {
@@ -410,15 +426,23 @@ fn nodes_of(
 }
 
 async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Doubt> {
-    let nodes = engine.world.nodes_named_by(command).await?;
-    if nodes.is_empty() {
-        return Err(Doubt::new(Obstacle::Cluster, "the command printed nothing"));
+    let mut nodes = Vec::new();
+    let mut why_none = "the command printed nothing".to_owned();
+    for named in engine.world.named_by(command).await? {
+        let (node, pod) = match &named {
+            NodeOrPod::Node(node) => (node, None),
+            NodeOrPod::Pod(pod) => (&pod.machine, Some(pod)),
+        };
+        if is_lost(engine, node) {
+            why_none = format!("the command leads to {node}, which is down or NotReady");
+        } else if let Some(RunningPod { name, .. }) = pod.filter(|it| !serves(engine, it)) {
+            why_none = format!("the command names {name}, which is paused or waits for a restart");
+        } else {
+            nodes.push(node.clone());
+        }
     }
-    if let Some(lost) = nodes.iter().find(|it| is_lost(engine, it)) {
-        return Err(Doubt::new(
-            Obstacle::Cluster,
-            format!("the command leads to {lost}, which is down or NotReady"),
-        ));
+    if nodes.is_empty() {
+        return Err(Doubt::new(Obstacle::Cluster, why_none));
     }
     Ok(Selection::new(
         in_order(engine, nodes.iter())?,

@@ -690,8 +690,12 @@ impl<'a> Engine<'a> {
         }
         match &procedure.repairs {
             Some(target) => {
-                self.expect_repaired(&self.machines(index, target, span).await?)
-                    .await
+                let on = self.machines(index, target, span).await?;
+                let spared = match &procedure.repairs_choice {
+                    Some(choice) => self.faults_of_other_choices(choice, &on),
+                    None => Vec::new(),
+                };
+                self.expect_repaired(&on, &spared).await
             }
             None => Ok(()),
         }
@@ -717,14 +721,14 @@ impl<'a> Engine<'a> {
         self.no_breach(&self.monitor.history()).and(ended)
     }
 
-    /// Fails if machines still had a fault. They have none afterwards.
-    async fn expect_repaired(&self, on: &[MachineName]) -> Result<()> {
+    /// Fails if machines still had a fault that is not `spared`. They have no such fault afterwards.
+    async fn expect_repaired(&self, on: &[MachineName], spared: &[FaultAction]) -> Result<()> {
         let RevertedFaults {
             reverted,
             missed,
             failed,
             ..
-        } = self.world.revert(on).await;
+        } = self.world.revert(on, spared).await;
         if !failed.is_empty() {
             return Err(Failure::Broken(failed.join("; ")));
         }
@@ -765,7 +769,7 @@ impl<'a> Engine<'a> {
             self.recorder.record(injection_began(&verb, &on));
             match verb {
                 FaultAction::Restore => {
-                    let spared = self.spared_by(step, fault, &on);
+                    let spared = self.spared_by(fault, &on);
                     self.world
                         .restore(step, &on, only.as_deref(), &spared)
                         .await?;

@@ -199,7 +199,7 @@ impl<'a> StepServer<'a> {
         let taken = self.run(&step, at).await?;
         if let Action::Fault(fault) = &mut step.action {
             if fault.earlier_choice.is_some() {
-                let spared = self.engine.spared_by(taken.index, fault, &taken.machines);
+                let spared = self.engine.spared_by(fault, &taken.machines);
                 fault.spared = SparedFaults::These(spared);
             }
             fault.verb = fault.verb.in_step(taken.index);

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use quorate_model::history::History;
 use quorate_model::{App, Doubt, FaultAction, MachineName, Selector};
 use quorate_observe::client::ClientSpec;
-use quorate_observe::probe::locate::{Holder, RunningPod};
+use quorate_observe::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::RevertedFaults;
 use quorate_steps::procedure::Procedure;
@@ -45,8 +45,8 @@ pub trait World {
         spared: &[FaultAction],
     ) -> Result<()>;
 
-    /// Reverts all faults on these machines, and says which of them had already ended.
-    async fn revert(&self, on: &[MachineName]) -> RevertedFaults;
+    /// Reverts the faults on these machines that are not `spared`, and says which of them had already ended.
+    async fn revert(&self, on: &[MachineName], spared: &[FaultAction]) -> RevertedFaults;
 
     /// Records the state of the cluster for a diagnosis.
     async fn record_snapshot(&self);
@@ -69,8 +69,8 @@ pub trait World {
     /// The running pods that a selector matches.
     async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt>;
 
-    /// The nodes of the pods or nodes that a command on this host prints.
-    async fn nodes_named_by(&self, command: &str) -> Result<Vec<String>, Doubt>;
+    /// The pods or nodes that a command on this host prints.
+    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Doubt>;
 
     /// Who holds a Lease.
     async fn holder(&self, lease: &str) -> Result<Holder, Doubt>;

@@ -36,6 +36,9 @@ pub struct Procedure {
     pub within: Duration,
     /// The machines that have no fault any more once it has succeeded.
     pub repairs: Option<Target>,
+    /// The [`Target::Chosen`] that `repairs` names, if any. The console and the Rust API replace it
+    /// with its machines there.
+    pub repairs_choice: Option<Target>,
     /// What it does with a snapshot of etcd.
     pub snapshot: Option<Snapshot>,
     /// A fault that is active exactly while it runs.
@@ -80,7 +83,7 @@ pub static PROCEDURE: Table = Table {
     fields: &[
         Field::required(
             "command: ./replace-master.sh",
-            "Bash commands, which stop at the first error. On `host`, it runs in the folder of this file. `./NAME` is a script in that folder, also for commands on machines",
+            "Bash commands, which stop at the first error. On `host`, it runs in the folder of this file. `./NAME` is a file in that folder, also for commands on machines",
             text_schema,
         ),
         Field::optional("within: 2m", "Time limit. Default: 10m", duration::schema),
@@ -155,6 +158,9 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
         command::decode(node, runs, &[], scope, problems)
     });
     let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
+    let repairs_choice = fields
+        .get("repairs")
+        .and_then(|node| target::earlier_choice(node.scalar()?, scope));
     let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
     let common = decode_common(&fields, scope, problems);
     Some(Procedure {
@@ -162,6 +168,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
         on,
         within: within.unwrap_or(DEFAULT_LIMIT),
         repairs,
+        repairs_choice,
         snapshot,
         ..common
     })

@@ -34,6 +34,8 @@ crate::case::cases! {
     Verdicts, Workers: a_paused_client_has_no_outage;
     Verdicts, Workers: a_pod_must_report_again_after_a_fault_on_another_node;
     Verdicts, Workers: a_frozen_primary_is_not_its_own_successor;
+    Verdicts, Workers: a_command_cannot_name_a_frozen_primary_either;
+    Verdicts, Workers: an_object_stays_when_its_kind_changes_its_version;
     Verdicts, Workers: a_first_crash_counts_before_its_restart_is_reported;
     Verdicts, Workers: the_pings_that_prove_a_partition_are_no_effect_of_another;
     Verdicts, Workers: a_job_that_is_deleted_behind_a_partition_may_have_crashed;
@@ -402,6 +404,15 @@ fn a_pod_must_report_again_after_a_fault_on_another_node(bench: Bench) {
 
 fn a_frozen_primary_is_not_its_own_successor(bench: Bench) {
     assert_verdict(&bench, "frozen-primary", Failed, &["step 2", "are paused"]);
+}
+
+fn a_command_cannot_name_a_frozen_primary_either(bench: Bench) {
+    let reason = ["step 2", "which is paused"];
+    assert_verdict(&bench, "frozen-primary-by-command", Failed, &reason);
+}
+
+fn an_object_stays_when_its_kind_changes_its_version(bench: Bench) {
+    assert_verdict(&bench, "kind-changes-its-version", Passed, &[]);
 }
 
 fn a_first_crash_counts_before_its_restart_is_reported(bench: Bench) {

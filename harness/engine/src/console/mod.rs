@@ -403,7 +403,7 @@ impl<'a> Session<'a> {
         }
         // Unlike `restore`, this also ends a fault whose step has failed halfway.
         let machines = Vec::from_iter(self.engine.scenario.topology.machines.keys().cloned());
-        for problem in self.engine.world.revert(&machines).await.failed {
+        for problem in self.engine.world.revert(&machines, &[]).await.failed {
             self.engine
                 .recorder
                 .notice(format!("cannot revert {problem}"));

@@ -311,3 +311,26 @@ fn restoring_chosen_pods_spares_the_fault_of_another_choice_on_their_node() {
           - restore: node";
     assert_verdict(text, &[], Passed, "");
 }
+
+#[test]
+fn repairs_ignores_the_faults_of_another_choice_on_the_same_node() {
+    let text = |repaired| {
+        format!(
+            "
+        steps:
+          - stop-service: {{ on: node-of role=primary as node, service: kubelet }}
+          - pause: {{ pods: role=primary }}
+          - restore: node
+          - run: {{ command: 'true', repairs: {repaired} }}"
+        )
+    };
+    assert_verdict(&text("node"), &[], Passed, "");
+    assert_verdict(&text("chosen"), &[], Failed, "not repaired");
+    let on_new_choice = text("chosen, on: node-of role=primary");
+    assert_verdict(
+        &on_new_choice.replace("pause", "isolate"),
+        &[],
+        Failed,
+        "not repaired",
+    );
+}

@@ -18,7 +18,7 @@ use quorate_model::{
     App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Replicated, Selector,
     Service, State,
 };
-use quorate_observe::probe::locate::{Holder, RunningPod};
+use quorate_observe::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::active::ActiveFaults;
 use quorate_steps::fault::{FaultActionExt, RevertedFaults};
@@ -787,6 +787,7 @@ impl<'a> Script<'a> {
                 started: Some(self.recorder.wall() - age),
                 first_started: None,
                 restart_policy: Default::default(),
+                reports_readiness: false,
                 uid: String::new(),
             })
         };
@@ -977,14 +978,15 @@ impl World for Script<'_> {
         Ok(())
     }
 
-    async fn revert(&self, on: &[MachineName]) -> RevertedFaults {
+    async fn revert(&self, on: &[MachineName], spared: &[FaultAction]) -> RevertedFaults {
         let faults = self.faults.borrow().clone();
         let reverted = on
             .iter()
             .flat_map(|name| faults.on(name))
+            .filter(|fault| !spared.contains(fault))
             .map(|verb| verb.as_str().to_owned())
             .collect();
-        let _ = self.restore(0, on, None, &[]).await;
+        let _ = self.restore(0, on, None, spared).await;
         RevertedFaults {
             reverted,
             ..RevertedFaults::default()
@@ -1068,6 +1070,7 @@ impl World for Script<'_> {
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
             host_network: false,
             is_terminating: false,
+            is_complete: true,
             started: Some(self.recorder.wall()),
             address: None,
             namespace: "default".to_owned(),
@@ -1079,8 +1082,9 @@ impl World for Script<'_> {
     }
 
     /// Every command is `echo`.
-    async fn nodes_named_by(&self, command: &str) -> Result<Vec<String>, Doubt> {
-        Ok(command.split(' ').skip(1).map(str::to_owned).collect())
+    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Doubt> {
+        let nodes = command.split(' ').skip(1).map(str::to_owned);
+        Ok(nodes.map(NodeOrPod::Node).collect())
     }
 
     async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {

@@ -258,12 +258,17 @@ pub struct Pod {
     /// When its containers are restarted.
     #[serde(default, rename = "restart-policy")]
     pub restart_policy: RestartPolicy,
+    /// Whether it has a readiness gate, or all its containers have a readiness probe.
+    #[serde(default, rename = "reports-readiness")]
+    pub reports_readiness: bool,
 }
 
 impl Pod {
-    /// Whether it runs only until its work is done, as the pod of a Job does.
+    /// Whether it runs only until its work is done, as the pod of a Job does. Some operators do not
+    /// let kubelet restart their servers either, but those report their readiness.
     pub fn is_meant_to_end(&self) -> bool {
-        self.restart_policy != RestartPolicy::Always
+        let has_operator = !["job/", "pod/"].iter().any(|it| self.owner.starts_with(it));
+        self.restart_policy != RestartPolicy::Always && !(has_operator && self.reports_readiness)
     }
 
     /// Whether the API no longer has it.
@@ -755,7 +760,7 @@ pub enum EventKind {
     Lease {
         /// The name of the Lease: `NAME`, or `NAMESPACE/NAME` outside of `default`.
         lease: String,
-        /// The holder's identity, without the random id of its process; none if nobody holds it.
+        /// The holder's identity; none if nobody holds it.
         holder: Option<String>,
     },
     /// Whether a machine has the virtual address of the API.

@@ -117,7 +117,7 @@ pub struct History {
     /// oldest first.
     leaders_since: Vec<(Timestamp, BTreeMap<String, String>)>,
     /// The holders of each other Lease, with the host's time at which each was seen, oldest first.
-    holders: BTreeMap<String, Vec<(Timestamp, Option<String>)>>,
+    holders: BTreeMap<String, Vec<(Timestamp, Option<LeaseHolder>)>>,
     /// Whether each machine has the virtual address of the API.
     pub addressed: BTreeMap<String, LastSeen<bool>>,
     /// Each time that a machine got this address: when, and the machine.
@@ -266,6 +266,15 @@ pub struct WatchDeliveries {
     pub error: Option<String>,
 }
 
+/// Who holds a Lease.
+#[derive(Debug, Clone)]
+pub struct LeaseHolder {
+    /// The `holderIdentity` of the Lease.
+    pub identity: String,
+    /// When that was first reported.
+    pub since: Moment,
+}
+
 /// The latest fault, which may have hit several machines.
 #[derive(Debug, Clone)]
 pub struct LastFault {
@@ -318,10 +327,10 @@ impl History {
     }
 
     /// Who held a Lease at this time of the host's clock.
-    pub fn holder(&self, lease: &str, at: Timestamp) -> Option<&str> {
+    pub fn holder(&self, lease: &str, at: Timestamp) -> Option<&LeaseHolder> {
         let holders = self.holders.get(lease)?;
         let (_, holder) = holders.iter().rfind(|(since, _)| *since <= at)?;
-        holder.as_deref()
+        holder.as_ref()
     }
 
     /// Which machine held the lease of each control plane component at this time of the host's
@@ -452,7 +461,11 @@ impl History {
             } => self.leader(event.wall, component, machine.as_deref()),
             EventKind::Lease { lease, holder } => {
                 let holders = self.holders.entry(lease.clone()).or_default();
-                holders.push((event.wall, holder.clone()));
+                let holder = holder.clone().map(|identity| LeaseHolder {
+                    identity,
+                    since: event.at,
+                });
+                holders.push((event.wall, holder));
             }
             EventKind::VirtualAddress { machine, held } => {
                 self.addressed

@@ -7,9 +7,9 @@ use std::ops::Range;
 use jiff::Timestamp;
 
 use super::History;
-use crate::Moment;
 use crate::event::{Pod, Ready};
 use crate::machine::State;
+use crate::{FaultAction, Moment};
 
 /// What has become of a pod that the API reports as running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum Liveness {
     Running,
     /// It is paused, alone or with its machine.
     Frozen,
-    /// Its machine is off, or has booted since the pod started.
+    /// Its machine is off. Or the pod has not started again since its machine booted, or a step killed it.
     Dead,
     /// Its machine runs, but its node is not Ready.
     Unconfirmed,
@@ -98,7 +98,7 @@ impl History {
         }
     }
 
-    /// The same for the pod with this name, which a fault may have paused alone.
+    /// The same for the pod with this name, which a fault may have paused or killed alone.
     pub fn pod_liveness(&self, pod: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
         let oldest = self
             .pod_named(pod)
@@ -108,9 +108,25 @@ impl History {
             .active_faults(machine)
             .any(|it| it.pauses_pods() && it.pods.contains_key(pod) && !it.has_thawed(oldest));
         match self.liveness(machine, started) {
+            _ if self.was_killed(pod, started) => Liveness::Dead,
             Liveness::Running | Liveness::Unconfirmed if is_paused => Liveness::Frozen,
             liveness => liveness,
         }
+    }
+
+    /// Whether `kill-pod` has hit the containers that started at this time. kubelet reports that later.
+    fn was_killed(&self, name: &str, started: Option<Timestamp>) -> bool {
+        let Some(pod) = self.pod_named(name).filter(|_| started.is_some()) else {
+            return false;
+        };
+        let mut kills = self.injected().filter(|it| {
+            matches!(it.verb, FaultAction::KillPod { .. }) && it.pods.get(name) == Some(&pod.uid)
+        });
+        kills.any(|kill| {
+            let mut reports = self.reports(&pod.owner, name);
+            let before = reports.rfind(|(at, _)| *at <= kill.begun);
+            before.is_some_and(|(_, it)| started <= it.started)
+        })
     }
 
     /// Whether the API reported the pod with this owner and name as ready at this time of the run.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::{Doubt, Obstacle, Selector, Topology};
@@ -35,8 +35,19 @@ pub struct RunningPod {
     pub host_network: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,
+    /// Whether all its containers run, apart from init containers and native sidecars.
+    pub is_complete: bool,
     /// When its newest container started.
     pub started: Option<Timestamp>,
+}
+
+/// What a host name or an address stands for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NodeOrPod {
+    /// The node with this name.
+    Node(String),
+    /// A pod.
+    Pod(RunningPod),
 }
 
 /// Who holds a Lease.
@@ -81,25 +92,27 @@ fn staying(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
     pods
 }
 
-/// The node that a host name or an address stands for: its own, or that of one of its pods. A port
-/// may follow.
-pub async fn node_of(client: &Client, host: &str, topology: &Topology) -> Result<String, Doubt> {
+/// Finds the node or pod with this host name or address. A port may follow.
+pub async fn resolve(client: &Client, host: &str, topology: &Topology) -> Result<NodeOrPod, Doubt> {
     let host = host.trim_start_matches("pod/").trim_start_matches("node/");
     let host = host.split(':').next().unwrap_or(host);
     let mut nodes = topology.nodes();
     match nodes.find(|it| it.name.as_str() == machine(host) || it.ip.to_string() == host) {
-        Some(node) => Ok(node.name.to_string()),
-        None => node_of_pod(host, &all_pods(client).await?).ok_or_else(|| {
-            Doubt::new(
-                Obstacle::Cluster,
-                format!("`{host}` names neither a node nor exactly one running pod"),
-            )
-        }),
+        Some(node) => Ok(NodeOrPod::Node(node.name.to_string())),
+        None => pod_at(host, &all_pods(client).await?)
+            .cloned()
+            .map(NodeOrPod::Pod)
+            .ok_or_else(|| {
+                Doubt::new(
+                    Obstacle::Cluster,
+                    format!("`{host}` names neither a node nor exactly one running pod"),
+                )
+            }),
     }
 }
 
 /// `host` is an address, the name of a pod, or `POD.SERVICE.NAMESPACE…`.
-fn node_of_pod(host: &str, pods: &[RunningPod]) -> Option<String> {
+fn pod_at<'a>(host: &str, pods: &'a [RunningPod]) -> Option<&'a RunningPod> {
     let labels = Vec::from_iter(host.split('.'));
     let mut named = pods.iter().filter(|pod| {
         pod.address.as_deref() == Some(host)
@@ -107,7 +120,7 @@ fn node_of_pod(host: &str, pods: &[RunningPod]) -> Option<String> {
             || pod.name == labels[0] && labels.get(2).is_none_or(|it| *it == pod.namespace)
     });
     let first = named.next()?;
-    named.next().is_none().then(|| first.machine.clone())
+    named.next().is_none().then_some(first)
 }
 
 fn in_one_namespace(pods: Vec<RunningPod>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
@@ -143,6 +156,7 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
             namespace: pod.namespace()?,
             name: pod.name_any(),
             application: application(pod),
+            is_complete: is_complete(pod),
             started: starts(pod).max(),
             address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
             host_network: pod.spec.as_ref()?.host_network == Some(true),
@@ -151,6 +165,13 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
         })
     });
     Ok(placed.collect())
+}
+
+fn is_complete(pod: &Pod) -> bool {
+    let status = pod.status.as_ref();
+    let containers = status.and_then(|it| it.container_statuses.as_ref());
+    let runs = |it: &ContainerStatus| it.state.as_ref().is_some_and(|it| it.running.is_some());
+    containers.is_some_and(|all| all.iter().all(runs))
 }
 
 /// The holder of the Lease `NAME` or `NAMESPACE/NAME`.
@@ -220,6 +241,7 @@ mod tests {
             address: None,
             host_network: false,
             is_terminating: false,
+            is_complete: true,
             started: None,
         }
     }
@@ -252,6 +274,16 @@ mod tests {
     }
 
     #[test]
+    fn a_pod_is_incomplete_while_one_container_waits_for_a_restart() {
+        for (state, expected) in [("running", true), ("waiting", false)] {
+            let containers =
+                ["running", state].map(|it| serde_json::json!({ "state": { it: {} } }));
+            let pod = serde_json::json!({ "status": { "containerStatuses": containers } });
+            assert_eq!(is_complete(&serde_json::from_value(pod).unwrap()), expected);
+        }
+    }
+
+    #[test]
     fn pods_in_two_namespaces_are_refused() {
         let selector = Selector {
             labels: "app=db".to_owned(),
@@ -279,7 +311,7 @@ mod tests {
             ("db-0", None),
             ("10.244.1.50", None),
         ] {
-            assert_eq!(node_of_pod(host, &pods).as_deref(), node, "{host}");
+            assert_eq!(pod_at(host, &pods).map(|it| &*it.machine), node, "{host}");
         }
     }
 }

@@ -56,6 +56,33 @@ impl Kind {
         }
     }
 
+    /// The same kind in the version that the API now prefers, if that is another one. An upgrade of an
+    /// operator can remove a version.
+    pub async fn in_other_version(&self, client: &Client) -> Result<Option<Self>, Doubt> {
+        let ApiResource {
+            group,
+            plural,
+            api_version,
+            ..
+        } = &self.resource;
+        if group.is_empty() {
+            return Ok(None);
+        }
+        let groups = ask(client.list_api_groups()).await?.groups;
+        let own = groups.iter().filter(|it| it.name == *group);
+        let versions = Vec::from_iter(own.flat_map(|it| &it.versions));
+        if versions.iter().all(|it| it.group_version == *api_version) {
+            return Ok(None);
+        }
+        for version in versions {
+            let served = ask(client.list_api_group_resources(&version.group_version)).await?;
+            if let Some(kind) = Self::among(&served, plural) {
+                return Ok((kind.resource.api_version != *api_version).then_some(kind));
+            }
+        }
+        Ok(None)
+    }
+
     fn among(list: &APIResourceList, name: &str) -> Option<Self> {
         let is_meant = |it: &&APIResource| {
             let mut names = [&it.name, &it.kind]
@@ -120,14 +147,21 @@ impl Kind {
         } else {
             Api::all_with(client.clone(), &self.resource)
         };
-        Ok(match which {
-            ObjectSelector::Named(name) => Vec::from_iter(ask(api.get_opt(name)).await?),
-            ObjectSelector::Labeled(labels) => {
-                ask(api.list(&ListParams::default().labels(labels)))
-                    .await?
-                    .items
+        ask(async {
+            let objects = match which {
+                ObjectSelector::Named(name) => api.get(name).await.map(|it| vec![it]),
+                ObjectSelector::Labeled(labels) => {
+                    let list = api.list(&ListParams::default().labels(labels)).await;
+                    list.map(|it| it.items)
+                }
+            };
+            match objects {
+                // This is also the answer once the API has stopped serving the kind or its version.
+                Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
+                objects => objects,
             }
         })
+        .await
     }
 }
 

@@ -314,18 +314,8 @@ fn other_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     let holder = holder.filter(|holder| !deleted && !holder.is_empty());
     (!is_component && !elects_nobody).then(|| EventKind::Lease {
         lease: name,
-        holder: holder.map(|it| without_uuid(it).to_owned()),
+        holder: holder.map(str::to_owned),
     })
-}
-
-/// The identity of a Lease's holder without the UUID that client-go adds. A program that restarts on
-/// the same host gets another UUID, but its Lease has not moved.
-fn without_uuid(identity: &str) -> &str {
-    let is_uuid = |id: &str| id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
-    identity
-        .rsplit_once('_')
-        .filter(|(_, id)| is_uuid(id))
-        .map_or(identity, |(host, _)| host)
 }
 
 fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<EventKind> {
@@ -393,8 +383,19 @@ pub(super) fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
 
 /// The application of a pod, unless the pod is meant to end or is a static pod.
 pub fn application(pod: &Pod) -> Option<String> {
-    owner(pod)
-        .filter(|it| restart_policy(pod) == RestartPolicy::Always && !it.starts_with(STATIC_POD))
+    let pod = pod_event(pod, false)?;
+    (!pod.is_meant_to_end() && !pod.owner.starts_with(STATIC_POD)).then_some(pod.owner)
+}
+
+fn reports_readiness(pod: &Pod) -> bool {
+    pod.spec.as_ref().is_some_and(|spec| {
+        let has_gate = spec.readiness_gates.iter().flatten().next().is_some();
+        has_gate
+            || spec
+                .containers
+                .iter()
+                .all(|it| it.readiness_probe.is_some())
+    })
 }
 
 fn restart_policy(pod: &Pod) -> RestartPolicy {
@@ -430,6 +431,10 @@ fn owner(pod: &Pod) -> Option<String> {
 }
 
 fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
+    pod_event(pod, deleted).map(EventKind::Pod)
+}
+
+fn pod_event(pod: &Pod, deleted: bool) -> Option<event::Pod> {
     let owner = owner(pod)?;
     let status = pod.status.as_ref();
     let phase = if deleted {
@@ -442,7 +447,7 @@ fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
         all.iter()
             .any(|condition| condition.type_ == "Ready" && condition.status == "True")
     });
-    Some(EventKind::Pod(event::Pod {
+    Some(event::Pod {
         owner,
         pod: key(pod),
         uid: pod.uid().unwrap_or_default(),
@@ -458,7 +463,8 @@ fn pod(pod: &Pod, deleted: bool) -> Option<EventKind> {
         started: starts(pod).max(),
         first_started: starts(pod).min(),
         restart_policy: restart_policy(pod),
-    }))
+        reports_readiness: reports_readiness(pod),
+    })
 }
 
 #[cfg(test)]
@@ -469,6 +475,26 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
+
+    #[test]
+    fn a_pod_that_is_never_restarted_is_an_application_only_if_it_is_a_server_of_an_operator() {
+        for (kind, probes, expected) in [
+            ("EtcdCluster", [true, true], Some("etcdcluster/a")),
+            ("Workflow", [false, true], None),
+            ("Job", [true, true], None),
+        ] {
+            let containers = probes.map(|has| {
+                serde_json::json!({ "name": "c", "readinessProbe": has.then(serde_json::Map::new) })
+            });
+            let owner =
+                serde_json::json!({ "apiVersion": "v1", "kind": kind, "name": "a", "uid": "" });
+            let described = serde_json::from_value(serde_json::json!({
+                "metadata": { "name": "a-1", "namespace": "default", "ownerReferences": [owner] },
+                "spec": { "restartPolicy": "Never", "containers": containers },
+            }));
+            assert_eq!(application(&described.unwrap()).as_deref(), expected);
+        }
+    }
 
     fn owner_of(kind: &str, name: &str, hash: Option<&str>) -> Option<String> {
         let described: Pod = serde_json::from_value(serde_json::json!({

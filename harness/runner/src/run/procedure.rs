@@ -1,6 +1,5 @@
 //! Runs the user's procedures while the cluster is observed.
 
-use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 
@@ -10,7 +9,7 @@ use quorate_engine::failure::{Failure, Result, broken};
 use quorate_machines::access::Recipient;
 use quorate_machines::process::{Command, ProcessError};
 use quorate_model::event::{EventKind, FileRole};
-use quorate_model::problem::{Error, Problem};
+use quorate_model::problem::Problem;
 use quorate_model::{MachineName, output};
 use quorate_steps::procedure::Procedure;
 use quorate_syntax::command;
@@ -79,7 +78,12 @@ async fn run_on(
         None => format!("logs/{name}.log"),
         Some(machine) => format!("logs/{name}-{machine}.log"),
     };
-    let command = shell(testbed, procedure, &shell_text(procedure), machine)?;
+    let command = shell(
+        testbed,
+        &procedure.command,
+        Strictness::of(procedure),
+        machine,
+    )?;
     testbed
         .recorder
         .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
@@ -92,24 +96,64 @@ async fn run_on(
     judge(procedure, command.run_async(cancel).await.map(drop))
 }
 
-/// The shell that runs `text` for a procedure, on a machine or on this host.
+/// Which errors end a command.
+#[derive(Debug, Clone, Copy)]
+enum Strictness {
+    /// None.
+    Off,
+    /// Any, but of a pipeline only that of the last program.
+    Errexit,
+    /// Any.
+    Pipefail,
+}
+
+impl Strictness {
+    fn of(procedure: &Procedure) -> Self {
+        // Cleaning up goes on after an error, and the script of an upgrade is Quorate's own.
+        match procedure.cleans_up || procedure.upgrade.is_some() {
+            true => Self::Off,
+            false => Self::Pipefail,
+        }
+    }
+
+    /// What the shell gets.
+    fn script(self, command: &str) -> String {
+        match self {
+            Self::Off => command.to_owned(),
+            Self::Errexit => command::strict(command, false),
+            Self::Pipefail => command::strict(command, true),
+        }
+    }
+}
+
+/// The shell that runs a command on a machine or on this host.
 fn shell(
     testbed: &Testbed,
-    procedure: &Procedure,
-    text: &str,
+    command: &str,
+    strictness: Strictness,
     on: Option<&MachineName>,
 ) -> Result<Command> {
-    let title = procedure.title();
+    let title = command::title(command);
     let folder = testbed.scenario.folder();
     let Some(machine) = on else {
-        return Ok(bash(text, folder, &variables(testbed)?).label(title));
+        return Ok(bash(&strictness.script(command), folder, &variables(testbed)?).label(title));
     };
-    let functions = script_functions(folder, &procedure.command).map_err(broken)?;
-    let script = format!("{}{functions}{text}", testbed.exports(machine));
+    let script = testbed.exports(machine) + &on_machine(command, strictness, folder)?;
     let session = testbed.fleet.ssh(machine).map_err(broken)?;
     Ok(session
         .script(&script, &[])
         .label(format!("{title} on {machine}")))
+}
+
+/// What a machine gets for a command whose files are in this folder.
+fn on_machine(command: &str, strictness: Strictness, folder: &Path) -> Result<String> {
+    let files = command::files(command, folder).map_err(broken)?;
+    for text in files.values() {
+        quorate_model::secret::learn(text);
+    }
+    Ok(command::on_machine(command, &files, |it| {
+        strictness.script(it)
+    }))
 }
 
 /// The shell for the commands of a check, which run as those of a `run` step.
@@ -118,22 +162,18 @@ pub(super) fn strict(
     command: &str,
     on: Option<&MachineName>,
 ) -> Result<Command> {
-    let procedure = Procedure {
-        command: command.to_owned(),
-        ..Procedure::default()
-    };
     // With `pipefail`, `! a | grep -q b` would succeed whenever grep closes the pipe early.
-    shell(testbed, &procedure, &command::strict(command, false), on)
+    shell(testbed, command, Strictness::Errexit, on)
 }
 
 /// Bash commands for this host that stop at the first error, and have the variables of a procedure.
 pub(super) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) -> Result<Command> {
-    let procedure = Procedure {
-        command: command.to_owned(),
-        ..Procedure::default()
-    };
-    let shell = bash(&shell_text(&procedure), folder, &variables(testbed)?);
-    Ok(shell.label(procedure.title()))
+    let shell = bash(
+        &Strictness::Pipefail.script(command),
+        folder,
+        &variables(testbed)?,
+    );
+    Ok(shell.label(command::title(command)))
 }
 
 fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
@@ -144,15 +184,6 @@ fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
         .dir(Path::new(".").join(folder))
         .envs(variables.iter().cloned())
         .kill_leftovers()
-}
-
-/// What the shell gets, so that it stops at the first error of a procedure.
-fn shell_text(procedure: &Procedure) -> String {
-    // Cleaning up goes on after an error, and the script of an upgrade is Quorate's own.
-    if procedure.cleans_up || procedure.upgrade.is_some() {
-        return procedure.command.clone();
-    }
-    command::strict(&procedure.command, true)
 }
 
 /// What the end of a command says about the cluster. One that could not do its work says nothing.
@@ -196,25 +227,6 @@ fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
     Err(broken(Problem::new(error, fix)))
 }
 
-/// For each script next to the scenario that a command names, a function of the same name that runs
-/// the script on a machine.
-fn script_functions(folder: &Path, command: &str) -> Result<String, Error> {
-    let programs = BTreeSet::from_iter(command::words(command).filter(|it| it.starts_with("./")));
-    let mut functions = String::new();
-    for program in programs {
-        // Otherwise it is a file on the machine.
-        let Ok(script) = std::fs::read_to_string(folder.join(program)) else {
-            continue;
-        };
-        quorate_model::secret::learn(&script);
-        let first_line = script.lines().next().unwrap_or_default();
-        let interpreter = first_line.strip_prefix("#!").unwrap_or("bash");
-        let text = shlex::try_quote(&script)?;
-        functions += &format!("{program}() {{ {interpreter} <(printf %s {text}) \"$@\"; }}\n");
-    }
-    Ok(functions)
-}
-
 /// The environment variables of a procedure on this host.
 fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     let logins = testbed.fleet.logins();
@@ -254,8 +266,8 @@ mod tests {
             "#!/bin/sh -e\nfalse\ntrue\n",
         )
         .unwrap();
-        let functions = script_functions(folder.path(), &procedure.command).unwrap();
-        let shell = bash(&(functions + &shell_text(procedure)), Path::new(""), &[]);
+        let script = on_machine(&procedure.command, Strictness::of(procedure), folder.path());
+        let shell = bash(&script.unwrap(), Path::new(""), &[]);
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
         judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
     }
@@ -294,6 +306,10 @@ mod tests {
             ("./script.sh 0", Passed),
             ("true\n./script.sh 0 && ./script.sh 3", Failed),
             ("./strict.sh", Failed),
+            ("timeout 60 ./script.sh 0", Passed),
+            ("cd /\nsh -c './script.sh 3'", Failed),
+            ("! grep -q exit ./script.sh", Failed),
+            ("data=@./script.sh; test -e ${data#@}", Passed),
             ("./missing.sh", Broken),
             ("! ./missing.sh", Broken),
             ("! /dev/null", Broken),
@@ -312,6 +328,7 @@ mod tests {
             ("! (no-such-program)", Broken),
             ("exit 255", Broken),
             ("! sh -c 'exit 255'", Broken),
+            ("# why\n! sh -c \\\n  'exit 255'", Broken),
             ("while sh -c 'exit 255'; do :; done", Passed),
             ("set -e\nfalse | cat\nexit \"${PIPESTATUS[0]}\"", Failed),
             ("grep -qs its-own-text /proc/$$/cmdline", Failed),
@@ -326,6 +343,23 @@ mod tests {
         let shell = bash("sleep 600 &", Path::new(""), &[]);
         let shell = shell.deadline(std::time::Duration::from_secs(120));
         shell.run(&CancellationToken::new()).unwrap();
+    }
+
+    #[test]
+    fn a_machine_keeps_neither_the_files_of_a_command_nor_helpers_that_hold_its_output() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("a.txt"), "").unwrap();
+        let script = on_machine(
+            "timeout 600 sleep 600 &\necho ./a.txt",
+            Strictness::Pipefail,
+            folder.path(),
+        );
+        // Like ssh, this waits for the end of the output.
+        let shell = Command::new("bash").stdin(script.unwrap());
+        let output = shell.run(&CancellationToken::new()).unwrap();
+        let copy = Path::new(output.stdout.trim());
+        assert!(copy.ends_with("a.txt") && !copy.parent().unwrap().exists());
+        assert!(output.stderr.contains("killed a background program"));
     }
 
     #[test]

@@ -20,7 +20,7 @@ use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::{Attachment, FaultAction, Login, MachineName, State, Topology};
-use quorate_steps::fault::{FaultContext, RevertedFaults};
+use quorate_steps::fault::{FaultContext, RevertedFaults, inverse};
 use quorate_syntax::Rendering;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -174,7 +174,7 @@ impl<'a> Restoration<'a> {
         }
         restored.add(
             context
-                .end_all(|_, step| *step == FaultAction::Restore)
+                .end_all(|_, fault| !needs_own_revert_step(fault))
                 .await,
         );
         restored
@@ -187,7 +187,7 @@ impl<'a> Restoration<'a> {
             _ = self.fleet.connect_to(machine, LIMIT, &self.cancel).await;
         }
         context
-            .end_all(|it, step| it == machine && *step != FaultAction::Restore)
+            .end_all(|it, fault| it == machine && needs_own_revert_step(fault))
             .await
     }
 
@@ -268,4 +268,9 @@ fn is_gone(attachment: &Attachment, ledger: &[Entry]) -> bool {
             None => vagrant::is_destroyed(&attachment.vagrant, machine),
         }
     })
+}
+
+/// Whether a step other than `restore` reverts a fault, as `start` does.
+fn needs_own_revert_step(fault: &FaultAction) -> bool {
+    inverse(fault) != Some(FaultAction::Restore)
 }

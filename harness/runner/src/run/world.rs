@@ -13,7 +13,7 @@ use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector};
 use quorate_observe::client::ClientSpec;
-use quorate_observe::probe::locate::{Holder, RunningPod};
+use quorate_observe::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observe::probe::{Observers, locate};
 use quorate_steps::check::{Check, TestContext, Tested};
 use quorate_steps::fault::{FaultError, RevertedFaults};
@@ -120,10 +120,10 @@ impl World for RealWorld<'_> {
         faults.restore(on, only, spared).await.map_err(failure_of)
     }
 
-    async fn revert(&self, on: &[MachineName]) -> RevertedFaults {
+    async fn revert(&self, on: &[MachineName], spared: &[FaultAction]) -> RevertedFaults {
         self.testbed
             .faults(None, &self.testbed.cancel)
-            .end_all(|machine, _| on.contains(machine))
+            .end_all(|machine, fault| on.contains(machine) && !spared.contains(fault))
             .await
     }
 
@@ -200,7 +200,7 @@ impl World for RealWorld<'_> {
         locate::pods(&any_api(self.testbed).await?, selector).await
     }
 
-    async fn nodes_named_by(&self, command: &str) -> Result<Vec<String>, Doubt> {
+    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Doubt> {
         let Testbed {
             scenario,
             fleet,
@@ -213,13 +213,12 @@ impl World for RealWorld<'_> {
             .run_async(cancel)
             .await
             .map_err(|error| Doubt::new(Obstacle::Cluster, error.to_string()))?;
-        let mut nodes = Vec::new();
+        let mut named = Vec::new();
         for host in output.stdout.split_whitespace() {
-            nodes.push(
-                locate::node_of(&any_api(self.testbed).await?, host, &scenario.topology).await?,
-            );
+            let client = any_api(self.testbed).await?;
+            named.push(locate::resolve(&client, host, &scenario.topology).await?);
         }
-        Ok(nodes)
+        Ok(named)
     }
 
     async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {

@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
-use quorate_model::history::{History, LastFault};
+use quorate_model::history::{History, LastFault, LeaseHolder};
 use quorate_model::text::quoted;
 use quorate_model::{Doubt, Judgement, Moment, Obstacle, Service, Topology};
 use quorate_syntax::diagnostic::nearest;
@@ -120,27 +120,46 @@ impl Definition for HolderChanged {
         };
         Ok(match history.holder(lease, Timestamp::MAX) {
             None => Judgement::False(format!("nobody holds the Lease {lease}")),
-            Some(now) if is_same_holder(now, before, history) => Judgement::False(format!(
-                "{now} still holds the Lease {lease}, as before `{verb}`"
+            Some(now) if is_same_holder(lease, before, now, history) => Judgement::False(format!(
+                "{} still holds the Lease {lease}, as before `{verb}`",
+                without_uuid(&now.identity)
             )),
             Some(_) => Judgement::True,
         })
     }
 }
 
-/// A program that restarts in its pod may get another identity, but that begins with the name of the pod.
-fn is_same_holder(one: &str, other: &str, history: &History) -> bool {
-    let pod_of = |identity: &str| {
-        let pods = history.pods.values().chain(history.deleted_pods());
-        pods.filter_map(|it| it.pod.rsplit('/').next())
-            .filter(|name| {
-                identity
-                    .strip_prefix(name)
-                    .is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
-            })
-            .max_by_key(|name| name.len())
-    };
-    one == other || pod_of(one).is_some_and(|pod| pod_of(other) == Some(pod))
+/// A program that restarts may get another identity, but that begins with the name of its pod or host.
+fn is_same_holder(lease: &str, before: &LeaseHolder, now: &LeaseHolder, history: &History) -> bool {
+    let [one, other] = [before, now].map(|it| pod_or_host_of(&it.identity, lease, history));
+    // A StatefulSet gives a new pod the name of the old one.
+    let mut deletions = history.deletions.iter().filter(|it| it.pod.pod == one);
+    let was_replaced = deletions.any(|it| (before.since..now.since).contains(&it.at));
+    before.identity == now.identity || one == other && !was_replaced
+}
+
+/// What an identity names. Of two pods with that name, it is the one in the namespace of the Lease.
+fn pod_or_host_of<'a>(identity: &'a str, lease: &str, history: &'a History) -> &'a str {
+    let split = |name: &'a str| name.split_once('/').unwrap_or(("", name));
+    let namespace = lease.split_once('/').map_or("", |it| it.0);
+    let pods = history.pods.values().chain(history.deleted_pods());
+    pods.map(|it| it.pod.as_str())
+        .filter(|pod| {
+            identity
+                .strip_prefix(split(pod).1)
+                .is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
+        })
+        .max_by_key(|pod| (split(pod).1.len(), split(pod).0 == namespace))
+        .unwrap_or(without_uuid(identity))
+}
+
+/// An identity without the UUID that client-go adds for each process.
+fn without_uuid(identity: &str) -> &str {
+    let is_uuid = |id: &str| id.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    identity
+        .rsplit_once('_')
+        .filter(|(_, id)| is_uuid(id))
+        .map_or(identity, |(host, _)| host)
 }
 
 /// The lease of a component has moved to another machine since the latest fault.
@@ -207,10 +226,38 @@ impl constructors::Check {
 
 #[cfg(test)]
 mod tests {
-    use super::is_same_holder;
+    use super::{LeaseHolder, Moment, is_same_holder};
     use crate::check::tests::story::Story;
     use crate::constructors::Check;
     use crate::constructors::tests::assert_documented;
+
+    /// Whether the holders from 2 s and from 10 s are the same.
+    fn are_same(before: &str, now: &str, story: &Story) -> bool {
+        let holder = |identity: &str, since| LeaseHolder {
+            identity: identity.to_owned(),
+            since: Moment::from_secs(since),
+        };
+        is_same_holder(
+            "ops/lease",
+            &holder(before, 2.0),
+            &holder(now, 10.0),
+            &story.0,
+        )
+    }
+
+    #[test]
+    fn a_new_pod_with_the_old_name_is_another_holder() {
+        for (pod, deleted, is_same) in [
+            ("ops/db-0", 1.5, true),
+            ("ops/db-0", 5.0, false),
+            ("ops/db-0", 11.0, true),
+            ("other/db-0", 5.0, true),
+        ] {
+            let story = Story::default().pod(1.0, "ops/db-0", None, 1.0);
+            let story = story.pod_as(deleted, pod, None, 1.0, "absent", false, true);
+            assert_eq!(are_same("db-0_a", "db-0_b", &story), is_same, "{deleted}");
+        }
+    }
 
     #[test]
     fn identities_that_begin_with_the_same_pod_are_one_holder() {
@@ -222,9 +269,14 @@ mod tests {
             ("db-1-0123-4567", "db-1-89ab-cdef", true),
             ("db-1_01234567", "db-1_89abcdef", true),
             ("db-1", "db-10", false),
+            (
+                "host_11111111-1111-1111-1111-111111111111",
+                "host_22222222-2222-2222-2222-222222222222",
+                true,
+            ),
             ("controller-0123", "controller-4567", false),
         ] {
-            assert_eq!(is_same_holder(one, other, &story.0), is_same, "{one}");
+            assert_eq!(are_same(one, other, &story), is_same, "{one}");
         }
     }
 

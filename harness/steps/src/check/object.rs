@@ -192,7 +192,12 @@ impl ObjectHas {
                 self.discovered.get_or_init(|| kind)
             }
         };
-        let objects = kind.read(client, &self.namespace, &self.which).await?;
+        let mut objects = kind.read(client, &self.namespace, &self.which).await?;
+        if objects.is_empty()
+            && let Some(kind) = kind.in_other_version(client).await?
+        {
+            objects = kind.read(client, &self.namespace, &self.which).await?;
+        }
         if objects.is_empty() {
             kind.require_namespace(client, &self.namespace).await?;
         }
@@ -385,7 +390,7 @@ impl ObjectHas {
             && kubelet::has_missed(machine, history.now, topology, history);
         match (claims_life, liveness) {
             (Some(true), Liveness::Dead) => {
-                Judgement::False(format!("{name} has died with {machine}"))
+                Judgement::False(format!("{name} has died on {machine}"))
             }
             (Some(false), Liveness::Dead | Liveness::Frozen) => Judgement::True,
             // A pod that is frozen or cut off can go on at any moment.

@@ -66,6 +66,9 @@ fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<Str
         _ if history.halted(machine).is_some() => None,
         Liveness::Running | Liveness::Unconfirmed => None,
         Liveness::Frozen => Some(format!("{name} on {machine} is paused")),
+        Liveness::Dead if history.liveness(machine, pod.started) != Liveness::Dead => {
+            Some(format!("{name} on {machine} was killed"))
+        }
         Liveness::Dead => Some(format!(
             "the API says that {name} on {machine} is Running, but that status dates from before {machine} booted"
         )),

@@ -332,6 +332,7 @@ fn pods_of_other_daemonsets_do_not_count() {
         started: None,
         first_started: None,
         restart_policy: Default::default(),
+        reports_readiness: false,
         uid: String::new(),
     });
     Story::healthy().add(11.0, other).holds(&PODS(), 10.0);

@@ -339,21 +339,16 @@ impl FaultContext<'_> {
     }
 
     /// Brings machines back to what they were, whatever has happened to their faults, the latest
-    /// fault first. Each may take as long as a step. `chosen` gets each machine with the step that
-    /// would revert a fault of it.
+    /// fault first. Each may take as long as a step. `chosen` gets each fault with its machine.
     pub async fn end_all(
         &self,
         chosen: impl Fn(&MachineName, &FaultAction) -> bool,
     ) -> RevertedFaults {
         let mut ended = RevertedFaults::default();
-        for (machine, verb) in self
-            .active
-            .inverses()
-            .into_iter()
-            .filter(|(machine, verb)| chosen(machine, verb))
-        {
+        for (machine, verb) in self.active.inverses() {
             // An earlier one may have reverted it as well.
-            for fault in self.active.awaiting(&machine, &verb) {
+            let faults = self.active.awaiting(&machine, &verb);
+            for fault in faults.into_iter().filter(|it| chosen(&machine, it)) {
                 let revert = async {
                     match verb {
                         FaultAction::Restore => self.restore_one(&machine, &fault).await,

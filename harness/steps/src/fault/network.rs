@@ -21,8 +21,7 @@ use crate::constructors;
 /// Drops packets in the machine.
 const SCRIPT: &str = include_str!("network.sh");
 /// What it changes.
-const DROPS: &str =
-    "drops packets with rules in the tables `raw` and `mangle`, in chains named `quorate-…`";
+const DROPS: &str = "drops packets with rules in the tables `raw` and `mangle`, in chains named `quorate-…`. `partition` also adds the nftables table `quorate-partition`";
 
 /// How long a machine gets to list its addresses. It may be paused.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);

@@ -7,7 +7,7 @@
 # The rules see packets to and from pods too, on new and established connections. Incoming ones are dropped in the table raw, before the
 # addresses of Services are translated, and before Calico accepts open connections in mangle. Outgoing ones are dropped in mangle.
 # The rules for a peer cover its own address, everything that is routed through it, and all that comes from its network card.
-# A PEER can be an IPv6 address too.
+# A PEER can be an IPv6 address too. What iptables cannot recognize is left to nft: see `drop_by_mac`.
 # shellcheck disable=SC2154 # common.sh sets `discard`
 verb=$1 address=$2
 [ "$verb" = restore ] || looking
@@ -29,6 +29,12 @@ each_version() {
 ipt() { "$tool" --wait 10 --table "$([ "$1" = in ] && echo raw || echo mangle)" "${@:2}"; }
 both_ways() { ipt in "$@" && ipt out "$@"; }
 rules() { both_ways -S | grep -e "quorate-$kind-" || true; }
+# nft_table VERB [OPTION...]: acts on the table of `drop_by_mac`, and fails if there is none.
+nft_table() { nft "${@:2}" "$1" table netdev "quorate-$kind" 2> /dev/null; }
+all_rules() {
+  each_version rules
+  nft_table list --stateless --terse || true
+}
 # lose in|out MATCH...
 lose() { ipt "$1" -A "quorate-$kind-$1" "${@:2}" -m comment --comment quorate "${discard[@]}"; }
 answering() {
@@ -65,8 +71,9 @@ remove() {
   done
 }
 lost() {
-  each_version both_ways -L -v -x -n | without_own_pings |
-    awk -v chain="quorate-$kind-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "NFQUEUE" { sum += $1 } END { print sum + 0 }'
+  { each_version both_ways -L -v -x -n | without_own_pings && { nft_table list || true; }; } |
+    awk -v chain="quorate-$kind-" '/^Chain/ { ours = index($2, chain) == 1 } ours && $3 == "NFQUEUE" { sum += $1 }
+      $1 == "counter" { sum += $3 } END { print sum + 0 }'
 }
 # Prints the ways, `in` and `out`, on which packets reach a rule that loses them.
 cut_ways() {
@@ -78,7 +85,7 @@ cut_ways() {
 cut_multicast() { # BYSTANDER...
   local to_many=(-m addrtype --dst-type 'MULTICAST,BROADCAST' -m conntrack ! --ctstate UNTRACKED) bystander
   for bystander; do
-    ipt out -A "quorate-$kind-out" "${to_many[@]}" -j TEE --gateway "$bystander" 2> /dev/null || remark='; no machine gets its multicast, because the kernel lacks xt_TEE'
+    ipt out -A "quorate-$kind-out" "${to_many[@]}" -j TEE --gateway "$bystander" 2> /dev/null || remark+='; no machine gets its multicast, because the kernel lacks xt_TEE'
   done
   lose out "${to_many[@]}"
 }
@@ -86,11 +93,44 @@ macs_of() { # ADDRESS...
   local neighbour
   for neighbour; do ip neighbour show to "$neighbour" dev "$interface"; done | awk '$2 == "lladdr" { print $3 }' | sort --unique
 }
-# Prints the MAC addresses that only the peers have. In some networks, a router answers for all machines.
-own_macs_of() { # PEER...
+# Prints the MAC addresses that lead to other machines than the peers. In some networks, a router answers for all machines.
+shared_macs() {
   local gateways
   mapfile -t gateways < <(ip route show default | awk '$2 == "via" { print $3 }')
-  comm -23 <(macs_of "$@") <(macs_of "${gateways[@]}" "${bystanders[@]}")
+  macs_of "${gateways[@]}" "${bystanders[@]}"
+}
+own_macs_of() { comm -23 <(macs_of "$@") <(shared_macs); } # PEER...
+
+# iptables cannot tell which network card gets a packet, nor learn the card of a peer that is off now. So it would miss additional
+# addresses, and virtual ones that move to a peer. These rules come before iptables on the way in, and after it on the way out.
+drop_by_mac() { # WAYS PEER...
+  local ipv4 known shared incoming='' outgoing=''
+  ipv4=$(printf '%s\n' "${@:2}" | sed /:/d | paste -s -d ,)
+  known=$(own_macs_of "${@:2}" | paste -s -d ,) shared=$(shared_macs | paste -s -d ,)
+  [[ $1 != *in* ]] || incoming="${known:+ether saddr != { $known \} }ether saddr @peers jump lose"
+  [[ $1 != *out* ]] || outgoing='ether daddr @peers jump lose'
+  nft --file - << END
+table netdev quorate-$kind {
+  set peers { type ether_addr; flags dynamic; ${known:+elements = { $known \}}
+  }
+  chain lose {
+    meta protocol != { ip, ip6 } return
+    icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } return
+    meta l4proto icmp ip length 61 drop
+    meta l4proto ipv6-icmp ip6 length 41 drop
+    counter drop
+  }
+  chain incoming {
+    type filter hook ingress device "$interface" priority 0
+    arp saddr ip { $ipv4 } ${shared:+ether saddr != { $shared \}} add @peers { ether saddr }
+    $incoming
+  }
+  chain outgoing {
+    type filter hook egress device "$interface" priority 0
+    $outgoing
+  }
+}
+END
 }
 
 cut_peers() { # in|out PEER...
@@ -131,7 +171,7 @@ inject() {
   local direction=$1 ways='in out' way before after bystanders count remark='' has_ipv6=no
   shift
   case $direction in in | out) ways=$direction ;; esac
-  if [ -n "$(rules)" ]; then refuse "there are still rules of an earlier $verb"; fi
+  if [ -n "$(all_rules)" ]; then refuse "there are still rules of an earlier $verb"; fi
   if [ "$verb" = partition ]; then
     IFS=, read -r -a bystanders <<< "${1#-}"
     shift
@@ -146,7 +186,10 @@ inject() {
     each_version add_chain "$way" "$@"
     [[ $(cut_ways) == *$way* ]] || fail "no rule sends packets of $interface through the chain quorate-$kind-$way"
   done
-  each_version rules > "$state/$verb"
+  if [ "$verb" = partition ] && ! drop_by_mac "$ways" "$@" 2> /dev/null; then
+    remark+='; additional addresses of the peers may be missed, because nft has failed; it needs Linux 5.16 or later'
+  fi
+  all_rules > "$state/$verb"
   count=$(grep -c NFQUEUE "$state/$verb")
   if [ "$verb" = partition ]; then
     after=$(answering "$@")
@@ -161,9 +204,10 @@ restore() {
   local before after count still_cut
   # If iptables does not work, the rules must not seem to be gone.
   each_version both_ways -S > /dev/null
-  before=$(each_version rules) count=$(lost) still_cut=$(each_version cut_ways)
+  before=$(all_rules) count=$(lost) still_cut=$(each_version cut_ways && { nft_table list | grep 'daddr @peers' || true; })
   each_version remove
-  after=$(each_version rules)
+  nft_table delete || true
+  after=$(all_rules)
   [ -z "$after" ] || fail "cannot remove these rules: $after"
   rm -f "$with_ipv6"
   if [ ! -e "$state/$kind" ] || [ "$before" != "$(cat "$state/$kind")" ]; then

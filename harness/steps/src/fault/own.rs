@@ -4,14 +4,11 @@
 //! revert the fault as it was injected, whatever happens to the scenario.
 
 use std::collections::BTreeMap;
-use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use quorate_model::source::Source;
-use quorate_model::text::quoted;
 use quorate_model::{FaultAction, OwnFault};
 use quorate_syntax::command::CommandLocation;
-use quorate_syntax::{Field, Node, Problems, command, name, target, text_schema};
+use quorate_syntax::{Field, Problems, command, name, target, text_schema};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
@@ -22,8 +19,6 @@ use crate::constructors;
 const LIMIT: Duration = Duration::from_secs(120);
 /// How long after them `verify` may still give the old answer.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The most text in the files of a fault, in bytes. The ledger and the events repeat it.
-const MOST_TEXT: usize = 64 << 10;
 
 const SCRIPT: &str = include_str!("own.sh");
 
@@ -99,8 +94,9 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
             given.scope,
             problems,
         )?;
-        for word in command::words(&text).filter(|word| word.starts_with("./")) {
-            add_file(word, node, &mut files, problems);
+        // `command::decode` has already reported files that cannot be copied.
+        if !problems.is_incomplete() {
+            files.extend(command::files(&text, node.place.source.folder()).unwrap_or_default());
         }
         Some(text)
     });
@@ -112,28 +108,6 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         files,
     };
     Some(FaultAction::Own(fault))
-}
-
-/// Reads the file that a word of a command names. If there is none, the command may create it.
-fn add_file(word: &str, by: &Node, files: &mut BTreeMap<PathBuf, String>, problems: &mut Problems) {
-    let folder = by.place.source.folder();
-    let path: PathBuf = Path::new(word).components().skip(1).collect();
-    if files.contains_key(&path) || !folder.join(&path).is_file() || problems.is_incomplete() {
-        return;
-    }
-    let room = MOST_TEXT - files.values().map(String::len).sum::<usize>();
-    let reason = match Source::open_up_to(&folder.join(&path), folder, room as u64) {
-        _ if path.components().any(|part| part == Component::ParentDir) => {
-            "it is outside the folder of this file".to_owned()
-        }
-        Ok(file) if file.text.contains('\0') => "it is not text".to_owned(),
-        Ok(file) => return drop(files.insert(path, file.text.clone())),
-        Err(error) => error.to_string(),
-    };
-    let problem = format!("cannot copy {} to the machines: {reason}", quoted(word));
-    problems
-        .error(&by.place, problem)
-        .fix("use text files in this folder or below, with at most 64KiB together");
 }
 
 fn spec(fault: OwnFault) -> FaultSpec {
@@ -179,6 +153,8 @@ impl constructors::Fault {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use quorate_machines::machine::ssh::with_functions;
     use quorate_machines::process::{Command, ProcessError};
     use tempfile::TempDir;

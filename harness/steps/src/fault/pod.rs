@@ -196,6 +196,7 @@ async fn kill(
     let script = include_str!("kill-pod.sh");
     let killed = tools.script(machine, KILL.name(), script, &uids);
     let proof = format!("killed {} ({})", names(&pods), killed.await?);
+    tools.active.remember_hit(machine, verb, pods);
     Ok(Confirmation { begun, proof })
 }
 

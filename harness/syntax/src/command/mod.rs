@@ -2,6 +2,7 @@
 //! anything. Also prepares them for Bash.
 
 mod expansion;
+mod files;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -9,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use expansion::expansions;
+pub use files::{Files, files, on_machine};
 use quorate_machines::process::{Command, ProcessError};
 use quorate_model::source::{Place, Source};
 use quorate_model::text::quoted;
@@ -90,6 +92,14 @@ pub fn decode(
     if let Some(program) = words(command).next().filter(|it| it.starts_with("./")) {
         check_script(program, place, &environment, problems);
     }
+    if runs == CommandLocation::OnMachines
+        && !problems.is_incomplete()
+        && let Err(problem) = files(command, place.source.folder())
+    {
+        problems.error(place, problem).fix(
+            "name text files in this folder or below, with at most 64KiB together. For a file on the machine, leave out `./`",
+        );
+    }
     Some(command.to_owned())
 }
 
@@ -102,10 +112,12 @@ pub fn title(command: &str) -> &str {
 }
 
 /// The words of a command, roughly: quotes separate them too.
-pub fn words(command: &str) -> impl Iterator<Item = &str> {
-    command
-        .split(|c: char| c.is_whitespace() || ";&|()<>`'\"=".contains(c))
-        .filter(|word| !word.is_empty())
+fn words(command: &str) -> impl Iterator<Item = &str> {
+    command.split(is_separator).filter(|word| !word.is_empty())
+}
+
+fn is_separator(c: char) -> bool {
+    c.is_whitespace() || ";&|()<>`'\"=".contains(c)
 }
 
 /// Checks a script next to the file, if it is one for Bash.

@@ -26,16 +26,18 @@ quorate_ended() { # STATUS PIPESTATUS...
 
 # `set -e` ignores the result of `! a` and `a && b`, but not that of `eval`. So each complete command gets its own.
 quorate_split() {
-  local lines index line part='' negated
+  local lines index line part='' first='' negated
   mapfile -t lines
   for index in "${!lines[@]}"; do
     line=${lines[index]}
     part+=$line$'\n'
-    if [[ $line =~ ^[[:space:]]*(#|$)|\\$ || ${lines[index + 1]-} == *PIPESTATUS* ]]; then continue; fi
+    if [[ $line =~ ^[[:space:]]*(#|$) ]]; then continue; fi
+    first=${first:-$line}
+    if [[ $line == *\\ || ${lines[index + 1]-} == *PIPESTATUS* ]]; then continue; fi
     if [ -n "$(bash -O extglob -n -c "$part" 2>&1)" ]; then continue; fi
-    if [[ $line == '! '* ]]; then negated=yes; else negated=''; fi
+    if [[ $first == '! '* ]]; then negated=yes; else negated=''; fi
     printf 'eval %q\n' "${part}negated=$negated quorate_ended \$? \"\${PIPESTATUS[@]}\""
-    part=''
+    part='' first=''
   done
   printf '%s' "$part"
 }

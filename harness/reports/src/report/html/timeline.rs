@@ -793,6 +793,7 @@ mod tests {
                     started: None,
                     first_started: None,
                     restart_policy: Default::default(),
+                    reports_readiness: false,
                     uid: String::new(),
                 }),
             );

@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_model::Object;
+use quorate_observe::probe::watch;
 
 use super::ready::Pods;
 use super::{objects, ready};
@@ -100,13 +101,8 @@ async fn permanent_pods(client: &Client) -> kube::Result<Vec<Pod>> {
     let pods = pods.list(&ListParams::default()).await?;
     Ok(pods
         .into_iter()
-        .filter(|it| ready::is_permanent(it) && !may_finish(it))
+        .filter(|it| ready::is_permanent(it) && watch::application(it).is_some())
         .collect())
-}
-
-fn may_finish(pod: &Pod) -> bool {
-    let policy = pod.spec.as_ref().and_then(|it| it.restart_policy.as_ref());
-    policy.is_some_and(|it| it != "Always")
 }
 
 fn count(pods: &[Pod], controller: &Object) -> usize {

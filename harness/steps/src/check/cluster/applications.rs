@@ -243,7 +243,8 @@ impl<'a, 'f> Application<'a, 'f> {
         }
         let before = self.pods.remove(pod.pod.as_str());
         let counted = |it: &TrackedPod<'_>| it.pod.is_live() && it.turned_ready.is_some();
-        let is_deleted = !pod.is_live() && before.as_ref().is_some_and(counted);
+        let has_failed = pod.phase == "Failed" && !pod.terminating;
+        let is_deleted = !pod.is_live() && !has_failed && before.as_ref().is_some_and(counted);
         if !pod.is_live() && self.kind == OwnerKind::Nobody {
             self.needs = Needs::default();
         } else if is_deleted && self.has_unknown_size() && !self.faults.any_at(at) {
@@ -373,7 +374,7 @@ impl<'a, 'f> Application<'a, 'f> {
             .filter(move |it| !is_covered(it.pod) && !self.faults.is_hit_now(it.pod))
     }
 
-    /// Whether it has lost a pod during a fault, although the API cannot tell how many it wants.
+    /// Whether a pod has failed or was lost during a fault, although the API cannot tell how many it wants.
     fn is_below_apparent_size(&self) -> bool {
         let size = self.apparent_size.saturating_sub(self.still_hit());
         self.has_unknown_size() && self.lacks(size.min(self.needs.now))
@@ -403,9 +404,9 @@ impl<'a, 'f> Application<'a, 'f> {
                 Obstacle::Cluster,
                 format!("{owner} was scaled up again, but {}", describe(it)),
             ),
-            _ if self.is_below_apparent_size() => Judgement::False(format!(
-                "{owner} has lost a pod during a fault, and has not replaced it"
-            )),
+            _ if self.is_below_apparent_size() => {
+                Judgement::False(format!("{owner} has lost a pod, and has not replaced it"))
+            }
             _ => Judgement::True,
         }
     }

@@ -30,7 +30,7 @@ fn after(verb: &FaultAction) -> Story {
         | FaultAction::ChangeAddress
         | FaultAction::Partition { .. }
         | FaultAction::Block { .. } => story.node(70.0, VICTIM, Ready::Unknown),
-        FaultAction::InPods { .. } => reporting(story.add(
+        FaultAction::InPods { .. } | FaultAction::KillPod { .. } => reporting(story.add(
             21.0,
             EventKind::PodsHit {
                 machine: VICTIM.into(),
@@ -247,6 +247,18 @@ fn a_pod_that_is_deleted_behind_a_partition_takes_its_crashes_with_it() {
         let deleted = deleted.lease(NOW + 1.0, VICTIM, NOW - 5.0);
         assert_eq!(hides_a_crash(&deleted), is_hidden, "{verb:?}");
     }
+}
+
+#[test]
+fn a_killed_pod_is_dead_until_it_has_started_again() {
+    let pods = Selector {
+        labels: "app=db".to_owned(),
+        namespace: None,
+    };
+    let story = after(&FaultAction::KillPod { pods });
+    let liveness = |started| story.0.pod_liveness(POD, VICTIM, Some(wall(started)));
+    assert_eq!(liveness(STARTED), Dead);
+    assert_eq!(liveness(22.0), Running);
 }
 
 #[test]

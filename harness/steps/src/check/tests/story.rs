@@ -204,6 +204,7 @@ impl Story {
             started: Some(wall(started)),
             first_started: None,
             restart_policy: Default::default(),
+            reports_readiness: false,
             uid: String::new(),
         });
         self.add(at, what)
@@ -244,6 +245,7 @@ impl Story {
             EventKind::Pod(Pod {
                 first_started: None,
                 restart_policy: Default::default(),
+                reports_readiness: false,
                 uid: String::new(),
                 owner,
                 pod,

@@ -13,6 +13,7 @@ fn pod(uid: &str, state: &str) -> Pod {
     let phase = match state {
         "pending" | "unscheduled" => "Pending",
         "gone" => "absent",
+        "failed" => "Failed",
         "ready" | "unready" | "terminating" | "released" | "released-unready" => "Running",
         _ => panic!("unknown state: {state}"),
     };
@@ -31,6 +32,7 @@ fn pod(uid: &str, state: &str) -> Pod {
         started: None,
         first_started: None,
         restart_policy: RestartPolicy::Always,
+        reports_readiness: false,
     }
 }
 
@@ -257,6 +259,15 @@ fn a_later_application_has_standbys_until_all_its_pods_are_ready_without_a_fault
         fails: cut-off master1, scale 1, a1 ready, restore master1, a1 unready
         works: cut-off master1, scale 2, a1 ready, b2 unready, restore master1, kill master1, b2 ready, start master1, a1 unready";
     assert_results("begin", cases);
+}
+
+#[test]
+fn a_pod_of_an_operator_that_fails_was_not_scaled_down() {
+    let cases = "
+        fails: a1 failed
+        fails: a1 failed, a1 gone
+        works: a1 failed, c3 ready";
+    assert_results("a1 ready, b2 ready, begin", cases);
 }
 
 #[test]

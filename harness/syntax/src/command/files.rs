@@ -1,0 +1,71 @@
+//! The files beside a scenario that a command on a machine names as `./NAME`. They are copied there.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use quorate_model::source::Source;
+use quorate_model::text::quoted;
+
+use super::{is_separator, quote, words};
+
+/// The most text in the files of a command, in bytes. For a fault, the ledger and the events repeat it.
+const MOST_TEXT: usize = 64 << 10;
+/// `on-machine.sh` replaces this with the folder of the copies.
+const FOLDER: &str = "QUORATE_FOLDER_OF_COPIES";
+
+/// The text of each file, by its path below the folder of the scenario.
+pub type Files = BTreeMap<PathBuf, String>;
+
+/// Reads the files that a command names, or says why one cannot be copied. A name that does not exist
+/// in the folder means something on the machine.
+pub fn files(command: &str, folder: &Path) -> Result<Files, String> {
+    let mut files = Files::new();
+    for (word, path) in words(command).filter_map(|word| Some((word, path_of(word)?))) {
+        if files.contains_key(&path) || !folder.join(&path).exists() {
+            continue;
+        }
+        let room = MOST_TEXT - files.values().map(String::len).sum::<usize>();
+        let text = read(&path, folder, room)
+            .map_err(|reason| format!("cannot copy {} to the machines: {reason}", quoted(word)))?;
+        files.insert(path, text);
+    }
+    Ok(files)
+}
+
+/// Bash for a machine that runs a command with copies of its files, and removes them afterwards.
+/// `prepare` turns the command into the text that a shell gets.
+pub fn on_machine(command: &str, files: &Files, prepare: impl FnOnce(&str) -> String) -> String {
+    let relocate = |piece: &str| match path_of(piece.trim_end_matches(is_separator)) {
+        Some(path) if files.contains_key(&path) => piece.replacen('.', FOLDER, 1),
+        _ => piece.to_owned(),
+    };
+    let command: String = command
+        .split_inclusive(is_separator)
+        .map(relocate)
+        .collect();
+    let pair = |(path, text): (&PathBuf, &String)| [quote(&path.to_string_lossy()), quote(text)];
+    format!(
+        "text={}\nfiles=({})\n{}",
+        quote(&prepare(&command)),
+        Vec::from_iter(files.iter().flat_map(pair)).join(" "),
+        include_str!("on-machine.sh")
+    )
+}
+
+/// `NAME`, if the word is `./NAME`, or `@./NAME` as for curl.
+fn path_of(word: &str) -> Option<PathBuf> {
+    let word = word.strip_prefix('@').unwrap_or(word);
+    let path: PathBuf = Path::new(word).components().skip(1).collect();
+    (word.starts_with("./") && path.file_name().is_some()).then_some(path)
+}
+
+fn read(path: &Path, folder: &Path, most: usize) -> Result<String, String> {
+    if path.components().any(|part| part == Component::ParentDir) {
+        return Err("it is outside the folder of this file".to_owned());
+    }
+    match Source::open_up_to(&folder.join(path), folder, most as u64) {
+        Ok(file) if file.text.contains('\0') => Err("it is not text".to_owned()),
+        Ok(file) => Ok(file.text.clone()),
+        Err(error) => Err(error.to_string()),
+    }
+}
