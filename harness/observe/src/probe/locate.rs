@@ -6,14 +6,15 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
+use quorate_model::event::RestartPolicy;
 use quorate_model::{Doubt, Obstacle, Selector, Topology};
 
 use super::answer::ask;
 use super::machine;
-use super::watch::{application, starts};
+use super::watch::{application, restart_policy, starts};
 
 const RUNNING: &str = "status.phase=Running";
 const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
@@ -35,7 +36,7 @@ pub struct RunningPod {
     pub host_network: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,
-    /// Whether all its containers run, apart from init containers and native sidecars.
+    /// Whether all its containers run or have finished their work, apart from init containers and native sidecars.
     pub is_complete: bool,
     /// When its newest container started.
     pub started: Option<Timestamp>,
@@ -168,10 +169,14 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
 }
 
 fn is_complete(pod: &Pod) -> bool {
+    let may_finish = restart_policy(pod) != RestartPolicy::Always;
+    let is_well = |state: &ContainerState| match &state.terminated {
+        Some(end) => may_finish && end.exit_code == 0,
+        None => state.running.is_some(),
+    };
     let status = pod.status.as_ref();
     let containers = status.and_then(|it| it.container_statuses.as_ref());
-    let runs = |it: &ContainerStatus| it.state.as_ref().is_some_and(|it| it.running.is_some());
-    containers.is_some_and(|all| all.iter().all(runs))
+    containers.is_some_and(|all| all.iter().all(|it| it.state.as_ref().is_some_and(is_well)))
 }
 
 /// The holder of the Lease `NAME` or `NAMESPACE/NAME`.
@@ -275,10 +280,13 @@ mod tests {
 
     #[test]
     fn a_pod_is_incomplete_while_one_container_waits_for_a_restart() {
-        for (state, expected) in [("running", true), ("waiting", false)] {
+        for (state, expected) in [("running", true), ("waiting", false), ("terminated", true)] {
             let containers =
                 ["running", state].map(|it| serde_json::json!({ "state": { it: {} } }));
-            let pod = serde_json::json!({ "status": { "containerStatuses": containers } });
+            let pod = serde_json::json!({
+                "spec": { "restartPolicy": "OnFailure" },
+                "status": { "containerStatuses": containers },
+            });
             assert_eq!(is_complete(&serde_json::from_value(pod).unwrap()), expected);
         }
     }

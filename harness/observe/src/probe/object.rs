@@ -30,11 +30,23 @@ pub enum ObjectSelector {
 impl Kind {
     /// Finds the kind `NAME` or `NAME.GROUP`. The name can be plural, singular or short.
     pub async fn discover(client: &Client, word: &str) -> Result<Self, Doubt> {
+        Self::only(word, Self::all_named(client, word).await?)
+    }
+
+    /// The same for a kind that the API has stopped serving. It may have a new version or group, or be gone.
+    pub async fn rediscover(client: &Client, word: &str) -> Result<Option<Self>, Doubt> {
+        let found = Self::all_named(client, word).await?;
+        (!found.is_empty())
+            .then(|| Self::only(word, found))
+            .transpose()
+    }
+
+    async fn all_named(client: &Client, word: &str) -> Result<Vec<Self>, Doubt> {
         let (name, group) = word.split_once('.').unwrap_or((word, ""));
         if group.is_empty()
             && let Some(kind) = Self::among(&ask(client.list_core_api_resources("v1")).await?, name)
         {
-            return Ok(kind);
+            return Ok(vec![kind]);
         }
         let groups = ask(client.list_api_groups()).await?.groups;
         let meant = groups
@@ -52,35 +64,8 @@ impl Kind {
                 reason: format!("the kind `{word}` was not found: {}", doubt.reason),
                 ..doubt
             }),
-            _ => Self::only(word, found),
+            _ => Ok(found),
         }
-    }
-
-    /// The same kind in the version that the API now prefers, if that is another one. An upgrade of an
-    /// operator can remove a version.
-    pub async fn in_other_version(&self, client: &Client) -> Result<Option<Self>, Doubt> {
-        let ApiResource {
-            group,
-            plural,
-            api_version,
-            ..
-        } = &self.resource;
-        if group.is_empty() {
-            return Ok(None);
-        }
-        let groups = ask(client.list_api_groups()).await?.groups;
-        let own = groups.iter().filter(|it| it.name == *group);
-        let versions = Vec::from_iter(own.flat_map(|it| &it.versions));
-        if versions.iter().all(|it| it.group_version == *api_version) {
-            return Ok(None);
-        }
-        for version in versions {
-            let served = ask(client.list_api_group_resources(&version.group_version)).await?;
-            if let Some(kind) = Self::among(&served, plural) {
-                return Ok((kind.resource.api_version != *api_version).then_some(kind));
-            }
-        }
-        Ok(None)
     }
 
     fn among(list: &APIResourceList, name: &str) -> Option<Self> {
@@ -135,13 +120,13 @@ impl Kind {
         Err(Doubt::new(Obstacle::Quorate, reason))
     }
 
-    /// The objects that exist. The namespace counts only for kinds that have one.
+    /// The objects that exist, or `None` if the API no longer serves this kind. The namespace counts only for kinds that have one.
     pub async fn read(
         &self,
         client: &Client,
         namespace: &str,
         which: &ObjectSelector,
-    ) -> Result<Vec<DynamicObject>, Doubt> {
+    ) -> Result<Option<Vec<DynamicObject>>, Doubt> {
         let api: Api<DynamicObject> = if self.is_namespaced {
             Api::namespaced_with(client.clone(), namespace, &self.resource)
         } else {
@@ -156,9 +141,11 @@ impl Kind {
                 }
             };
             match objects {
-                // This is also the answer once the API has stopped serving the kind or its version.
-                Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
-                objects => objects,
+                Err(kube::Error::Api(status)) if status.code == 404 => {
+                    let names_object = status.details.is_some_and(|it| !it.name.is_empty());
+                    Ok(names_object.then(Vec::new))
+                }
+                objects => objects.map(Some),
             }
         })
         .await

@@ -398,7 +398,7 @@ fn reports_readiness(pod: &Pod) -> bool {
     })
 }
 
-fn restart_policy(pod: &Pod) -> RestartPolicy {
+pub(super) fn restart_policy(pod: &Pod) -> RestartPolicy {
     match pod
         .spec
         .as_ref()

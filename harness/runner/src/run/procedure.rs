@@ -327,6 +327,10 @@ mod tests {
             ("false\necho \"a", Broken),
             ("! (no-such-program)", Broken),
             ("exit 255", Broken),
+            ("true &&\n  ! sh -c 'exit 255'", Broken),
+            ("sh -c 'exit 255' | grep a", Broken),
+            ("/dev/null | grep a", Broken),
+            ("set +e\nsh -c 'exit 255' | grep a\ntrue", Passed),
             ("! sh -c 'exit 255'", Broken),
             ("# why\n! sh -c \\\n  'exit 255'", Broken),
             ("while sh -c 'exit 255'; do :; done", Passed),
@@ -346,20 +350,17 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_keeps_neither_the_files_of_a_command_nor_helpers_that_hold_its_output() {
+    fn a_machine_removes_the_files_of_a_command_and_does_not_wait_for_its_helpers() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("a.txt"), "").unwrap();
-        let script = on_machine(
-            "timeout 600 sleep 600 &\necho ./a.txt",
-            Strictness::Pipefail,
-            folder.path(),
-        );
+        // This helper ends when it loses its output.
+        let command = "while echo; do sleep 0.5; done &\necho ./a.txt";
+        let script = on_machine(command, Strictness::Pipefail, folder.path());
         // Like ssh, this waits for the end of the output.
         let shell = Command::new("bash").stdin(script.unwrap());
         let output = shell.run(&CancellationToken::new()).unwrap();
         let copy = Path::new(output.stdout.trim());
         assert!(copy.ends_with("a.txt") && !copy.parent().unwrap().exists());
-        assert!(output.stderr.contains("killed a background program"));
     }
 
     #[test]

@@ -116,7 +116,7 @@ struct ObjectHas {
     wanted: WaitCondition,
     /// How many may have it, unless all must.
     at_most: Option<u32>,
-    /// Discovery takes dozens of requests, so it is not repeated once it has found the kind.
+    /// Discovery takes dozens of requests, so it is repeated only if the API stops serving the kind.
     discovered: OnceLock<Kind>,
 }
 
@@ -192,12 +192,20 @@ impl ObjectHas {
                 self.discovered.get_or_init(|| kind)
             }
         };
-        let mut objects = kind.read(client, &self.namespace, &self.which).await?;
-        if objects.is_empty()
-            && let Some(kind) = kind.in_other_version(client).await?
-        {
-            objects = kind.read(client, &self.namespace, &self.which).await?;
-        }
+        let read = async |kind: &Kind| kind.read(client, &self.namespace, &self.which).await;
+        let objects = match read(kind).await? {
+            Some(objects) => objects,
+            None => match Kind::rediscover(client, &self.kind).await? {
+                Some(kind) => read(&kind).await?.ok_or_else(|| {
+                    let reason = format!(
+                        "the API lists the kind `{}`, but does not serve it",
+                        self.kind
+                    );
+                    Doubt::new(Obstacle::Cluster, reason)
+                })?,
+                None => Vec::new(),
+            },
+        };
         if objects.is_empty() {
             kind.require_namespace(client, &self.namespace).await?;
         }

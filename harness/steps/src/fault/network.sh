@@ -101,24 +101,32 @@ shared_macs() {
 }
 own_macs_of() { comm -23 <(macs_of "$@") <(shared_macs); } # PEER...
 
+# Like the rules of iptables, these let the search for neighbours pass, and do not count Quorate's own pings.
+loss_rules() { # VERDICT
+  echo "meta protocol != { ip, ip6 } return
+    icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } return
+    meta l4proto icmp ip length 61 $1
+    meta l4proto ipv6-icmp ip6 length 41 $1
+    counter $1"
+}
 # iptables cannot tell which network card gets a packet, nor learn the card of a peer that is off now. So it would miss additional
 # addresses, and virtual ones that move to a peer. These rules come before iptables on the way in, and after it on the way out.
 drop_by_mac() { # WAYS PEER...
   local ipv4 known shared incoming='' outgoing=''
   ipv4=$(printf '%s\n' "${@:2}" | sed /:/d | paste -s -d ,)
   known=$(own_macs_of "${@:2}" | paste -s -d ,) shared=$(shared_macs | paste -s -d ,)
-  [[ $1 != *in* ]] || incoming="${known:+ether saddr != { $known \} }ether saddr @peers jump lose"
-  [[ $1 != *out* ]] || outgoing='ether daddr @peers jump lose'
+  [[ $1 != *in* ]] || incoming="${known:+ether saddr != { $known \} }ether saddr @peers jump lose_incoming"
+  [[ $1 != *out* ]] || outgoing='ether daddr @peers jump lose_outgoing'
   nft --file - << END
 table netdev quorate-$kind {
   set peers { type ether_addr; flags dynamic; ${known:+elements = { $known \}}
   }
-  chain lose {
-    meta protocol != { ip, ip6 } return
-    icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } return
-    meta l4proto icmp ip length 61 drop
-    meta l4proto ipv6-icmp ip6 length 41 drop
-    counter drop
+  chain lose_incoming {
+    $(loss_rules drop)
+  }
+  # With drop, a sender could get ENOBUFS. The loopback interface ignores what is meant for another MAC address.
+  chain lose_outgoing {
+    $(loss_rules 'fwd to "lo"')
   }
   chain incoming {
     type filter hook ingress device "$interface" priority 0

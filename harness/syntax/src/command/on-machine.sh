@@ -25,33 +25,18 @@ if [ "${#files[@]}" != 0 ]; then
   [ -n "$folder" ] || { echo "this machine has no room for the files of the command" >&2; exit 126; }
 fi
 
-# Sets `holders` to the processes that write to the ssh connection, as this shell does.
-find_holders() {
-  local process stream
-  holders=()
-  for stream in fd/1 fd/2; do
-    [[ -p /proc/$$/$stream || -S /proc/$$/$stream ]] || continue
-    for process in /proc/[0-9]*; do
-      if [[ $process/$stream -ef /proc/$$/$stream && $callers != *" ${process##*/} "* ]]; then holders+=("${process##*/}"); fi
-    done
-  done
-}
-callers=''
-find_holders
-callers=" ${holders[*]} "
-
+# ssh waits for all programs that hold its connection. So the command and its background programs get only a pipe to it.
+exec 3> >(exec cat)
+relay=$!
 # If the text were an argument, a `pgrep --full` in it would find its shell.
-run() { bash -c 'eval "$(cat)" < /dev/null' bash; }
+run() { bash -c 'eval "$(cat)" < /dev/null' bash >&3 2>&3 3>&-; }
 printf '%s' "${text//QUORATE_FOLDER_OF_COPIES/$folder}" | run
 status=$?
+exec 3>&-
 
-# ssh would wait for the background programs that still hold the connection.
 deadline=$((SECONDS + 5))
-while find_holders && [ "${#holders[@]}" != 0 ]; do
-  if ((SECONDS > deadline)); then
-    kill -KILL "${holders[@]}"
-    echo "Quorate has killed a background program of this command. To keep it, redirect its output with &>" >&2
-  fi
-  sleep 0.2
-done
+while kill -0 "$relay"; do
+  ((SECONDS <= deadline)) || kill "$relay"
+  sleep 0.05
+done 2> /dev/null
 exit "$status"

@@ -245,9 +245,11 @@ impl<'a, 'f> Application<'a, 'f> {
         let counted = |it: &TrackedPod<'_>| it.pod.is_live() && it.turned_ready.is_some();
         let has_failed = pod.phase == "Failed" && !pod.terminating;
         let is_deleted = !pod.is_live() && !has_failed && before.as_ref().is_some_and(counted);
+        let has_finished = pod.phase == "Succeeded" && !pod.terminating;
+        let may_be_intended = has_finished || !self.faults.any_at(at);
         if !pod.is_live() && self.kind == OwnerKind::Nobody {
             self.needs = Needs::default();
-        } else if is_deleted && self.has_unknown_size() && !self.faults.any_at(at) {
+        } else if is_deleted && self.has_unknown_size() && may_be_intended {
             // Its operator may be scaling it down.
             self.apparent_size = self.apparent_size.min(self.live().count());
             self.needs.now = self.needs.now.min(self.apparent_size);

@@ -14,6 +14,7 @@ fn pod(uid: &str, state: &str) -> Pod {
         "pending" | "unscheduled" => "Pending",
         "gone" => "absent",
         "failed" => "Failed",
+        "finished" => "Succeeded",
         "ready" | "unready" | "terminating" | "released" | "released-unready" => "Running",
         _ => panic!("unknown state: {state}"),
     };
@@ -266,7 +267,8 @@ fn a_pod_of_an_operator_that_fails_was_not_scaled_down() {
     let cases = "
         fails: a1 failed
         fails: a1 failed, a1 gone
-        works: a1 failed, c3 ready";
+        works: a1 failed, c3 ready
+        has 1: kill master3, a1 finished";
     assert_results("a1 ready, b2 ready, begin", cases);
 }
 
