@@ -232,7 +232,7 @@ impl Engine<'_> {
         let own = self.step_of_choice(choice);
         let history = self.monitor.history();
         let choosing_steps = self.choosing_steps.borrow();
-        // Otherwise the choice only names machines.
+        // A choice that has injected no fault stands for its machines, so nothing is spared.
         if !choosing_steps.values().any(|it| Some(*it) == own) {
             return Vec::new();
         }
@@ -432,6 +432,10 @@ async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Doubt
         let (node, pod) = match &named {
             NodeOrPod::Node(node) => (node, None),
             NodeOrPod::Pod(pod) => (&pod.machine, Some(pod)),
+            NodeOrPod::IdlePod(name) => {
+                why_none = format!("the command names {name}, which does not run");
+                continue;
+            }
         };
         if is_lost(engine, node) {
             why_none = format!("the command leads to {node}, which is down or NotReady");

@@ -36,8 +36,8 @@ pub struct Procedure {
     pub within: Duration,
     /// The machines that have no fault any more once it has succeeded.
     pub repairs: Option<Target>,
-    /// The [`Target::Chosen`] that `repairs` names, if any. The console and the Rust API replace it
-    /// with its machines there.
+    /// The earlier choice that `repairs` names. It is kept separately, because the console and the Rust
+    /// API replace `repairs` with machines.
     pub repairs_choice: Option<Target>,
     /// What it does with a snapshot of etcd.
     pub snapshot: Option<Snapshot>,

@@ -57,6 +57,16 @@ require() {
   echo "$1 runs $2"
 }
 
+# Whether the static pods that run are those that kubelet wants. It may compute other hashes than the old one, and then replaces them.
+has_current_static_pods() {
+  local admin=(ask --kubeconfig /etc/kubernetes/admin.conf) wanted running
+  local hashes='map(.metadata.annotations["kubernetes.io/config.hash"] // empty) | sort | join(" ")'
+  wanted=$("${admin[@]}" get --raw "/api/v1/nodes/$node/proxy/pods" | jq --raw-output ".items // [] | $hashes")
+  running=$("${admin[@]}" get pods --all-namespaces --field-selector "spec.nodeName=$node,status.phase=Running" --output json |
+    jq --raw-output ".items | $hashes")
+  [[ -n $wanted && $wanted == "$running" ]]
+}
+
 echo "upgrading $node to $version"
 configuration=$(ask --namespace kube-system get configmap kubeadm-config --output 'jsonpath={.data.ClusterConfiguration}')
 install -m 755 "$programs/kubeadm" /usr/bin/
@@ -85,4 +95,8 @@ systemctl restart kubelet
 # The status of a node stays as it was until its kubelet reports again.
 status='jsonpath={.status.nodeInfo.kubeletVersion} {.status.conditions[?(@.type=="Ready")].status}'
 until [[ $(ask get node "$node" --output "$status") == "$version True" ]]; do sleep 1; done
+if [[ -e /etc/kubernetes/manifests/kube-apiserver.yaml ]]; then
+  until has_current_static_pods; do sleep 1; done
+  "${get[@]}" --output /dev/null https://127.0.0.1:6443/readyz
+fi
 echo "$node runs $version"

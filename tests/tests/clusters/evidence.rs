@@ -35,6 +35,7 @@ crate::case::cases! {
     Verdicts, Workers: a_pod_must_report_again_after_a_fault_on_another_node;
     Verdicts, Workers: a_frozen_primary_is_not_its_own_successor;
     Verdicts, Workers: a_command_cannot_name_a_frozen_primary_either;
+    Verdicts, Workers: a_command_may_name_a_pending_pod_among_others;
     Verdicts, Workers: an_object_stays_when_its_kind_changes_its_version;
     Verdicts, Workers: a_first_crash_counts_before_its_restart_is_reported;
     Verdicts, Workers: the_pings_that_prove_a_partition_are_no_effect_of_another;
@@ -409,6 +410,10 @@ fn a_frozen_primary_is_not_its_own_successor(bench: Bench) {
 fn a_command_cannot_name_a_frozen_primary_either(bench: Bench) {
     let reason = ["step 2", "which is paused"];
     assert_verdict(&bench, "frozen-primary-by-command", Failed, &reason);
+}
+
+fn a_command_may_name_a_pending_pod_among_others(bench: Bench) {
+    assert_verdict(&bench, "pending-pod-by-command", Passed, &[]);
 }
 
 fn an_object_stays_when_its_kind_changes_its_version(bench: Bench) {

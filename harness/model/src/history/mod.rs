@@ -53,6 +53,8 @@ pub struct History {
     pub pods: BTreeMap<String, Pod>,
     /// Those that are meant to end.
     batch_pods: BTreeMap<String, Pod>,
+    /// For the uid of each pod: the latest start of a container, and when that was first reported.
+    latest_starts: BTreeMap<String, (Timestamp, Moment)>,
     /// The pods of both kinds that were deleted.
     pub deletions: Vec<PodDeletion>,
     /// The changes of each owner of `pods`, oldest first.

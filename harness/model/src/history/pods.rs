@@ -116,16 +116,16 @@ impl History {
 
     /// Whether `kill-pod` has hit the containers that started at this time. kubelet reports that later.
     fn was_killed(&self, name: &str, started: Option<Timestamp>) -> bool {
-        let Some(pod) = self.pod_named(name).filter(|_| started.is_some()) else {
-            return false;
-        };
-        let mut kills = self.injected().filter(|it| {
-            matches!(it.verb, FaultAction::KillPod { .. }) && it.pods.get(name) == Some(&pod.uid)
-        });
+        let kills = self.injected();
+        let mut kills = kills.filter(|it| matches!(it.verb, FaultAction::KillPod { .. }));
         kills.any(|kill| {
-            let mut reports = self.reports(&pod.owner, name);
-            let before = reports.rfind(|(at, _)| *at <= kill.begun);
-            before.is_some_and(|(_, it)| started <= it.started)
+            let latest = kill
+                .pods
+                .get(name)
+                .and_then(|it| self.latest_starts.get(it));
+            latest.is_some_and(|(start, reported)| {
+                *reported <= kill.begun && started.is_some_and(|it| it <= *start)
+            })
         })
     }
 
@@ -161,6 +161,10 @@ impl History {
     }
 
     pub(super) fn pod(&mut self, at: Moment, pod: &Pod) {
+        let latest = self.latest_starts.get(&pod.uid).map(|(start, _)| *start);
+        if let Some(start) = pod.started.filter(|it| Some(*it) > latest) {
+            self.latest_starts.insert(pod.uid.clone(), (start, at));
+        }
         let pods = match pod.is_meant_to_end() {
             true => &mut self.batch_pods,
             false => &mut self.pods,

@@ -47,8 +47,10 @@ pub struct RunningPod {
 pub enum NodeOrPod {
     /// The node with this name.
     Node(String),
-    /// A pod.
+    /// A pod that runs.
     Pod(RunningPod),
+    /// The pod with this name, which is pending, has ended or is being deleted.
+    IdlePod(String),
 }
 
 /// Who holds a Lease.
@@ -98,18 +100,21 @@ pub async fn resolve(client: &Client, host: &str, topology: &Topology) -> Result
     let host = host.trim_start_matches("pod/").trim_start_matches("node/");
     let host = host.split(':').next().unwrap_or(host);
     let mut nodes = topology.nodes();
-    match nodes.find(|it| it.name.as_str() == machine(host) || it.ip.to_string() == host) {
-        Some(node) => Ok(NodeOrPod::Node(node.name.to_string())),
-        None => pod_at(host, &all_pods(client).await?)
-            .cloned()
-            .map(NodeOrPod::Pod)
-            .ok_or_else(|| {
-                Doubt::new(
-                    Obstacle::Cluster,
-                    format!("`{host}` names neither a node nor exactly one running pod"),
-                )
-            }),
+    if let Some(node) =
+        nodes.find(|it| it.name.as_str() == machine(host) || it.ip.to_string() == host)
+    {
+        return Ok(NodeOrPod::Node(node.name.to_string()));
     }
+    let running = all_pods(client).await?;
+    if let Some(pod) = pod_at(host, &running) {
+        return Ok(NodeOrPod::Pod(pod.clone()));
+    }
+    let all = ask(Api::<Pod>::all(client.clone()).list_metadata(&ListParams::default())).await?;
+    if all.iter().any(|it| it.name_any() == host) && running.iter().all(|it| it.name != host) {
+        return Ok(NodeOrPod::IdlePod(host.to_owned()));
+    }
+    let reason = format!("`{host}` names neither a node nor exactly one running pod");
+    Err(Doubt::new(Obstacle::Cluster, reason))
 }
 
 /// `host` is an address, the name of a pod, or `POD.SERVICE.NAMESPACE…`.

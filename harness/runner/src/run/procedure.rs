@@ -327,6 +327,7 @@ mod tests {
             ("false\necho \"a", Broken),
             ("! (no-such-program)", Broken),
             ("exit 255", Broken),
+            ("sh -c 'exit 255' || [[ a = b ]]", Failed),
             ("true &&\n  ! sh -c 'exit 255'", Broken),
             ("sh -c 'exit 255' | grep a", Broken),
             ("/dev/null | grep a", Broken),
@@ -360,7 +361,10 @@ mod tests {
         let shell = Command::new("bash").stdin(script.unwrap());
         let output = shell.run(&CancellationToken::new()).unwrap();
         let copy = Path::new(output.stdout.trim());
-        assert!(copy.ends_with("a.txt") && !copy.parent().unwrap().exists());
+        assert!(copy.ends_with("a.txt"));
+        let wait = Command::new("bash").args(["-c", r#"while [ -e "$0" ]; do sleep 0.1; done"#]);
+        let wait = wait.arg(copy.parent().unwrap());
+        wait.run(&CancellationToken::new()).unwrap();
     }
 
     #[test]

@@ -101,9 +101,10 @@ shared_macs() {
 }
 own_macs_of() { comm -23 <(macs_of "$@") <(shared_macs); } # PEER...
 
-# Like the rules of iptables, these let the search for neighbours pass, and do not count Quorate's own pings.
+# Like the rules of iptables, these spare VLANs on the same card and the search for neighbours, and do not count Quorate's own pings.
 loss_rules() { # VERDICT
-  echo "meta protocol != { ip, ip6 } return
+  echo "ether type vlan return
+    meta protocol != { ip, ip6 } return
     icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } return
     meta l4proto icmp ip length 61 $1
     meta l4proto ipv6-icmp ip6 length 41 $1
@@ -124,7 +125,7 @@ table netdev quorate-$kind {
   chain lose_incoming {
     $(loss_rules drop)
   }
-  # With drop, a sender could get ENOBUFS. The loopback interface ignores what is meant for another MAC address.
+  # With drop, the sender could get ENOBUFS. So forward to lo, which discards frames for other MAC addresses.
   chain lose_outgoing {
     $(loss_rules 'fwd to "lo"')
   }
@@ -195,7 +196,7 @@ inject() {
     [[ $(cut_ways) == *$way* ]] || fail "no rule sends packets of $interface through the chain quorate-$kind-$way"
   done
   if [ "$verb" = partition ] && ! drop_by_mac "$ways" "$@" 2> /dev/null; then
-    remark+='; additional addresses of the peers may be missed, because nft has failed; it needs Linux 5.16 or later'
+    remark+='; additional addresses of the peers may be missed, because nft is missing or has failed (it needs Linux 5.16)'
   fi
   all_rules > "$state/$verb"
   count=$(grep -c NFQUEUE "$state/$verb")

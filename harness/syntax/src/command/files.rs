@@ -32,7 +32,7 @@ pub fn files(command: &str, folder: &Path) -> Result<Files, String> {
     Ok(files)
 }
 
-/// Bash for a machine that runs a command with copies of its files, and removes them afterwards.
+/// Bash for a machine that runs a command with copies of its files, and removes them once nothing of it runs.
 /// `prepare` turns the command into the text that a shell gets.
 pub fn on_machine(command: &str, files: &Files, prepare: impl FnOnce(&str) -> String) -> String {
     let relocate = |piece: &str| match path_of(piece.trim_end_matches(is_separator)) {

@@ -14,7 +14,6 @@ remove_files() {
   [ -z "$folder" ] || rm -rf --one-file-system "$folder"
   folder=''
 }
-trap remove_files EXIT
 
 if [ "${#files[@]}" != 0 ]; then
   # Memory comes first, because the disk may be full or slow. But some of these folders forbid programs.
@@ -23,6 +22,8 @@ if [ "${#files[@]}" != 0 ]; then
     remove_files
   done 2> /dev/null
   [ -n "$folder" ] || { echo "this machine has no room for the files of the command" >&2; exit 126; }
+  # The background programs of the command inherit this pipe, so the files stay until the last one has ended.
+  exec 9> >(exec &> /dev/null && cat && remove_files)
 fi
 
 # ssh waits for all programs that hold its connection. So the command and its background programs get only a pipe to it.
@@ -37,6 +38,6 @@ exec 3>&-
 deadline=$((SECONDS + 5))
 while kill -0 "$relay"; do
   ((SECONDS <= deadline)) || kill "$relay"
-  sleep 0.05
+  sleep 0.01
 done 2> /dev/null
 exit "$status"

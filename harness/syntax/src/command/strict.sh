@@ -27,6 +27,7 @@ quorate_ended() { # STATUS PIPESTATUS...
 # In `a | grep b`, the status of grep must not hide that `a` could not do its work.
 quorate_failed() { # PIPESTATUS...
   local status
+  [ "$#" -gt 1 ] || return 0
   for status; do
     case $-:$status in *e*:126 | *e*:127 | *e*:255) exit "$status" ;; esac
   done
@@ -36,13 +37,14 @@ trap 'quorate_failed "${PIPESTATUS[@]}"' ERR
 # `set -e` ignores the result of `! a` and `a && b`, but not that of `eval`. So each complete command gets its own.
 quorate_split() {
   local lines index line part='' negated
+  local first_or_last_line_negates=$'^( *(#[^\n]*)?\n)*! |\n *! [^\n]*\n$'
   mapfile -t lines
   for index in "${!lines[@]}"; do
     line=${lines[index]}
     part+=$line$'\n'
     if [[ $line =~ ^[[:space:]]*(#|$)|\\$ || ${lines[index + 1]-} == *PIPESTATUS* ]]; then continue; fi
     if [ -n "$(bash -O extglob -n -c "$part" 2>&1)" ]; then continue; fi
-    if [[ $part =~ (^|$'\n')\ *!\  ]]; then negated=yes; else negated=''; fi
+    if [[ ${part//\\$'\n'/} =~ $first_or_last_line_negates ]]; then negated=yes; else negated=''; fi
     printf 'eval %q\n' "${part}negated=$negated quorate_ended \$? \"\${PIPESTATUS[@]}\""
     part=''
   done
