@@ -1,5 +1,7 @@
 //! Made-up event logs, to test the HTML report.
 
+use std::time::Duration;
+
 use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::{
     Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, Verdict,
@@ -94,7 +96,7 @@ impl FakeRun {
             EventKind::SpanEnded {
                 span,
                 verdict,
-                took: times.1 - times.0,
+                took: Duration::from_secs_f64(times.1 - times.0),
                 message,
             },
         );

@@ -48,7 +48,7 @@ fn ended_spans(events: &[Event]) -> impl Iterator<Item = (&str, f64, Verdict)> {
             took,
             verdict,
             ..
-        } => Some((title_of(span)?, *took, *verdict)),
+        } => Some((title_of(span)?, took.as_secs_f64(), *verdict)),
         _ => None,
     })
 }

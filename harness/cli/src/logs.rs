@@ -60,15 +60,11 @@ pub(crate) fn run(args: &Args) -> Exit {
         )
     })?;
     let usual = if args.errors || args.program.is_some() {
-        10.0
+        Duration::from_secs(10)
     } else {
-        2.0
+        Duration::from_secs(2)
     };
-    let window = window(
-        &log,
-        around,
-        args.margin.map_or(usual, |it| it.as_secs_f64()),
-    )?;
+    let window = window(&log, around, args.margin.unwrap_or(usual))?;
     let mut lines = match &args.machine {
         Some(machine) => read(&log, &folder, machine, &window)?,
         None => read_all(&log, &folder, &window)?,

@@ -26,7 +26,7 @@ pub(crate) async fn list() -> Exit {
             .map_or_else(|_| "unknown".to_owned(), Owner::to_string);
         let age = Timestamp::now().duration_since(folder.started().unwrap_or_else(Timestamp::now));
         let scenario = folder.scenario().unwrap_or("unknown scenario".to_owned());
-        let age = text::time(age.as_secs_f64());
+        let age = text::time(age.try_into().unwrap_or_default());
         let _ = writeln!(
             out,
             "{}  {state:<9} {scenario}, started {age} ago",

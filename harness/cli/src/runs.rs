@@ -86,7 +86,7 @@ fn row(run: &str, summary: &Summary) -> String {
     line(
         run,
         &verdict,
-        &text::time(summary.run.seconds),
+        &text::time(summary.run.duration),
         &outage,
         &scenario,
     )

@@ -1,9 +1,12 @@
 //! The cluster as it is now: its machines, the active faults, and a lane for each client. Colors only
 //! repeat what the words say.
 
+use std::time::Duration;
+
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Request, between};
 use quorate_model::text::time;
+use quorate_model::text::whole_seconds;
 use quorate_model::{App, Moment, Topology, output, secret};
 use quorate_steps::fault;
 use ratatui::style::{Color, Stylize};
@@ -11,8 +14,8 @@ use ratatui::text::{Line, Span};
 
 /// How many seconds a lane can show.
 const LANE_SECONDS: usize = 200;
-/// A client that has reported nothing for this many seconds is not known to work.
-const SILENCE: f64 = 2.0;
+/// A client that has reported nothing for this long is not known to work.
+const SILENCE: Duration = Duration::from_secs(2);
 /// The columns for the state of a client.
 const STATE_WIDTH: usize = 20;
 
@@ -47,9 +50,9 @@ impl View {
         let active = history.injected().filter(|it| it.over.is_none());
         let faults = active.map(|it| {
             format!(
-                "{} ({:.0} s)",
+                "{} ({})",
                 shown(&fault::describe(&it.verb, &it.machine)),
-                history.now - it.begun
+                whole_seconds(history.now - it.begun)
             )
         });
         let own = [
@@ -221,10 +224,11 @@ impl MachineRow {
 
 impl Lane {
     fn of(name: &str, requests: &[Request], history: &History) -> Self {
-        let from = Moment::from_secs(history.now.since_start().floor()) - LANE_SECONDS as f64;
+        let from = Moment::from_secs(history.now.since_start().floor())
+            - Duration::from_secs(LANE_SECONDS as u64);
         let mut marks = vec![NO_DATA; LANE_SECONDS + 1];
         for request in between(requests, from, history.now) {
-            let mark = &mut marks[(request.sent - from) as usize];
+            let mark = &mut marks[request.sent.offset_from(from) as usize];
             *mark = match (*mark, request.ok) {
                 (NO_DATA | FINE, true) => FINE,
                 (NO_DATA | ALL_FAILED, false) => ALL_FAILED,
@@ -234,7 +238,8 @@ impl Lane {
         let outages = Outage::across(&history.client_off(name), requests, from, history.now);
         // A client that waits for an answer may send nothing meanwhile.
         for outage in &outages {
-            let seconds = (outage.start - from).ceil() as usize..(outage.end - from) as usize;
+            let seconds = outage.start.offset_from(from).ceil() as usize
+                ..outage.end.offset_from(from) as usize;
             seconds.for_each(|it| marks[it] = ALL_FAILED);
         }
         Self {
@@ -281,7 +286,13 @@ fn state(name: &str, requests: &[Request], outages: &[Outage], history: &History
         Some(_) => (
             format!(
                 "ok, was down {}",
-                time(outages.iter().map(Outage::seconds).fold(0.0, f64::max))
+                time(
+                    outages
+                        .iter()
+                        .map(Outage::duration)
+                        .max()
+                        .unwrap_or_default()
+                )
             ),
             true,
         ),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_model::Moment;
 use quorate_model::history::{History, Refusal};
 use quorate_model::snapshot::{NodeConstraint, PodSnapshot, ServiceSnapshot};
+use quorate_model::text::whole_seconds;
 
 use crate::case::{Case, is_dns};
 use crate::finding::{REMOVE_CAUSE, application, list};
@@ -63,12 +64,14 @@ pub(crate) fn stranded(case: &Case<'_>, stops: &[&Stop], whole: &History) -> Vec
         let pods = by_owner.get(stop.name.as_str()).into_iter().flatten();
         let (stranded, others): (Vec<&PodSnapshot>, Vec<_>) =
             pods.partition(|it| case.is_lost(&it.node));
-        let refusal = whole.refusal(&stop.name, &(stop.start..stop.start + stop.seconds));
+        let refusal = whole.refusal(&stop.name, &(stop.start..stop.start + stop.duration));
         let obstacle = refusal
             .map(refused)
             .or_else(|| obstacle(case, &stop.name, &stranded, &others));
-        on_one_machine(&stop.name, &stop.machine, "", obstacle)
-            .seen([format!("it had no ready pod for {:.0} s", stop.seconds)])
+        on_one_machine(&stop.name, &stop.machine, "", obstacle).seen([format!(
+            "it had no ready pod for {}",
+            whole_seconds(stop.duration)
+        )])
     });
     each.collect()
 }

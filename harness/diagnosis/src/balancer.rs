@@ -1,5 +1,7 @@
 //! Requests to the API fail although an API server is ready: something is wrong on the way there.
 
+use std::time::Duration;
+
 use quorate_model::snapshot::MachineSnapshot;
 
 use crate::Finding;
@@ -7,8 +9,8 @@ use crate::case::{Case, endpoints, settings};
 use crate::finding::list;
 use crate::requests::loses_requests;
 
-/// Requests that ended up to this many seconds before the failure count.
-const RECENT: f64 = 10.0;
+/// Requests that ended up to this long before the failure count.
+const RECENT: Duration = Duration::from_secs(10);
 
 pub(crate) fn in_the_way(case: &Case<'_>) -> Vec<Finding> {
     let history = case.history;

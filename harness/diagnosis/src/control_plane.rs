@@ -1,5 +1,7 @@
 //! etcd's quorum, and the leaders that must react to a lost machine.
 
+use std::time::Duration;
+
 use quorate_model::event::{Etcd, Silence};
 use quorate_model::text::time;
 
@@ -8,10 +10,10 @@ use crate::finding::list;
 use crate::{Finding, machines};
 
 const CONTROLLER_MANAGER: &str = "kube-controller-manager";
-/// By default, Kubernetes notices a lost node within this many seconds, even if it led the controller manager.
-const USUALLY_NOTICED: f64 = 80.0;
-/// By default, another master takes over a lease within this many seconds.
-const USUALLY_REPLACED: f64 = 30.0;
+/// By default, Kubernetes notices a lost node within this time, even if it led the controller manager.
+const USUALLY_NOTICED: Duration = Duration::from_secs(80);
+/// By default, another master takes over a lease within this time.
+const USUALLY_REPLACED: Duration = Duration::from_secs(30);
 pub(crate) const NOTICE_SOONER: &str =
     "lower `node-monitor-grace-period` of the controller manager. Its default is 40s or 50s";
 

@@ -3,14 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use quorate_model::snapshot::LoggedError;
 
 use crate::case::Case;
 use crate::finding::list;
 
-/// An error still repeats if it was logged within this many seconds. Kubernetes waits up to a minute between attempts.
-const STILL: f64 = 60.0;
+/// An error still repeats if it was logged within this time. Kubernetes waits up to a minute between attempts.
+const STILL: Duration = Duration::from_secs(60);
 /// How many kinds of errors are kept for each program.
 const MOST_PER_PROGRAM: usize = 4;
 /// How many a diagnosis shows.
@@ -70,12 +71,12 @@ pub fn is_error(line: &str) -> bool {
 }
 
 /// The errors that began after the fault and still repeat, the most frequent first. Each line comes with its
-/// age and its program. Ages are in seconds.
+/// age and its program.
 pub fn new_errors<'a>(
-    lines: impl Iterator<Item = (f64, &'a str, &'a str)>,
-    age_of_fault: f64,
+    lines: impl Iterator<Item = (Duration, &'a str, &'a str)>,
+    age_of_fault: Duration,
 ) -> Vec<LoggedError> {
-    let mut groups: BTreeMap<_, Vec<(f64, &str)>> = BTreeMap::new();
+    let mut groups: BTreeMap<_, Vec<(Duration, &str)>> = BTreeMap::new();
     for (age, program, line) in lines.filter(|(_, _, line)| is_error(line)) {
         groups
             .entry((program, pattern(line)))
@@ -84,7 +85,7 @@ pub fn new_errors<'a>(
     }
     let mut errors = Vec::new();
     for ((program, _), mut lines) in groups {
-        lines.sort_by(|one, other| one.0.total_cmp(&other.0));
+        lines.sort_by_key(|(age, _)| *age);
         if let [(newest, line), .., (oldest, _)] = lines[..]
             && newest <= STILL
             && oldest <= age_of_fault
@@ -236,7 +237,11 @@ mod tests {
                 false,
             ),
         ] {
-            let found = new_errors(ages.iter().map(|it| (*it, "kubelet", line)), 100.0);
+            let found = new_errors(
+                ages.iter()
+                    .map(|it| (Duration::from_secs_f64(*it), "kubelet", line)),
+                Duration::from_secs(100),
+            );
             let expected = is_new.then_some("no route to 192.0.2.1:6443");
             assert_eq!(
                 found.first().map(|it| it.message.as_str()),

@@ -1,11 +1,14 @@
 //! Where the time of an outage went.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
+use std::time::Duration;
 
 use quorate_model::event::{Event, EventKind, Ready};
 use quorate_model::history::{History, Outage, Periods};
+use quorate_model::text::whole_seconds;
 use quorate_model::{App, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,10 +19,10 @@ use crate::waits::{
     NOT_EXPLAINED, UNTIL_BACK, UNTIL_NOTICED, UNTIL_REVERTED, Wait, last_end, reverted, split, sum,
 };
 
-/// An outage of fewer seconds is not split. The observers ask about once a second.
-const LONG: f64 = 5.0;
-/// A client feels a change in the cluster within this many seconds.
-const DELAY: f64 = 10.0;
+/// A shorter outage is not split. The observers ask about once a second.
+const LONG: Duration = Duration::from_secs(5);
+/// A client feels a change in the cluster within this time.
+const DELAY: Duration = Duration::from_secs(10);
 
 /// A long outage of the API or of an application.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -28,8 +31,10 @@ pub struct LongOutage {
     pub of: String,
     /// When it began, in seconds since the run started.
     pub start: Moment,
-    /// Its length.
-    pub seconds: f64,
+    /// Its length in seconds.
+    #[serde(rename = "seconds", with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub duration: Duration,
     /// The parts of that time.
     pub waits: Vec<Wait>,
 }
@@ -47,8 +52,8 @@ impl fmt::Display for LongOutage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{:.0} s for {} = {}",
-            self.seconds,
+            "{} for {} = {}",
+            whole_seconds(self.duration),
             self.of,
             sum(&self.waits)
         )
@@ -66,15 +71,15 @@ pub fn long_outages(
     for (name, requests) in history.apps.iter().filter(|(name, _)| !App::is_api(name)) {
         let long = Outage::among(requests, time.start, time.end)
             .into_iter()
-            .filter(|it| it.seconds() >= LONG);
+            .filter(|it| it.duration() >= LONG);
         outages.extend(long.map(|it| LongOutage {
             of: name.clone(),
             start: it.start,
-            seconds: it.seconds(),
+            duration: it.duration(),
             waits: of_an_application(name, &it, history, stops),
         }));
     }
-    outages.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+    outages.sort_by_key(|it| Reverse(it.duration));
     outages
 }
 
@@ -87,7 +92,7 @@ fn of_an_application(
     stops: &[Stop],
 ) -> Vec<Wait> {
     let gap = &(outage.start..outage.end);
-    let is_close = |one: Moment, other: Moment| (one - other).abs() <= DELAY;
+    let is_close = |one: Moment, other: Moment| one.max(other) - one.min(other) <= DELAY;
     let before = &history.first_snapshot;
     let case = Case::new(history, before, Some(client), gap.start + LONG);
     let is_served_by = |owner: &str| {
@@ -97,12 +102,12 @@ fn of_an_application(
     };
     let stop = stops.iter().find(|it| {
         is_close(it.start, gap.start)
-            && is_close(it.start + it.seconds, gap.end)
+            && is_close(it.start + it.duration, gap.end)
             && is_served_by(&it.name)
     });
     if let Some(stop) = stop.filter(|it| !it.waits.is_empty()) {
         let ends = stop.waits.iter().scan(stop.start, |at, wait| {
-            *at = *at + wait.seconds;
+            *at = *at + wait.duration;
             Some((Some(at.max(gap.start).min(gap.end)), wait.reason.as_str()))
         });
         return split(gap, ends, NOT_EXPLAINED);
@@ -139,7 +144,7 @@ fn of_the_api(events: &[Event], history: &History, time: &Range<Moment>) -> Vec<
         false => "until the virtual address had moved",
     };
     let mut outages = Outage::among(&history.requests, time.start, time.end);
-    outages.retain(|it| it.seconds() >= LONG);
+    outages.retain(|it| it.duration() >= LONG);
     let each = outages.iter().map(|outage| {
         let gap = outage.start..outage.end;
         let reverted = reverted(&gap, history);
@@ -180,7 +185,7 @@ fn of_the_api(events: &[Event], history: &History, time: &Range<Moment>) -> Vec<
         LongOutage {
             of: "the API".to_owned(),
             start: outage.start,
-            seconds: outage.seconds(),
+            duration: outage.duration(),
             waits: split(&gap, moments, rest),
         }
     });

@@ -1,10 +1,12 @@
 //! Whether a client was in trouble at some time.
 
+use std::time::Duration;
+
 use quorate_model::Moment;
 use quorate_model::history::{History, Request};
 
-/// The requests of this many seconds show whether a client is in trouble.
-pub(crate) const WINDOW: f64 = 5.0;
+/// The requests in this time show whether a client is in trouble.
+pub(crate) const WINDOW: Duration = Duration::from_secs(5);
 /// A client is in trouble if this share of them fails.
 const TROUBLE: f64 = 0.1;
 

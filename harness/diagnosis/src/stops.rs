@@ -1,13 +1,16 @@
 //! What else has stopped during a run, whether the scenario asked or not, and where that time went.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
+use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::event::names::STATIC_POD;
-use quorate_model::event::{Event, EventKind, Pod, Ready, rounded};
+use quorate_model::event::{Event, EventKind, Pod, Ready};
 use quorate_model::history::{History, Periods};
+use quorate_model::text::whole_seconds;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,10 +18,10 @@ use crate::case::lost;
 use crate::finding::application;
 use crate::waits::{self, NOT_EXPLAINED, UNTIL_BACK, UNTIL_NOTICED, UNTIL_REVERTED, Wait};
 
-/// A stop of fewer seconds is not reported. The API reports pods with about this delay.
-const SHORTEST: f64 = 2.0;
-/// For how many seconds after its end a fault explains that its node becomes NotReady.
-const AFTERMATH: f64 = 60.0;
+/// A shorter stop is not reported. The API reports pods with about this delay.
+const SHORTEST: Duration = Duration::from_secs(2);
+/// How long after its end a fault explains that its node becomes NotReady.
+const AFTERMATH: Duration = Duration::from_secs(60);
 
 /// A time in which a node without a fault was NotReady, or an application had no ready pod.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -30,8 +33,10 @@ pub struct Stop {
     pub is_node: bool,
     /// When it began, in seconds since the run started.
     pub start: Moment,
-    /// How long it lasted, at most until the end of the steps.
-    pub seconds: f64,
+    /// How many seconds it lasted, at most until the end of the steps.
+    #[serde(rename = "seconds", with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub duration: Duration,
     /// The lost machine on which the last pod ran, if that is how it began.
     pub machine: Option<String>,
     /// How it ended.
@@ -58,7 +63,7 @@ impl fmt::Display for Stop {
             true => write!(f, "{} was NotReady", self.name)?,
             false => write!(f, "{} had no ready pod", application(&self.name))?,
         }
-        write!(f, " for {:.0} s, and ", self.seconds)?;
+        write!(f, " for {}, and ", whole_seconds(self.duration))?;
         match (self.recovery, &self.machine) {
             (Recovery::ByItself, _) => f.write_str("came back by itself")?,
             (Recovery::AfterRevert, Some(machine)) => write!(f, "came back only with {machine}")?,
@@ -96,7 +101,7 @@ pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<St
             .iter()
             .flat_map(|(owner, reports)| run.of_application(owner, reports)),
     );
-    stops.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+    stops.sort_by_key(|it| Reverse(it.duration));
     stops
 }
 
@@ -137,7 +142,7 @@ impl ObservedRun<'_> {
             name: name.to_owned(),
             is_node: false,
             start: gap.start,
-            seconds: rounded(gap.end - gap.start),
+            duration: gap.end - gap.start,
             machine: None,
             recovery,
             waits: Vec::new(),
@@ -246,7 +251,7 @@ impl ObservedRun<'_> {
 
     /// Splits the time of a stop at the moments that were observed.
     fn waits(&self, stop: &Stop, machine: &str, reports: &PodReports<'_>) -> Vec<Wait> {
-        let gap = stop.start..stop.start + stop.seconds;
+        let gap = stop.start..stop.start + stop.duration;
         let first = |is_meant: &dyn Fn(&Pod) -> bool| {
             let meant = reports
                 .values()

@@ -1,9 +1,10 @@
 //! The parts of a time in which something did not work.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use quorate_model::event::rounded;
 use quorate_model::history::History;
+use quorate_model::text::whole_seconds;
 use quorate_model::{FaultAction, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,8 +17,10 @@ pub(crate) const UNTIL_NOTICED: &str = "until NotReady (`node-monitor-grace-peri
 /// A part of an outage.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Wait {
-    /// Its length.
-    pub seconds: f64,
+    /// Its length in seconds.
+    #[serde(rename = "seconds", with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub duration: Duration,
     /// What was waited for, with the setting that decides it.
     pub reason: String,
 }
@@ -55,17 +58,19 @@ pub(crate) fn split<'a>(
     moments.push((time.end, rest));
     let mut since = time.start;
     let waits = moments.into_iter().map(|(at, reason)| Wait {
-        seconds: rounded(at - std::mem::replace(&mut since, at)),
+        duration: at - std::mem::replace(&mut since, at),
         reason: reason.to_owned(),
     });
-    waits.filter(|it| it.seconds >= 0.5).collect()
+    waits
+        .filter(|it| it.duration >= Duration::from_millis(500))
+        .collect()
 }
 
 pub(crate) fn sum(waits: &[Wait]) -> String {
     Vec::from_iter(
         waits
             .iter()
-            .map(|it| format!("{:.0} s {}", it.seconds, it.reason)),
+            .map(|it| format!("{} {}", whole_seconds(it.duration), it.reason)),
     )
     .join(" + ")
 }

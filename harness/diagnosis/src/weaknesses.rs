@@ -3,20 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use quorate_model::event::{Event, Ready};
 use quorate_model::history::{FaultRecord, History};
 use quorate_model::snapshot::{PodSnapshot, Snapshot};
+use quorate_model::text::whole_seconds;
 use quorate_model::{App, Moment};
 
 use crate::case::Case;
 use crate::requests::{WINDOW, is_in_trouble, loses_requests};
 use crate::{Finding, Stop, applications, balancer, control_plane};
 
-/// A good balancer avoids a broken master within this many seconds.
-const TO_AVOID: f64 = 15.0;
-/// It takes Kubernetes at least this many seconds to notice a lost node, unless somebody has tuned it.
-const TO_NOTICE: f64 = 35.0;
+/// A good balancer avoids a broken master within this time.
+const TO_AVOID: Duration = Duration::from_secs(15);
+/// It takes Kubernetes at least this long to notice a lost node, unless somebody has tuned it.
+const TO_NOTICE: Duration = Duration::from_secs(35);
 
 /// The causes of what clients and applications have felt of each fault. `history` is that of all
 /// `events`, and the steps have `ended` at this time.
@@ -34,7 +36,7 @@ pub fn weaknesses(
     for fault in history.injected().filter(|it| is_alone(it, history)) {
         let time = fault.begun..fault.over.map_or(ended, |over| over.min(ended));
         let stranded = replay.ask(time.start, |case| stranded_by(fault, stops, case.history));
-        let last = |stop: &Stop| time.end.min(stop.start + stop.seconds).just_before();
+        let last = |stop: &Stop| time.end.min(stop.start + stop.duration).just_before();
         for stops in stranded.chunk_by(|one, other| last(one) == last(other)) {
             findings.extend(replay.ask(last(stops[0]), |case| {
                 applications::stranded(case, stops, history)
@@ -65,7 +67,7 @@ fn stranded_by<'a>(fault: &FaultRecord, stops: &'a [Stop], before: &History) -> 
     let mut stranded = Vec::from_iter(stops.iter().filter(|_| before.nodes.len() > 1));
     stranded
         .retain(|it| it.start == fault.begun && it.machine.is_some() && !spread.contains(&it.name));
-    stranded.sort_by(|one, other| one.seconds.total_cmp(&other.seconds));
+    stranded.sort_by_key(|it| it.duration);
     stranded
 }
 
@@ -74,19 +76,19 @@ fn slow_to_notice(node: &str, time: &Range<Moment>, history: &History) -> Option
     let mut turns = history.nodes.get(node)?.turns.iter();
     let (noticed, _) = turns.find(|(at, ready)| time.contains(at) && *ready != Ready::True)?;
     // Otherwise, the revert may have helped.
-    let later = Some(*noticed + 2.0 * WINDOW).filter(|it| time.contains(it))?;
+    let later = Some(*noticed + 2 * WINDOW).filter(|it| time.contains(it))?;
     // Requests to the API do not depend on the state of a node.
     let mut applications = history.apps.iter().filter(|(name, _)| !App::is_api(name));
     let (application, _) = applications.find(|(_, requests)| {
         is_in_trouble(requests, *noticed) == Some(true)
             && is_in_trouble(requests, later) == Some(false)
     })?;
-    let seconds = *noticed - time.start;
-    (seconds >= TO_NOTICE).then(|| {
+    let took = *noticed - time.start;
+    (took >= TO_NOTICE).then(|| {
         Finding::new(format!(
             "requests to {application} failed until Kubernetes noticed the loss of {node}"
         ))
-        .seen([format!("that took {seconds:.0} s")])
+        .seen([format!("that took {}", whole_seconds(took))])
         .change(control_plane::NOTICE_SOONER)
     })
 }

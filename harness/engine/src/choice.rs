@@ -347,7 +347,7 @@ async fn search(
 ) -> Result<Selection> {
     span.progress(format!("looking for `{target}`"));
     let limit = FIND_LEADER * slowness();
-    let deadline = engine.recorder.now() + limit.as_secs_f64();
+    let deadline = engine.recorder.now() + limit;
     let target = target.to_string();
     loop {
         let doubt = match look().await {
@@ -406,7 +406,7 @@ fn serves(engine: &Engine<'_>, pod: &RunningPod) -> bool {
     let name = qualified_name(&pod.namespace, &pod.name);
     let history = engine.monitor.history();
     let liveness = history.pod_liveness(&name, &pod.machine, pod.started);
-    liveness == Liveness::Running && pod.is_complete
+    liveness == Liveness::Running && pod.has_all_containers
 }
 
 fn really_runs(engine: &Engine<'_>, pod: &RunningPod) -> bool {

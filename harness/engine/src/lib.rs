@@ -459,9 +459,9 @@ impl<'a> Engine<'a> {
             self.await_answer(check, &[&tracked, &confirmation]).await
         };
         let held = self.test_during(&[check], held).await;
-        let seconds = tracked.borrow().unseen;
-        if seconds > 0.0 {
-            self.recorder.record(EventKind::Unseen { step, seconds });
+        let duration = tracked.borrow().unseen;
+        if !duration.is_zero() {
+            self.recorder.record(EventKind::Unseen { step, duration });
         }
         held
     }
@@ -537,7 +537,7 @@ impl<'a> Engine<'a> {
         span: &Span,
     ) -> Result<()> {
         let within = within * slowness();
-        let deadline = self.recorder.now() + within.as_secs_f64();
+        let deadline = self.recorder.now() + within;
         let mut reported = String::new();
         let is_true = |_: &History| {
             let tracker = tracked.borrow();
@@ -584,9 +584,8 @@ impl<'a> Engine<'a> {
     /// Fails if Quorate did not run when a time limit ended, or for a quarter of it.
     fn was_running_before(&self, deadline: Moment, within: Duration) -> Result<()> {
         let history = self.monitor.history();
-        let within = within.as_secs_f64();
         let stalled = history.stalled(deadline - within, deadline);
-        if history.has_stalled(deadline, deadline) || stalled > within / 4.0 {
+        if history.has_stalled(deadline, deadline) || stalled > within / 4 {
             return Err(broken(
                 "the host did not let Quorate run for a part of this time",
             ));

@@ -106,7 +106,7 @@ impl Monitor {
         let now = self.recorder.now();
         let mut history = self.history.borrow_mut();
         if let Some(before) = self.updated.get() {
-            if now - before > (STALL * slowness()).as_secs_f64() {
+            if now - before > STALL * slowness() {
                 // Requests that ran into their time limit meanwhile may be in the log before this
                 // event.
                 history.stall(before, now);

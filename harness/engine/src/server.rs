@@ -243,7 +243,7 @@ impl<'a> StepServer<'a> {
             step.known_failure.as_deref(),
         );
         let within = step.within.saturating_mul(slowness());
-        let deadline = engine.recorder.now() + within.as_secs_f64();
+        let deadline = engine.recorder.now() + within;
         let work = async |span: &Span| {
             let report = async {
                 while step.progress.changed().await.is_ok() {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_model::event::rounded;
 use quorate_model::history::History;
 use quorate_model::{Doubt, Judgement, Moment, Obstacle, Topology};
 use quorate_steps::check;
@@ -28,8 +27,8 @@ pub(super) struct CheckTracker {
     pub(super) tolerance: Duration,
     /// When there was last evidence, or no need for any.
     last_evidence: Moment,
-    /// The longest time without evidence since it was first true, in seconds.
-    pub(super) unseen: f64,
+    /// The longest time without evidence since it was first true.
+    pub(super) unseen: Duration,
     /// The first time that it did not hold.
     pub(super) breach: Option<Breach>,
 }
@@ -64,7 +63,7 @@ impl CheckTracker {
             applies_since: since,
             tolerance,
             last_evidence: since,
-            unseen: 0.0,
+            unseen: Duration::ZERO,
             breach: None,
         }
     }
@@ -98,11 +97,11 @@ impl CheckTracker {
                     .since
                     .unwrap_or(self.last_evidence)
                     .max(self.applies_since);
-                let unseen = rounded(now - self.last_evidence);
+                let unseen = now - self.last_evidence;
                 if self.first_true.is_some() {
                     self.unseen = self.unseen.max(unseen);
                 }
-                if unseen >= self.tolerance.as_secs_f64() {
+                if unseen >= self.tolerance {
                     self.breach = Some(Breach::Unseen(doubt.clone().since(self.last_evidence)));
                 }
             }

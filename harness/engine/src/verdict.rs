@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_model::event::{
-    CHECK_INVARIANTS, EventKind, InvariantOutcome, InvariantResult, LeftOut, Phase, Verdict,
-    Window, rounded,
+    CHECK_INVARIANTS, EventKind, InvariantOutcome, InvariantResult, LeftOut, Phase, Verdict, Window,
 };
 use quorate_model::history::{History, between};
 use quorate_model::record::Span;
@@ -91,7 +90,7 @@ impl Engine<'_> {
             else {
                 return Some(Ok(()));
             };
-            if !is_reported && window.to > window.steps_ended + 1.0 {
+            if !is_reported && window.to > window.steps_ended + Duration::from_secs(1) {
                 span.progress(format!("waiting for `{always}`: {}", doubt.reason));
                 is_reported = true;
             }
@@ -302,7 +301,7 @@ impl Engine<'_> {
         let is_needed = all.any(|always| always.invariant.needs_audit(of));
         let is_added = of.is_some_and(|of| self.scenario.clients.iter().all(|it| it.name != of));
         let limit = of.map_or(API_AUDIT_TIMEOUT, |_| APPLICATION_AUDIT_TIMEOUT);
-        let end = self.recorder.now() + (limit * slowness()).as_secs_f64();
+        let end = self.recorder.now() + limit * slowness();
         loop {
             match self.world.audit(of).await {
                 Err(doubt)
@@ -385,13 +384,17 @@ fn coverage_of_check(
     tracker: &CheckTracker,
     window: Window,
 ) -> InvariantResult {
-    let seconds = rounded(tracker.first_true.unwrap_or(window.to) - window.from);
-    let start_up = watched.always.except.first().filter(|_| seconds > 0.0);
+    let duration = tracker.first_true.unwrap_or(window.to) - window.from;
+    let start_up = watched
+        .always
+        .except
+        .first()
+        .filter(|_| !duration.is_zero());
     InvariantResult {
         left_out: Vec::from_iter(start_up.map(|it| LeftOut {
             machine: None,
             why: it.why(),
-            seconds,
+            duration,
         })),
         unseen: tracker.unseen,
         ..InvariantResult::default()

@@ -1,11 +1,12 @@
-//! The times of a run. A point in time is a [`Moment`], and a duration is a number of seconds, so
-//! the two cannot be swapped.
+//! The times of a run. A point in time is a [`Moment`], and a length of time is a [`Duration`].
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::ops::{Add, Sub};
+use std::time::Duration;
 
+use jiff::SignedDuration;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
@@ -63,29 +64,45 @@ impl Moment {
     pub fn rounded(self) -> Self {
         Self(rounded(self.0))
     }
+
+    /// Its position on an axis that starts at `zero`, in seconds. It is negative before that.
+    pub fn offset_from(self, zero: Self) -> f64 {
+        rounded(self.0 - zero.0)
+    }
 }
 
+/// The time from an earlier moment to this one, with the precision of events. As with
+/// [`std::time::Instant`], it is zero if the other one is later.
 impl Sub for Moment {
-    type Output = f64;
+    type Output = Duration;
 
-    fn sub(self, earlier: Self) -> f64 {
-        self.0 - earlier.0
+    fn sub(self, earlier: Self) -> Duration {
+        Duration::try_from_secs_f64(self.offset_from(earlier).max(0.0)).unwrap_or(Duration::MAX)
     }
 }
 
-impl Add<f64> for Moment {
+impl Add<Duration> for Moment {
     type Output = Self;
 
-    fn add(self, seconds: f64) -> Self {
-        Self(self.0 + seconds)
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0 + duration.as_secs_f64())
     }
 }
 
-impl Sub<f64> for Moment {
+impl Sub<Duration> for Moment {
     type Output = Self;
 
-    fn sub(self, seconds: f64) -> Self {
-        Self(self.0 - seconds)
+    fn sub(self, duration: Duration) -> Self {
+        Self(self.0 - duration.as_secs_f64())
+    }
+}
+
+/// For an age that another clock has measured, which may be negative.
+impl Sub<SignedDuration> for Moment {
+    type Output = Self;
+
+    fn sub(self, age: SignedDuration) -> Self {
+        Self(self.0 - age.as_secs_f64())
     }
 }
 
@@ -112,6 +129,72 @@ impl JsonSchema for Moment {
 }
 
 /// Rounds seconds to the precision of events, a tenth of a millisecond.
-pub fn rounded(seconds: f64) -> f64 {
+fn rounded(seconds: f64) -> f64 {
     (seconds * 1e4).round() / 1e4
+}
+
+/// A latency as events have it: in milliseconds, with one decimal.
+pub fn milliseconds(latency: Duration) -> f64 {
+    (latency.as_secs_f64() * 1e4).round() / 10.0
+}
+
+/// Durations as files and statistics have them: a number of seconds. Also for `#[serde(with = "…")]`.
+pub mod seconds {
+    use std::time::Duration;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+    /// The seconds of a duration, with the precision of events.
+    pub fn of(duration: Duration) -> f64 {
+        super::rounded(duration.as_secs_f64())
+    }
+
+    /// Writes the number.
+    pub fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_f64(of(*duration))
+    }
+
+    /// Reads the number. Fails if it is negative, or too large for a duration.
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+        Duration::try_from_secs_f64(f64::deserialize(deserializer)?).map_err(de::Error::custom)
+    }
+
+    /// The same for a duration that may be absent.
+    pub mod optional {
+        use super::*;
+
+        /// Writes the number, or `null`.
+        pub fn serialize<S: Serializer>(
+            duration: &Option<Duration>,
+            serializer: S,
+        ) -> Result<S::Ok, S::Error> {
+            duration.map(of).serialize(serializer)
+        }
+
+        /// Reads the number, or `null`.
+        pub fn deserialize<'de, D: Deserializer<'de>>(
+            deserializer: D,
+        ) -> Result<Option<Duration>, D::Error> {
+            let seconds = Option::<f64>::deserialize(deserializer)?;
+            seconds
+                .map(Duration::try_from_secs_f64)
+                .transpose()
+                .map_err(de::Error::custom)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_between_moments_is_exact_and_never_negative() {
+        let [early, late] = [4.9, 5.0].map(Moment::from_secs);
+        assert_eq!(late - early, Duration::from_millis(100));
+        assert_eq!(early - late, Duration::ZERO);
+        assert_eq!(early.offset_from(late), -0.1);
+        assert_eq!(late - Moment::LONG_AGO, Duration::MAX);
+        assert_eq!(Moment::NEVER - Moment::NEVER, Duration::ZERO);
+    }
 }

@@ -46,7 +46,7 @@ mod workload;
 pub use adaptation::*;
 pub use app::*;
 pub use attachment::*;
-pub use clock::Moment;
+pub use clock::{Moment, milliseconds, seconds};
 pub use fault_action::*;
 pub use image::*;
 pub use judgement::*;

@@ -195,7 +195,7 @@ fn write(file: &mut File, event: &Event) -> std::io::Result<()> {
 /// Adds an event to the log of a run that has ended, and returns it.
 pub fn append(path: &Path, end: &Event, what: EventKind) -> std::io::Result<Event> {
     let wall = Timestamp::now();
-    let since = wall.duration_since(end.wall).as_secs_f64().max(0.0);
+    let since = Duration::try_from(wall.duration_since(end.wall)).unwrap_or_default();
     let event = Event {
         at: (end.at + since).rounded(),
         wall,
@@ -266,7 +266,7 @@ impl Span {
         if self.ended.swap(true, Ordering::Relaxed) {
             return;
         }
-        let took = self.started.elapsed().as_secs_f64();
+        let took = self.started.elapsed();
         self.recorder.record(EventKind::SpanEnded {
             span: self.id,
             verdict,

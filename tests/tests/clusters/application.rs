@@ -104,7 +104,7 @@ fn outages_are_reported_as_users_outside_and_in_pods_see_them(bench: Bench) {
             .apps
             .iter()
             .find(|app| app.name == name && app.requests.samples > 100);
-        app.unwrap().requests.longest_outage
+        app.unwrap().requests.longest_outage.as_secs_f64()
     };
     let reported = outage("http://worker1:30082/");
     assert!(reported > 10.0, "{reported}");

@@ -28,6 +28,9 @@ crate::case::cases! {
     Verdicts, Workers: a_check_under_always_waits_for_the_requests_that_hang;
     Verdicts, Workers: a_slow_request_counts_for_those_that_wait_behind_it;
     Verdicts, Workers: a_rule_of_the_network_plugin_does_not_bypass_a_partition;
+    Verdicts, Workers: a_rule_of_a_firewall_does_not_bypass_a_block;
+    Verdicts, Workers: a_partition_of_pods_has_a_hole_if_its_peer_gains_an_address;
+    Verdicts, Workers: a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime;
     Verdicts, Workers: a_process_is_killed_even_if_it_has_changed_its_title;
     Verdicts, Workers: a_pod_that_has_stopped_just_before_a_fault_does_not_count;
     Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
@@ -235,6 +238,23 @@ fn a_rule_of_the_network_plugin_does_not_bypass_a_partition(bench: Bench) {
         Failed,
         &["(limit 20s)"],
     );
+}
+
+fn a_rule_of_a_firewall_does_not_bypass_a_block(bench: Bench) {
+    assert_verdict(&bench, "rule-ahead-of-the-block", Passed, &[]);
+}
+
+fn a_partition_of_pods_has_a_hole_if_its_peer_gains_an_address(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "peer-gains-an-address",
+        Broken,
+        &[".71, which was not cut off"],
+    );
+}
+
+fn a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime(bench: Bench) {
+    assert_verdict(&bench, "runbook-stops-the-runtime", Failed, &["step 4"]);
 }
 
 fn a_process_is_killed_even_if_it_has_changed_its_title(bench: Bench) {

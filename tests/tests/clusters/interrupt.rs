@@ -105,7 +105,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: 
     // Requests without an answer must count as failed.
     let api = Summary::of(&log.events).api.unwrap();
     assert!(
-        api.failed > 0 && api.longest_outage >= 1.0,
+        api.failed > 0 && api.longest_outage.as_secs() >= 1,
         "{api:?}{}",
         run.details()
     );

@@ -1,5 +1,7 @@
 //! Runs scenarios that must fail, and checks that the reason names the cause.
 
+use std::time::Duration;
+
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::history::History;
 use quorate_scenarios::{Bench, Finished, fixture, host, workspace};
@@ -57,7 +59,10 @@ fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault(bench:
     // The pods on the other worker keep answering.
     let apps = run.summary().apps;
     let web = apps.iter().find(|it| it.name == "http://master1:30081/");
-    assert!(web.unwrap().requests.longest_outage < 10.0, "{apps:?}");
+    assert!(
+        web.unwrap().requests.longest_outage.as_secs() < 10,
+        "{apps:?}"
+    );
 }
 
 fn an_etcd_machine_that_is_cut_off_gives_stale_reads(bench: Bench) {
@@ -228,7 +233,7 @@ fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_mas
     ];
     let run = assert_fails(&bench, "reused-connection-hangs.yaml", &reason);
     let new = run.summary().api.unwrap();
-    assert!(new.longest_outage < 20.0, "{new:?}");
+    assert!(new.longest_outage.as_secs() < 20, "{new:?}");
 }
 
 fn pods_count_again_when_their_machine_is_back(bench: Bench) {
@@ -236,7 +241,11 @@ fn pods_count_again_when_their_machine_is_back(bench: Bench) {
     run.assert(Verdict::Passed).assert_clean(&bench);
     let steps = run.summary().steps;
     // Quorate knows that worker1 is off, although Kubernetes takes 40 s to notice.
-    assert!(steps[2].seconds.unwrap() < 20.0, "{}", run.details());
+    assert!(
+        steps[2].duration.unwrap() < Duration::from_secs(20),
+        "{}",
+        run.details()
+    );
     let killed = run
         .events
         .iter()

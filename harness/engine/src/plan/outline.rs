@@ -105,7 +105,9 @@ pub struct StepOutline {
     /// Its line in the scenario file, from 1.
     pub line: u32,
     /// Its time limit in seconds.
-    pub deadline: f64,
+    #[serde(with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub deadline: Duration,
     /// The step that reverts it. Quorate does it at the end of the run, if the scenario does not.
     pub reverted_by: Option<String>,
     /// What it changes until then, if somebody else built the cluster.
@@ -149,7 +151,7 @@ impl Outline {
         let steps = scenario.steps.iter().map(|step| StepOutline {
             title: step.to_string(),
             line: step.line(),
-            deadline: step.deadline().as_secs_f64(),
+            deadline: step.deadline(),
             reverted_by: reverted_by(step),
             changes: changes(step),
         });
@@ -304,7 +306,7 @@ impl fmt::Display for Outline {
             },
         ) in (1..).zip(&self.steps)
         {
-            let deadline = format_duration(Duration::from_secs_f64(*deadline));
+            let deadline = format_duration(*deadline);
             let reverted = reverted_by
                 .as_ref()
                 .map(|verb| format!(", reverted by `{verb}`"))

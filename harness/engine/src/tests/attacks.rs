@@ -165,7 +165,10 @@ fn pausing_a_client_does_not_cut_its_outage_in_two() {
         steps: [{ hold: 7s }, { pause: worker1 }, { hold: 5s }, { restore: worker1 }, { hold: 9s }]";
     let summary = assert_verdict(text, &[(1.0..18.0, AppDown)], Failed, "(limit 8s)");
     let measurement = summary.always[0].result.measurement.as_ref().unwrap();
-    assert_eq!(summary.apps[0].requests.longest_outage, measurement.value);
+    assert_eq!(
+        quorate_model::seconds::of(summary.apps[0].requests.longest_outage),
+        measurement.value
+    );
 }
 
 #[test]

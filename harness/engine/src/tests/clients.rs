@@ -46,7 +46,7 @@ fn the_pause_of_a_client_that_is_cut_off_counts_unless_the_scenario_leaves_it_ou
         let summary = assert_verdict(&pauses(except, CUT), &[], Passed, "");
         let left_out = &summary.always[0].result.left_out[0];
         assert_eq!(left_out.machine.as_deref(), Some("worker1"));
-        assert!(left_out.seconds >= 60.0);
+        assert!(left_out.duration.as_secs() >= 60);
         let down = [(10.0..40.0, AppDown)];
         assert_verdict(
             &pauses(except, CUT),

@@ -147,7 +147,7 @@ fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
         let summary =
             Typist::new(&[(1, "isolate: master2"), (32 * 60, "quit")]).works_on(&scenario, &[]);
         assert_eq!(
-            (summary.faults[1].begun - summary.faults[0].begun) as u32 / 60,
+            (summary.faults[1].begun - summary.faults[0].begun).as_secs() / 60,
             minutes
         );
     }

@@ -46,11 +46,11 @@ fn a_wait_for_more_requests_is_reported_once_after_a_second() {
         .find(|event| matches!(event.what, EventKind::Fault { .. }))
         .unwrap()
         .at;
-    let waited: Vec<f64> = reports(&log, "waiting for `less than 1 %")
+    let waited: Vec<u64> = reports(&log, "waiting for `less than 1 %")
         .iter()
-        .map(|at| (*at - ended).floor())
+        .map(|at| (*at - ended).as_secs())
         .collect();
-    assert_eq!(waited, [1.0]);
+    assert_eq!(waited, [1]);
 }
 
 #[test]

@@ -213,10 +213,10 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
     let writes = summary.observed.writes.clone().unwrap_or_default();
     let watch = summary.observed.watch.clone().unwrap_or_default();
     match limit {
-        Invariant::OutageBelow(Traffic::Writes, bound) => writes.longest_gap >= bound.as_secs_f64(),
-        Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= bound.as_secs_f64(),
+        Invariant::OutageBelow(Traffic::Writes, bound) => writes.longest_gap >= *bound,
+        Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= *bound,
         Invariant::OutageBelow(on, bound) => {
-            requests(on).is_some_and(|it| it.longest_outage >= bound.as_secs_f64())
+            requests(on).is_some_and(|it| it.longest_outage >= *bound)
         }
         Invariant::ErrorShareBelow(on, bound) => {
             requests(on).is_some_and(|it| 100.0 * it.failed as f64 / it.samples as f64 >= bound.0)
@@ -227,7 +227,7 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
             } else {
                 requests(on).and_then(|it| it.latency_ms)
             };
-            latency.is_some_and(|it| it.p99 >= bound.as_secs_f64() * 1e3)
+            latency.is_some_and(|it| it.p99 >= quorate_model::milliseconds(*bound))
         }
         Invariant::WritesNoneLost(Traffic::Writes) => writes.lost > Some(0),
         Invariant::WatchNoneMissed => watch.missed > 0,

@@ -1,5 +1,7 @@
 //! Scenarios with the verdict that they must get.
 
+use std::time::Duration;
+
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
 
 use super::world::Trouble::*;
@@ -24,7 +26,7 @@ fn invariants_hold_from_the_first_step() {
     let summary = assert_verdict(text, &[], Failed, reason);
     assert_eq!(summary.reason, reason);
     assert!(
-        summary.run.seconds < 10.0,
+        summary.run.duration.as_secs() < 10,
         "the run must end as soon as the limit is reached"
     );
 }
@@ -48,7 +50,7 @@ fn what_the_cluster_hides_for_too_long_has_failed() {
     let reason = "cannot judge `all nodes Ready`: nobody could tell for 30s: the API has not reported nodes since";
     let summary = assert_verdict(&text("90s"), &[], Failed, reason);
     assert_eq!(summary.always[0].violation, None);
-    assert_eq!(summary.always[0].result.unseen.round(), 30.0);
+    assert_eq!(summary.always[0].result.unseen.as_secs_f64().round(), 30.0);
     assert_verdict(&text("15s"), &[], Passed, "");
     let text = "steps: [{ hold: { controllers: working, for: 1m } }]";
     assert_verdict(
@@ -224,7 +226,7 @@ fn requests_that_hang_are_an_outage_even_if_none_fails() {
     );
     assert_eq!(
         summary.api.map(|api| (api.failed, api.longest_outage)),
-        Some((0, 3.0))
+        Some((0, Duration::from_secs(3)))
     );
 }
 
@@ -241,7 +243,7 @@ fn a_share_of_errors_is_no_outage() {
         summary
             .api
             .map(|api| (api.longest_outage, api.spells.len())),
-        Some((0.0, 1))
+        Some((Duration::ZERO, 1))
     );
     let text = "always: [{ api: { error-share-below: 10% } }]\nsteps: [{ hold: 20s }]";
     assert_verdict(
@@ -301,8 +303,9 @@ fn writes_that_nobody_can_read_back_are_not_known_to_be_there() {
     assert!(
         assert_verdict("steps: [{ kill: masters }]", &[], Passed, "")
             .run
-            .seconds
-            < 5.0,
+            .duration
+            .as_secs()
+            < 5,
         "nothing needs the writes"
     );
 }
@@ -353,7 +356,10 @@ fn the_gate_includes_the_workload() {
         Broken,
         "Clocks is unwell",
     );
-    assert!(clocks.run.seconds < 5.0, "waiting does not correct a clock");
+    assert!(
+        clocks.run.duration.as_secs() < 5,
+        "waiting does not correct a clock"
+    );
 }
 
 #[test]
@@ -530,7 +536,7 @@ fn hold_notices_a_single_moment_in_which_its_check_is_false() {
 fn hold_waits_for_its_first_evidence_but_never_passes_over_a_false_answer() {
     let text = "steps: [{ hold: { dns: resolves, for: 10s } }]";
     let summary = assert_verdict(text, &[(0.0..20.0, ScriptsFail)], Passed, "");
-    assert!(summary.steps[0].seconds > Some(30.0));
+    assert!(summary.steps[0].duration > Some(Duration::from_secs(30)));
     assert_verdict(text, &[(0.0..0.5, TestsFail)], Failed, "the test failed");
     assert_verdict(
         text,
@@ -581,7 +587,10 @@ fn a_violation_stops_an_upgrade_and_further_faults_but_not_a_command() {
         ("{ run: { command: sleep 60, within: 2m } }", 60.0),
     ] {
         let summary = assert_verdict(&text(step), &[(5.0..15.0, ApiDown)], Failed, "(limit 5s)");
-        assert_eq!(summary.steps[0].seconds.map(f64::round), Some(seconds));
+        assert_eq!(
+            summary.steps[0].duration.map(|it| it.as_secs_f64().round()),
+            Some(seconds)
+        );
         assert!(
             summary.always[0]
                 .violation
@@ -612,7 +621,7 @@ fn a_command_can_fail_run_during_a_fault_or_repair_one() {
     assert_eq!(
         during.faults[0]
             .over
-            .map(|over| (over - during.faults[0].begun).round()),
+            .map(|over| (over - during.faults[0].begun).as_secs_f64().round()),
         Some(7.0)
     );
     let repair = |on| {
@@ -637,7 +646,7 @@ fn an_interrupted_run_has_no_verdict() {
             Interrupted,
             "",
         );
-        assert!(summary.run.seconds < 10.0);
+        assert!(summary.run.duration.as_secs() < 10);
     }
 }
 

@@ -34,8 +34,8 @@ use crate::{Inspection, World};
 const TICK: Duration = Duration::from_millis(250);
 /// How many seconds clients wait for an answer.
 const TIMEOUT: f64 = 4.0;
-/// After this many seconds without a report of its kubelet, a node is NotReady.
-const GRACE: f64 = 45.0;
+/// After this long without a report of its kubelet, a node is NotReady.
+const GRACE: Duration = Duration::from_secs(45);
 
 /// What happens besides the faults of the scenario.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -190,9 +190,9 @@ impl<'a> Script<'a> {
 
     /// The time on the timeline.
     fn elapsed(&self) -> f64 {
-        self.begun
-            .get()
-            .map_or(-f64::MIN_POSITIVE, |begun| self.recorder.now() - begun)
+        self.begun.get().map_or(-f64::MIN_POSITIVE, |begun| {
+            self.recorder.now().offset_from(begun)
+        })
     }
 
     /// When a trouble ends, in seconds from now, if it is under way.
@@ -254,14 +254,15 @@ impl<'a> Script<'a> {
         let boot = steps
             .iter()
             .rfind(|(on, verb, _)| on.as_str() == node && boots(verb));
-        let age = self.recorder.now() - boot.map_or(Moment::START, |(.., at)| *at + 0.005);
+        let age = self.recorder.now()
+            - boot.map_or(Moment::START, |(.., at)| *at + Duration::from_millis(5));
         let ended = self.recorder.wall();
         self.exits.borrow_mut().push(Exit {
             pod: format!("{container}-{node}"),
             container: container.to_owned(),
             node: node.to_owned(),
             code: 137,
-            started: Some(ended - Duration::from_secs_f64(age.max(0.0))),
+            started: Some(ended - age),
             ended: Some(ended),
         });
     }
@@ -407,9 +408,9 @@ impl<'a> Script<'a> {
             }
         }
         waiting.retain(|&(client, sent, number)| {
-            let answer = self.answer(client, now - sent, number);
+            let answer = self.answer(client, now.offset_from(sent), number);
             answer
-                .map(|answer| self.record_request(client, now - sent, number, answer))
+                .map(|answer| self.record_request(client, now.offset_from(sent), number, answer))
                 .is_none()
         });
     }
@@ -518,7 +519,7 @@ impl<'a> Script<'a> {
                     WriteOutcome::Unknown
                 },
                 // A write without any latency stands for one whose start is unknown.
-                latency_ms: latency_ms.max(0.001),
+                latency_ms: latency_ms.max(0.1),
                 server: ok.then(|| {
                     let is_split = self.has(Trouble::TwoPrimaries)
                         && from.as_ref().is_some_and(|it| it.as_str() == "worker2");
@@ -542,19 +543,19 @@ impl<'a> Script<'a> {
         if delivers && (tick == 0 || gap.is_some() || self.has(Trouble::WatchErrs)) {
             self.record_stream(
                 StreamState::Delivers,
-                gap.take().map_or(0.0, |since| now - since),
+                gap.take().map_or(Duration::ZERO, |since| now - since),
             );
         } else if !delivers && gap.is_none() {
             *gap = Some(now);
-            self.record_stream(StreamState::Stalls, 0.0);
+            self.record_stream(StreamState::Stalls, Duration::ZERO);
         }
     }
 
-    fn record_stream(&self, state: StreamState, gap: f64) {
+    fn record_stream(&self, state: StreamState, gap: Duration) {
         let now = self
             .begun
             .get()
-            .map_or(0.0, |begun| self.recorder.now() - begun);
+            .map_or(0.0, |begun| self.recorder.now().offset_from(begun));
         let errors = u64::from(
             self.timeline
                 .iter()
@@ -730,8 +731,7 @@ impl<'a> Script<'a> {
                 },
                 EventKind::NodeLease {
                     node: name.to_string(),
-                    renewed: self.recorder.wall()
-                        - Duration::from_millis((age * 1e3).round() as u64),
+                    renewed: self.recorder.wall() - age,
                 },
             ]
         });
@@ -775,7 +775,7 @@ impl<'a> Script<'a> {
     fn pods(&self) -> Vec<EventKind> {
         let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
             let booted = self.last(on, boots).unwrap_or(Moment::START);
-            let age = Duration::from_millis(((self.recorder.now() - booted) * 1e3).round() as u64);
+            let age = self.recorder.now() - booted;
             EventKind::Pod(Pod {
                 owner: owner.to_owned(),
                 pod: format!("{owner}-{index}"),
@@ -1070,7 +1070,7 @@ impl World for Script<'_> {
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
             host_network: false,
             is_terminating: false,
-            is_complete: true,
+            has_all_containers: true,
             started: Some(self.recorder.wall()),
             address: None,
             namespace: "default".to_owned(),
@@ -1124,9 +1124,9 @@ impl World for Script<'_> {
         self.is_writing.set(false);
         sleep(TICK).await;
         if !self.has(Trouble::Silent) && self.is_api_up() && !self.has(Trouble::WatchStalls) {
-            self.record_stream(StreamState::Delivers, 0.0);
+            self.record_stream(StreamState::Delivers, Duration::ZERO);
         } else if !self.has(Trouble::Silent) {
-            self.record_stream(StreamState::Stalls, 0.0);
+            self.record_stream(StreamState::Stalls, Duration::ZERO);
         }
         Ok(())
     }

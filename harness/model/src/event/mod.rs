@@ -16,7 +16,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-pub use crate::clock::rounded;
 use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
@@ -81,13 +80,10 @@ impl Event {
         else {
             return self.at;
         };
-        let since = self.wall.duration_since(*begun).as_secs_f64();
         // Ignored if the host's clock jumped in between.
-        if (0.0..=self.at.since_start()).contains(&since) {
-            (self.at - since).rounded()
-        } else {
-            self.at.rounded()
-        }
+        let since = Duration::try_from(self.wall.duration_since(*begun)).ok();
+        let since = since.filter(|it| *it <= self.at - Moment::START);
+        (self.at - since.unwrap_or_default()).rounded()
     }
 }
 
@@ -409,8 +405,8 @@ pub struct StaleRead {
 
 impl StaleRead {
     /// How old the write was when the read began.
-    pub fn seconds(&self) -> f64 {
-        rounded(self.began - self.acknowledged)
+    pub fn age(&self) -> Duration {
+        self.began - self.acknowledged
     }
 }
 
@@ -631,7 +627,8 @@ pub enum EventKind {
         /// How it ended.
         verdict: Verdict,
         /// Its duration in seconds.
-        took: f64,
+        #[serde(with = "crate::seconds")]
+        took: Duration,
         /// Why it did not pass, or its result.
         message: Option<String>,
     },
@@ -684,10 +681,12 @@ pub enum EventKind {
         /// The uids of the pods by their names, as in [`Pod`].
         pods: BTreeMap<String, String>,
     },
-    /// The container runtime of a machine did not answer after its latest fault, which is one of the user's.
-    RuntimeHit {
+    /// The container runtime of a machine does not answer after a command of the user's, or answers again.
+    Runtime {
         /// The machine.
         machine: String,
+        /// When that command began. Absent if it answers again.
+        silent_since: Option<Moment>,
     },
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {
@@ -890,7 +889,8 @@ pub enum EventKind {
         /// The new state of the watch.
         state: StreamState,
         /// Seconds since it had last delivered everything; 0 if it has.
-        gap: f64,
+        #[serde(with = "crate::seconds")]
+        gap: Duration,
         /// The latest delivered revision.
         revision: u64,
         /// The number of delivered changes.
@@ -989,7 +989,8 @@ pub enum EventKind {
         /// The scenario's step.
         step: usize,
         /// The longest such time.
-        seconds: f64,
+        #[serde(rename = "seconds", with = "crate::seconds")]
+        duration: Duration,
     },
     /// How busy the host of Quorate has been since the last such event.
     Pressure {

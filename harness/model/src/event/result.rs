@@ -55,7 +55,9 @@ pub struct InvariantResult {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOut>,
     /// The longest time without evidence, in seconds.
-    pub unseen: f64,
+    #[serde(with = "crate::seconds")]
+    #[schemars(with = "f64")]
+    pub unseen: Duration,
 }
 
 /// Time that an invariant has left out.
@@ -66,7 +68,9 @@ pub struct LeftOut {
     /// Why it was left out.
     pub why: String,
     /// How many seconds were left out.
-    pub seconds: f64,
+    #[serde(rename = "seconds", with = "crate::seconds")]
+    #[schemars(with = "f64")]
+    pub duration: Duration,
 }
 
 /// The one number of a limit.
@@ -122,7 +126,7 @@ impl Measurement {
 impl Unit {
     fn short(self, value: f64) -> String {
         match self {
-            Self::Seconds => time(value),
+            Self::Seconds => time(Duration::try_from_secs_f64(value).unwrap_or_default()),
             Self::Latency => format!("{:.0} ms", value * 1e3),
             Self::Percent => format!("{value:.2} %"),
             Self::Count => value.to_string(),

@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 
 use super::Periods;
 use crate::Moment;
-use crate::event::{Event, EventKind, WriteOutcome, rounded};
+use crate::event::{Event, EventKind, WriteOutcome};
 use crate::slowness::slowness;
 
 /// Clients send four requests a second. A shorter time without an answer is one failed or slow
 /// request, not an outage.
 pub const SHORTEST_OUTAGE: Duration = Duration::from_millis(500);
 
-/// If no request of a client is under way for more than this many seconds, no `rate` explains that. An
+/// If no request of a client is under way for longer than this, no `rate` explains that. An
 /// outage ends there, and reports show the gap.
-pub fn longest_break() -> f64 {
-    2.0 * f64::from(slowness())
+pub fn longest_break() -> Duration {
+    Duration::from_secs(2) * slowness()
 }
 
 /// One request to the API through the balancer, a write, or an attempt to use an application.
@@ -28,8 +28,6 @@ pub struct Request {
     pub sent: Moment,
     /// When it was answered or failed.
     pub done: Moment,
-    /// Milliseconds in between.
-    pub latency_ms: f64,
     /// Whether it succeeded.
     pub ok: bool,
     /// The machine whose API server it reached, or the primary that has acknowledged it.
@@ -78,14 +76,13 @@ impl Request {
             } => (&true, latency_ms, server, &None),
             _ => return None,
         };
-        let sent = (event.at - latency_ms / 1e3).rounded();
+        let sent = Moment::from_secs(event.at.since_start() - latency_ms / 1e3).rounded();
         let done = event.at;
         let server = server.clone();
         let error = error.clone();
         let mut request = Self {
             sent,
             done,
-            latency_ms: *latency_ms,
             ok: *ok,
             server,
             error,
@@ -103,8 +100,12 @@ impl Request {
             return true;
         }
         self.sent = self.done;
-        self.latency_ms = 0.0;
         self.ok
+    }
+
+    /// How long it took.
+    pub fn latency(&self) -> Duration {
+        self.done - self.sent
     }
 
     /// When the first of these requests that got an answer was sent.
@@ -134,14 +135,15 @@ pub struct Outage {
     /// Whether no later request was answered.
     pub open: bool,
     /// The seconds of it in which the client's machine was off. They do not count.
-    #[serde(default)]
-    pub off: f64,
+    #[serde(default, with = "crate::seconds")]
+    #[schemars(with = "f64")]
+    pub off: Duration,
 }
 
 impl Outage {
     /// Its length.
-    pub fn seconds(&self) -> f64 {
-        rounded(self.end - self.start - self.off)
+    pub fn duration(&self) -> Duration {
+        (self.end - self.start).saturating_sub(self.off)
     }
 
     /// The outages between `from` and `to` that a client with these requests experienced, in order.
@@ -166,10 +168,8 @@ impl Outage {
             match outages.last_mut() {
                 Some(outage)
                     if answer == awaited
-                        && request.sent
-                            - outage.end
-                            - off.seconds_within(outage.end..request.sent)
-                            <= longest_break() =>
+                        && request.sent - outage.end
+                            <= longest_break() + off.duration_within(outage.end..request.sent) =>
                 {
                     outage.end = outage.end.max(end);
                     outage.failed += failed;
@@ -179,15 +179,15 @@ impl Outage {
                     end,
                     failed,
                     open: answer.is_none(),
-                    off: 0.0,
+                    off: Duration::ZERO,
                 }),
             }
             awaited = answer;
         }
         for outage in &mut outages {
-            outage.off = off.seconds_within(outage.start..outage.end);
+            outage.off = off.duration_within(outage.start..outage.end);
         }
-        outages.retain(|outage| outage.seconds() >= SHORTEST_OUTAGE.as_secs_f64());
+        outages.retain(|outage| outage.duration() >= SHORTEST_OUTAGE);
         outages
     }
 }
@@ -202,7 +202,7 @@ pub fn idle(requests: &[Request], from: Moment, to: Moment) -> Vec<Range<Moment>
         start = start.max(request.done);
     }
     idle.push(start..to);
-    idle.retain(|it| it.end - it.start > SHORTEST_OUTAGE.as_secs_f64());
+    idle.retain(|it| it.end - it.start > SHORTEST_OUTAGE);
     idle
 }
 
@@ -235,9 +235,9 @@ pub(super) fn ended_since(requests: &[Request], from: Moment) -> &[Request] {
     &requests[requests.partition_point(|request| request.done < from)..]
 }
 
-/// The nearest-rank percentile of some values.
-pub fn percentile(mut values: Vec<f64>, share: f64) -> Option<f64> {
-    values.sort_by(f64::total_cmp);
+/// The nearest-rank percentile of some latencies.
+pub fn percentile(mut values: Vec<Duration>, share: f64) -> Option<Duration> {
+    values.sort();
     let rank = (share * values.len() as f64).ceil().max(1.0) as usize;
     values.get(rank - 1).copied()
 }
@@ -262,7 +262,6 @@ mod tests {
         let request = |&(sent, done, ok): &(f64, f64, bool)| Request {
             sent: Moment::from_secs(sent),
             done: Moment::from_secs(done),
-            latency_ms: (done - sent) * 1e3,
             ok,
             server: None,
             error: None,
@@ -280,8 +279,15 @@ mod tests {
             (&[3.0, 1.0, 2.0], 1.0, Some(3.0)),
         ] {
             assert_eq!(
-                percentile(values.to_vec(), share),
-                expected,
+                percentile(
+                    values
+                        .iter()
+                        .copied()
+                        .map(Duration::from_secs_f64)
+                        .collect(),
+                    share
+                ),
+                expected.map(Duration::from_secs_f64),
                 "{values:?} {share}"
             );
         }
@@ -380,6 +386,6 @@ mod tests {
             Moment::from_secs(2.0),
             Moment::from_secs(10.0),
         );
-        assert_eq!(outages[0].seconds(), 7.0);
+        assert_eq!(outages[0].duration(), Duration::from_secs(7));
     }
 }

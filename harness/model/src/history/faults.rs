@@ -20,8 +20,6 @@ pub struct FaultRecord {
     pub machine: String,
     /// The pods that it acts on, if it spares the rest of the machine: their uids by their names.
     pub pods: BTreeMap<String, String>,
-    /// Whether it is a fault of the user's after which the container runtime did not answer.
-    pub hits_runtime: bool,
     /// When it began.
     pub begun: Moment,
     /// When its effect was confirmed.
@@ -257,7 +255,6 @@ pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
         step: *step,
         machine,
         pods: BTreeMap::new(),
-        hits_runtime: false,
         begun: event.began(),
         confirmed: event.at,
         confirmed_wall: event.wall,

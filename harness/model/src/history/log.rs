@@ -80,13 +80,15 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
         EventKind::SpanStarted { step, .. } | EventKind::Fault { step, .. } => (None, *step),
         EventKind::Violation { since, .. } => (since.map(Moment::since_start), None),
         EventKind::Judged { result, .. } => (result.since.map(Moment::since_start), None),
-        EventKind::Unseen { step, seconds } => (Some(*seconds), Some(*step)),
+        EventKind::Unseen { step, duration } => (Some(duration.as_secs_f64()), Some(*step)),
         EventKind::Stall { from, to } | EventKind::Measured(Window { from, to, .. }) => (
             Some(from.since_start().abs().max(to.since_start().abs())),
             None,
         ),
-        EventKind::SpanEnded { took: time, .. }
-        | EventKind::ApiSample {
+        EventKind::SpanEnded { took: time, .. } | EventKind::Stream { gap: time, .. } => {
+            (Some(time.as_secs_f64()), None)
+        }
+        EventKind::ApiSample {
             latency_ms: time, ..
         }
         | EventKind::AppSample {
@@ -97,8 +99,7 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
         }
         | EventKind::Write {
             latency_ms: time, ..
-        }
-        | EventKind::Stream { gap: time, .. } => (Some(*time), None),
+        } => (Some(*time), None),
         _ => (None, None),
     };
     if event.at.since_start().abs().max(time.unwrap_or(0.0).abs()) > LONGEST

@@ -14,6 +14,7 @@ mod step_clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
 pub use faults::{FaultRecord, Injection};
@@ -113,6 +114,8 @@ pub struct History {
     pub tests: BTreeMap<String, LastSeen<Test>>,
     /// The last step that acted on each machine, by the machine's name.
     pub disturbed: BTreeMap<String, Disturbance>,
+    /// When the container runtime of each machine did not answer after a command of the user's.
+    pub runtime_silences: BTreeMap<String, Periods>,
     /// The machine that holds the lease of each control plane component, by component.
     pub leaders: BTreeMap<String, String>,
     /// Earlier and current values of `leaders`, each with the host's time from which it was valid,
@@ -394,11 +397,11 @@ impl History {
             .any(|(start, end)| from < *end && to > *start)
     }
 
-    /// For how many seconds of this time Quorate did not run.
-    pub fn stalled(&self, from: Moment, to: Moment) -> f64 {
+    /// For how much of this time Quorate did not run.
+    pub fn stalled(&self, from: Moment, to: Moment) -> Duration {
         self.stalls
             .iter()
-            .map(|(start, end)| (end.min(to) - start.max(from)).max(0.0))
+            .map(|(start, end)| end.min(to) - start.max(from))
             .sum()
     }
 
@@ -418,7 +421,7 @@ impl History {
                 .filter_map(|it| it.ok.then_some(it.done));
             let starts = [outage.start].into_iter().chain(written.clone());
             let parts = starts.zip(written.chain([outage.end]));
-            all.extend(parts.filter(|(start, end)| *end - *start >= SHORTEST_OUTAGE.as_secs_f64()));
+            all.extend(parts.filter(|(start, end)| *end - *start >= SHORTEST_OUTAGE));
         }
         all.into_iter()
             .map(|(start, end)| start.max(from)..end.min(to))
@@ -556,10 +559,16 @@ impl History {
                     fault.pods.clone_from(pods);
                 }
             }
-            EventKind::RuntimeHit { machine } => {
-                if let Some(fault) = self.faults.iter_mut().rfind(|it| it.machine == *machine) {
-                    fault.hits_runtime = true;
-                }
+            EventKind::Runtime {
+                machine,
+                silent_since,
+            } => {
+                let silences = self.runtime_silences.entry(machine.clone()).or_default();
+                let change = silent_since.unwrap_or(event.at)..Moment::NEVER;
+                *silences = match silent_since {
+                    Some(_) => silences.iter().chain([change]).collect(),
+                    None => silences.without(&change.into()),
+                };
             }
             EventKind::StaleRead(read) => self.stale_reads.push(LastSeen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {
@@ -671,7 +680,7 @@ impl History {
     }
 
     fn exit(&mut self, event: &Event, exit: &Exit) {
-        let in_run = |time| event.at - self.age(event, &exit.node, time).as_secs_f64();
+        let in_run = |time| event.at - self.age(event, &exit.node, time);
         self.exits.push(ContainerExit {
             started: exit.started.map(in_run),
             ended: exit.ended.map_or(event.at, in_run),
@@ -707,7 +716,7 @@ impl History {
         let node = self.nodes.entry(node.to_owned()).or_default();
         // API servers can report an old renewal again.
         if node.renewals.last().is_none_or(|(_, last)| *last < renewed) {
-            node.renewals.push((event.at - ago.as_secs_f64(), renewed));
+            node.renewals.push((event.at - ago, renewed));
             node.reports.push(event.at);
         }
     }
@@ -819,7 +828,7 @@ impl History {
             stream.error.clone_from(error);
         }
         if *state == StreamState::Delivers {
-            let reported = (*gap > 0.0).then_some(at - *gap);
+            let reported = (!gap.is_zero()).then_some(at - *gap);
             if let Some(start) = reported.or(stream.gap_since).filter(|_| stream.begun) {
                 stream.gaps.push((start, at));
             }

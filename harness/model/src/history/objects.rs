@@ -1,6 +1,7 @@
 //! The objects that the tests of an `object` check have read.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -8,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::Moment;
 use crate::judgement::Judgement;
 
-/// The most seconds between two lists from an API that works.
-const BETWEEN_LISTS: f64 = 3.0;
+/// The longest time between two lists from an API that works.
+const BETWEEN_LISTS: Duration = Duration::from_secs(3);
 
 /// One object, as the API has returned it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

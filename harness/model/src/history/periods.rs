@@ -1,9 +1,9 @@
 //! Sets of times, such as those in which a machine was off.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use crate::Moment;
-use crate::event::rounded;
 
 /// Periods that do not overlap, in order. A period that is not over ends at [`Moment::NEVER`].
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -20,12 +20,12 @@ impl Periods {
         self.0.iter().cloned()
     }
 
-    /// How many seconds of this time they cover.
-    pub fn seconds_within(&self, time: Range<Moment>) -> f64 {
+    /// How much of this time they cover.
+    pub fn duration_within(&self, time: Range<Moment>) -> Duration {
         let parts = self
             .iter()
             .map(|it| it.end.min(time.end) - it.start.max(time.start));
-        rounded(parts.fold(0.0, |sum, part| sum + part.max(0.0)))
+        parts.fold(Duration::ZERO, Duration::saturating_add)
     }
 
     /// Whether one of them has a moment in common with this time.
@@ -94,7 +94,10 @@ mod tests {
         assert_eq!(one.0, [1.0..4.0, 6.0..9.0].map(period));
         assert_eq!(one.without(&other).0, [2.0..4.0, 6.0..7.0].map(period));
         assert_eq!(one.intersection(&other).0, [1.0..2.0, 7.0..9.0].map(period));
-        assert_eq!(one.seconds_within(period(2.0..99.0)), 5.0);
+        assert_eq!(
+            one.duration_within(period(2.0..99.0)),
+            Duration::from_secs(5)
+        );
         assert!(other.is_ongoing() && !one.is_ongoing());
     }
 }

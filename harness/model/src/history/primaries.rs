@@ -3,14 +3,14 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::{History, Request, between};
 use crate::Moment;
-use crate::event::rounded;
 
-/// If a server acknowledges no write for this many seconds, another one may have
+/// If a server acknowledges no write for this much longer than its writes take, another one may have
 /// taken over and handed back in between.
-const STEADY: f64 = 2.0;
+const STEADY: Duration = Duration::from_secs(2);
 
 /// A time in which two primaries have acknowledged writes. Each has acknowledged a write that was sent
 /// after an acknowledgement of the other.
@@ -27,8 +27,8 @@ pub struct SplitBrain {
 
 impl SplitBrain {
     /// Its length.
-    pub fn seconds(&self) -> f64 {
-        rounded(self.end - self.start)
+    pub fn duration(&self) -> Duration {
+        self.end - self.start
     }
 }
 
@@ -64,7 +64,11 @@ impl History {
     pub fn split_brains(&self, application: &str, from: Moment, to: Moment) -> Vec<SplitBrain> {
         let writes = self.all_writes(application, from, to);
         // If a write spans a stall or a pause, we cannot tell when it was sent.
-        let terms = terms(writes.filter(|it| it.ok && it.latency_ms > 0.0).collect());
+        let terms = terms(
+            writes
+                .filter(|it| it.ok && !it.latency().is_zero())
+                .collect(),
+        );
         let mut splits = Vec::new();
         for (index, second) in terms.iter().enumerate() {
             for first in terms[..index]
@@ -93,8 +97,11 @@ fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
             .cmp(&other.server)
             .then(one.done.total_cmp(&other.done))
     });
-    let chunks =
-        writes.chunk_by(|one, next| one.server == next.server && next.done - one.done <= STEADY);
+    let chunks = writes.chunk_by(|one, next| {
+        // One write alone may hang while another server is the primary.
+        let latency = one.latency().min(next.latency());
+        one.server == next.server && next.done - one.done <= latency + STEADY
+    });
     let mut terms = Vec::from_iter(chunks.filter_map(|writes| {
         Some(Term {
             server: writes[0].server.as_deref()?,
@@ -104,4 +111,28 @@ fn terms(mut writes: Vec<&Request>) -> Vec<Term<'_>> {
     }));
     terms.sort_by(|one, other| one.first_acknowledged.total_cmp(&other.first_acknowledged));
     terms
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of terms of a server whose writes were sent and acknowledged at these times.
+    fn count_terms(times: &[(f64, f64)]) -> usize {
+        let writes = Vec::from_iter(times.iter().map(|(sent, done)| Request {
+            sent: Moment::from_secs(*sent),
+            done: Moment::from_secs(*done),
+            ok: true,
+            server: Some("a".to_owned()),
+            error: None,
+        }));
+        terms(writes.iter().collect()).len()
+    }
+
+    #[test]
+    fn slow_writes_do_not_end_a_term_but_one_that_hangs_does() {
+        assert_eq!(count_terms(&[(0.0, 6.0), (6.1, 12.1), (12.2, 18.2)]), 1);
+        assert_eq!(count_terms(&[(0.0, 0.1), (0.2, 18.0), (18.1, 18.2)]), 2);
+        assert_eq!(count_terms(&[(0.0, 6.0), (9.0, 15.0)]), 2);
+    }
 }

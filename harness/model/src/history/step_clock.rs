@@ -37,7 +37,7 @@ impl StepClock {
 
     /// The seconds that it shows at a time of the run. Before the first step, they are negative.
     pub fn seconds(self, at: Moment) -> f64 {
-        at - self.first_step.unwrap_or_default()
+        at.offset_from(self.first_step.unwrap_or_default())
     }
 
     /// The same as text, such as `84.4 s`.
@@ -47,6 +47,6 @@ impl StepClock {
 
     /// The time of the run at which it shows these seconds.
     pub fn time_of(self, seconds: f64) -> Moment {
-        self.first_step.unwrap_or_default() + seconds
+        Moment::from_secs(self.first_step.unwrap_or_default().since_start() + seconds)
     }
 }

@@ -36,9 +36,10 @@ pub fn format_duration(duration: Duration) -> String {
 }
 
 /// A measured duration, such as `0.4 s` or `2m03s`.
-pub fn time(seconds: f64) -> String {
+pub fn time(duration: Duration) -> String {
+    let seconds = crate::seconds::of(duration);
     if seconds < 99.95 {
-        return format!("{:.1} s", seconds.max(0.0));
+        return format!("{seconds:.1} s");
     }
     let whole = seconds.round() as u64;
     let hours = whole / 3600;
@@ -49,6 +50,11 @@ pub fn time(seconds: f64) -> String {
     } else {
         format!("{minutes}m{seconds:02}s")
     }
+}
+
+/// A measured duration in whole seconds, such as `123 s`.
+pub fn whole_seconds(duration: Duration) -> String {
+    format!("{:.0} s", duration.as_secs_f64())
 }
 
 /// Text of a user in a message: in backticks, without control characters, and not too long.

@@ -32,8 +32,8 @@ use crate::probe::chain;
 const PAUSE: Duration = Duration::from_millis(250);
 /// The most seconds that a write gets to reach the replica which a client reads from.
 const LONGEST_LAG: u64 = 30;
-/// A client that has had no acknowledgement for this many seconds has no old primary any more.
-const LONGEST_SILENCE: f64 = 120.0;
+/// A client that has had no acknowledgement for this long has no old primary any more.
+const LONGEST_SILENCE: Duration = Duration::from_secs(120);
 /// How long a write that seems lost gets to appear after all.
 const SECOND_LOOK: Duration = Duration::from_secs(5);
 /// The time limit for deleting the numbers.
@@ -263,9 +263,11 @@ impl Application {
             }
         }
         let awaited = self.last_awaited_write(&ended, &found);
-        let left = awaited.map_or(0.0, |at| lag as f64 - (self.recorder.now() - at));
-        if audit.lost > 0 || left > 0.0 {
-            sleep(Duration::from_secs_f64(left.max(0.0)).max(SECOND_LOOK * slowness())).await;
+        let left = awaited.map_or(Duration::ZERO, |at| {
+            at + Duration::from_secs(lag) - self.recorder.now()
+        });
+        if audit.lost > 0 || !left.is_zero() {
+            sleep(left.max(SECOND_LOOK * slowness())).await;
             found = self.read_all(&readers).await?;
             audit = self.compare(&ended, &found);
         }

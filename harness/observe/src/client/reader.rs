@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use quorate_model::event::{EventKind, StaleRead, WriteOutcome};
+use quorate_model::milliseconds;
 use quorate_model::{App, Moment, Obstacle};
 use tokio::time::sleep;
 
@@ -37,7 +38,7 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
             _ => EventKind::AppSample {
                 app: name.clone(),
                 ok: doubt.is_none(),
-                latency_ms: ((recorder.now() - began) * 1e4).round() / 10.0,
+                latency_ms: milliseconds(recorder.now() - began),
                 error: doubt.map(|it| it.reason),
             },
         });

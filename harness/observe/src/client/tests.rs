@@ -421,7 +421,7 @@ async fn only_a_missing_write_that_was_acknowledged_makes_a_read_stale() {
         events.try_recv().ok()
     })));
     assert!(history.stale_reads.iter().all(|it| it.write == 20));
-    assert!((9.5..11.0).contains(&history.stale_reads.last().unwrap().seconds()));
+    assert!((9.5..11.0).contains(&history.stale_reads.last().unwrap().age().as_secs_f64()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use quorate_model::event::{EventKind, WriteOutcome};
+use quorate_model::milliseconds;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
@@ -23,8 +24,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, tim
 use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};
 use crate::probe::chain;
 
-/// Acknowledged writes that follow an event within this many seconds get none.
-const SAMPLE: f64 = 0.2;
+/// Acknowledged writes that follow an event within this time get none.
+const SAMPLE: Duration = Duration::from_millis(200);
 /// The pause after a write that has failed. The next one usually needs a new connection.
 pub(super) const BACK_OFF: Duration = Duration::from_millis(400);
 /// The pause between the end of one new client and the start of the next.
@@ -186,7 +187,7 @@ impl Writer {
     /// Whether this client keeps getting acknowledgements. If a new one hangs meanwhile, the application
     /// is not merely overloaded.
     fn is_served_quickly(&self) -> bool {
-        let since = self.recorder.now() - NEW_CLIENT_INTERVAL.as_secs_f64();
+        let since = self.recorder.now() - NEW_CLIENT_INTERVAL;
         let writes = self.writes();
         let recent = writes.iter().rev().take_while(|it| it.at > since);
         recent
@@ -200,7 +201,7 @@ impl Writer {
         if let (Outcome::Acknowledged { primary }, _) = self.write(&mut None, number).await? {
             self.recorder.record(EventKind::FirstWrite {
                 of: self.application.clone(),
-                latency_ms: ((self.recorder.now() - sent) * 1e3).ceil(),
+                latency_ms: milliseconds(self.recorder.now() - sent).ceil(),
                 server: primary.filter(|it| !is_loopback(it)),
             });
         }
@@ -289,7 +290,7 @@ impl Writer {
         }
     }
 
-    fn record(&self, outcome: &Outcome, seconds: f64, unreached: Option<String>) {
+    fn record(&self, outcome: &Outcome, latency: Duration, unreached: Option<String>) {
         let (kind, details) = describe(outcome);
         let details = details.map(str::to_owned);
         let (server, error) = match kind {
@@ -306,7 +307,7 @@ impl Writer {
                 of: self.application.clone(),
                 from: self.node.clone(),
                 outcome: kind,
-                latency_ms: (seconds * 1e4).round() / 10.0,
+                latency_ms: milliseconds(latency),
                 server,
                 error,
             },

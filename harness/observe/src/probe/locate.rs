@@ -37,7 +37,7 @@ pub struct RunningPod {
     /// Whether it is being deleted.
     pub is_terminating: bool,
     /// Whether all its containers run or have finished their work, apart from init containers and native sidecars.
-    pub is_complete: bool,
+    pub has_all_containers: bool,
     /// When its newest container started.
     pub started: Option<Timestamp>,
 }
@@ -96,14 +96,19 @@ fn staying(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
 }
 
 /// Finds the node or pod with this host name or address. A port may follow.
-pub async fn resolve(client: &Client, host: &str, topology: &Topology) -> Result<NodeOrPod, Doubt> {
-    let host = host.trim_start_matches("pod/").trim_start_matches("node/");
+pub async fn resolve(client: &Client, name: &str, topology: &Topology) -> Result<NodeOrPod, Doubt> {
+    let host = name.trim_start_matches("pod/").trim_start_matches("node/");
     let host = host.split(':').next().unwrap_or(host);
-    let mut nodes = topology.nodes();
+    let mut nodes = topology.nodes().filter(|_| !name.starts_with("pod/"));
     if let Some(node) =
         nodes.find(|it| it.name.as_str() == machine(host) || it.ip.to_string() == host)
     {
-        return Ok(NodeOrPod::Node(node.name.to_string()));
+        let node = node.name.as_str();
+        if !name.starts_with("node/") {
+            // A node must be found even if the API cannot list pods.
+            reject_namesake(host, node, &all_pods(client).await.unwrap_or_default())?;
+        }
+        return Ok(NodeOrPod::Node(node.to_owned()));
     }
     let running = all_pods(client).await?;
     if let Some(pod) = pod_at(host, &running) {
@@ -115,6 +120,18 @@ pub async fn resolve(client: &Client, host: &str, topology: &Topology) -> Result
     }
     let reason = format!("`{host}` names neither a node nor exactly one running pod");
     Err(Doubt::new(Obstacle::Cluster, reason))
+}
+
+/// Fails if the host name of a node also names a pod that runs elsewhere.
+fn reject_namesake(host: &str, node: &str, pods: &[RunningPod]) -> Result<(), Doubt> {
+    let Some(RunningPod { name, machine, .. }) = pod_at(host, pods).filter(|it| it.machine != node)
+    else {
+        return Ok(());
+    };
+    let reason = format!(
+        "`{host}` names both a node and a pod on {machine}: print `node/{node}` or `pod/{name}`"
+    );
+    Err(Doubt::new(Obstacle::Quorate, reason))
 }
 
 /// `host` is an address, the name of a pod, or `POD.SERVICE.NAMESPACE…`.
@@ -162,7 +179,7 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
             namespace: pod.namespace()?,
             name: pod.name_any(),
             application: application(pod),
-            is_complete: is_complete(pod),
+            has_all_containers: has_all_containers(pod),
             started: starts(pod).max(),
             address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
             host_network: pod.spec.as_ref()?.host_network == Some(true),
@@ -173,7 +190,7 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
     Ok(placed.collect())
 }
 
-fn is_complete(pod: &Pod) -> bool {
+fn has_all_containers(pod: &Pod) -> bool {
     let may_finish = restart_policy(pod) != RestartPolicy::Always;
     let is_well = |state: &ContainerState| match &state.terminated {
         Some(end) => may_finish && end.exit_code == 0,
@@ -251,8 +268,16 @@ mod tests {
             address: None,
             host_network: false,
             is_terminating: false,
-            is_complete: true,
+            has_all_containers: true,
             started: None,
+        }
+    }
+
+    #[test]
+    fn the_name_of_a_node_is_ambiguous_if_a_pod_elsewhere_has_it() {
+        for (machine, is_clear) in [("db-1", true), ("db-2", false)] {
+            let pods = [pod("default", "db-1", machine)];
+            assert_eq!(reject_namesake("db-1", "db-1", &pods).is_ok(), is_clear);
         }
     }
 
@@ -292,7 +317,10 @@ mod tests {
                 "spec": { "restartPolicy": "OnFailure" },
                 "status": { "containerStatuses": containers },
             });
-            assert_eq!(is_complete(&serde_json::from_value(pod).unwrap()), expected);
+            assert_eq!(
+                has_all_containers(&serde_json::from_value(pod).unwrap()),
+                expected
+            );
         }
     }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use quorate_connector::Stream;
 use quorate_model::Probe;
 use quorate_model::event::{EventKind, names};
+use quorate_model::milliseconds;
 use quorate_model::slowness::slowness;
 use tokio::io::AsyncReadExt;
 use tokio::task::JoinSet;
@@ -198,7 +199,7 @@ impl Sampler {
         {
             return recorder.record(EventKind::Unsent { client: app, doubt });
         }
-        let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
+        let latency_ms = milliseconds(started.elapsed());
         let (status, error) = match answer {
             Ok(status) if is_success(&self.probe.to, status) => (Some(status), None),
             Ok(status) => (Some(status), Some(format!("HTTP status {status}"))),

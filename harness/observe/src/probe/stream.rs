@@ -268,9 +268,7 @@ impl LongWatch {
             ..
         } = self.delivery;
         self.reported = (missed, repeated);
-        let gap = self.gap.map_or(0.0, |since| {
-            (since.elapsed().as_secs_f64() * 1e3).round() / 1e3
-        });
+        let gap = self.gap.map_or(Duration::ZERO, |since| since.elapsed());
         self.context.recorder.record(EventKind::Stream {
             state: self.state,
             gap,

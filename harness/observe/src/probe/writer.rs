@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::{EventKind, names};
+use quorate_model::milliseconds;
 use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
 
@@ -128,7 +129,7 @@ impl Writer {
     async fn write(&mut self, seq: u64, timeout: Duration) {
         let started = Instant::now();
         let result = within(timeout, "acknowledgement", self.send(seq)).await;
-        let latency_ms = (started.elapsed().as_secs_f64() * 1e4).round() / 10.0;
+        let latency_ms = milliseconds(started.elapsed());
         let (revision, error) = match result {
             Ok(revision) => {
                 self.writes.lock().push(Write {

@@ -4,6 +4,7 @@
 use indexmap::IndexMap;
 use quorate_model::comparison::Unit;
 use quorate_model::event::names::STALENESS;
+use quorate_model::seconds;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
@@ -165,10 +166,14 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
             Some(step) => format!("step-{}.{}", step + 1, number.name),
             None => number.name.to_string(),
         };
-        add(&id, number.seconds, Rule::of(number.name));
+        add(&id, seconds::of(number.duration), Rule::of(number.name));
     }
     if let Some(api) = &summary.api {
-        add("api.longest-outage", api.longest_outage, OUTAGE);
+        add(
+            "api.longest-outage",
+            seconds::of(api.longest_outage),
+            OUTAGE,
+        );
         add(FAILED, api.failed_percent, FAILED_REQUESTS);
         if let Some(latency) = api.latency_ms {
             add("api.median-latency", latency.median, MEDIAN_LATENCY);
@@ -177,10 +182,10 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
         add("watches-cut", summary.watch_cuts as f64, COUNT);
     }
     if let Some(writes) = &summary.observed.writes {
-        add("writes.longest-gap", writes.longest_gap, GAP);
+        add("writes.longest-gap", seconds::of(writes.longest_gap), GAP);
     }
     if let Some(watch) = &summary.observed.watch {
-        add("watch.longest-gap", watch.longest_gap, GAP);
+        add("watch.longest-gap", seconds::of(watch.longest_gap), GAP);
     }
     if summary.api.is_some() {
         let elections = summary.observed.leader_elections;
@@ -188,7 +193,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     }
     for app in apps(summary) {
         let id = format!("{}.longest-outage", app.name);
-        add(&id, app.requests.longest_outage, OUTAGE);
+        add(&id, seconds::of(app.requests.longest_outage), OUTAGE);
     }
     let measurements = summary
         .always
@@ -202,6 +207,8 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use serde_json::json;
 
     use super::*;
@@ -249,13 +256,13 @@ mod tests {
             .unwrap();
         let slower = Number {
             machine: Some("master3".to_owned()),
-            seconds: fault.seconds + 20.0,
+            duration: fault.duration + Duration::from_secs(20),
             ..fault.clone()
         };
         summary.numbers.push(slower.clone());
         assert_eq!(
             of(&summary)["step-3.fault-to-not-ready"].samples.0,
-            [Some(slower.seconds)]
+            [Some(seconds::of(slower.duration))]
         );
     }
 }

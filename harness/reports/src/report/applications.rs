@@ -94,7 +94,7 @@ mod tests {
                         true => WriteOutcome::Acknowledged,
                         false => WriteOutcome::Unknown,
                     },
-                    latency_ms: 0.01,
+                    latency_ms: 0.1,
                     server: is_acknowledged.then(|| server.to_string()),
                     error: None,
                 };
@@ -106,7 +106,7 @@ mod tests {
         all[0]
             .split_brains
             .iter()
-            .map(|it| (it.start.since_start(), it.end.since_start()))
+            .map(|it| (it.start.since_start(), it.end.since_start().round()))
             .collect()
     }
 

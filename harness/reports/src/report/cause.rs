@@ -2,6 +2,7 @@
 //! the reader the wrong way.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use quorate_diagnosis::logs::condense;
@@ -13,13 +14,13 @@ use super::summary::Summary;
 
 /// How many crashes are shown besides the cause.
 const CRASHES: usize = 2;
-/// How far apart two clocks may date the same moment, in seconds. Some count only whole seconds.
-const SLACK: f64 = 2.0;
-/// How many seconds clients may take to notice a fault.
-const ONSET: f64 = 5.0;
-/// For how many seconds a fault explains that a service does not run, if nobody knows when the
+/// How far apart two clocks may date the same moment. Some count only whole seconds.
+const SLACK: Duration = Duration::from_secs(2);
+/// How long clients may take to notice a fault.
+const ONSET: Duration = Duration::from_secs(5);
+/// How long a fault explains that a service does not run, if nobody knows when the
 /// service was started.
-const AFTERMATH: f64 = 30.0;
+const AFTERMATH: Duration = Duration::from_secs(30);
 
 /// What is known about a failure.
 pub(super) struct Symptom<'a> {
@@ -145,8 +146,7 @@ impl<'a> Symptom<'a> {
                 let EventKind::Crash(crash) = &event.what else {
                     return None;
                 };
-                let in_run =
-                    |time: Timestamp| event.at - event.wall.duration_since(time).as_secs_f64();
+                let in_run = |time: Timestamp| event.at - event.wall.duration_since(time);
                 let ended = in_run(crash.since);
                 Some(CrashedContainer {
                     crash,
@@ -251,7 +251,10 @@ impl<'a> Symptom<'a> {
     fn api_down_since(&self) -> Option<Moment> {
         let before = self.events.iter().filter(|event| event.at <= self.at);
         let samples = before.filter_map(|event| match event.what {
-            EventKind::ApiSample { ok, latency_ms, .. } => Some((ok, event.at - latency_ms / 1e3)),
+            EventKind::ApiSample { ok, latency_ms, .. } => Some((
+                ok,
+                event.at - Duration::try_from_secs_f64(latency_ms / 1e3).unwrap_or_default(),
+            )),
             _ => None,
         });
         samples

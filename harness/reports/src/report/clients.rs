@@ -1,6 +1,9 @@
 //! What clients felt, in a sentence for each: the lines under the verdict.
 
+use std::time::Duration;
+
 use quorate_model::text::time;
+use quorate_model::text::whole_seconds;
 use quorate_model::{App, Moment};
 
 use super::applications::Application;
@@ -9,8 +12,8 @@ use super::words::outage;
 use super::{Summary, requests};
 
 /// Writes and the reused connection suffer with the API. They get their own line if their outage is
-/// this many seconds longer.
-const LONGER: f64 = 2.0;
+/// this much longer.
+const LONGER: Duration = Duration::from_secs(2);
 /// Fewer failures than this are no share.
 const FEW: usize = 4;
 
@@ -20,7 +23,7 @@ pub(super) fn felt(summary: &Summary) -> Vec<String> {
         return Vec::new();
     };
     let mut lines = vec![sentence("the API", api)];
-    let is_worse = |outage: f64| outage > api.longest_outage + LONGER;
+    let is_worse = |outage: Duration| outage > api.longest_outage + LONGER;
     let writes = summary
         .observed
         .writes
@@ -55,13 +58,11 @@ fn written(application: &Application) -> Vec<String> {
     };
     let mut lines: Vec<String> = application.clients.iter().map(pause).collect();
     let splits = &application.split_brains;
-    let longest = splits
-        .iter()
-        .max_by(|one, other| one.seconds().total_cmp(&other.seconds()));
+    let longest = splits.iter().max_by_key(|it| it.duration());
     lines.extend(longest.map(|split| {
         format!(
             "two primaries of {name} acknowledged writes at once for {}{}: {}",
-            time(split.seconds()),
+            time(split.duration()),
             worst_of("longest", splits.len()),
             split.primaries.join(" and ")
         )
@@ -127,7 +128,7 @@ impl Requests {
     pub(super) fn is_cut_short(&self) -> bool {
         self.outages
             .iter()
-            .any(|it| it.open && it.seconds() == self.longest_outage)
+            .any(|it| it.open && it.duration() == self.longest_outage)
     }
 
     /// The same with the number of outages, if there was a notable one.
@@ -135,7 +136,7 @@ impl Requests {
         let count = self
             .outages
             .iter()
-            .filter(|it| it.seconds() >= NOTABLE)
+            .filter(|it| it.duration() >= NOTABLE)
             .count();
         (count > 0).then(|| self.longest() + &worst_of("longest", count))
     }
@@ -148,7 +149,7 @@ impl Requests {
         if 4 * self.spells.iter().map(|it| it.failed).sum::<usize>() < self.failed {
             return None;
         }
-        let time = format!("{:.0} s", worst.seconds().max(1.0));
+        let time = whole_seconds(worst.duration().max(Duration::from_secs(1)));
         Some((share(worst), time + &worst_of("worst", spells.count())))
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
+use std::time::Duration;
 
 use quorate_model::event::{
     Etcd, EtcdHash, Event, EventKind, Provider, Ready, Readyz, Silence, StreamState, Test,
@@ -87,7 +88,7 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     );
     let outages = summary.api.iter().flat_map(|api| &api.outages);
     lines.extend(outages.map(|outage| {
-        let text = format!("the API did not answer for {}", time(outage.seconds()));
+        let text = format!("the API did not answer for {}", time(outage.duration()));
         EventLine {
             at: outage.start,
             class: "outage",
@@ -320,9 +321,9 @@ fn describe_api_server(server: &Readyz) -> String {
     }
 }
 
-fn describe_stream(state: StreamState, gap: f64, error: &Option<String>) -> Option<String> {
+fn describe_stream(state: StreamState, gap: Duration, error: &Option<String>) -> Option<String> {
     let change = match state {
-        StreamState::Delivers if gap > 0.0 => format!("resumed after {}", time(gap)),
+        StreamState::Delivers if !gap.is_zero() => format!("resumed after {}", time(gap)),
         StreamState::Stalls => "stalled".to_owned(),
         StreamState::Cut => format!("was interrupted{}", because(error)),
         _ => return None,

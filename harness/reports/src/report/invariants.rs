@@ -24,7 +24,7 @@ impl Always {
         if !result.left_out.is_empty() {
             parts.push(format!("left out {}", left_out(&result.left_out)));
         }
-        if result.unseen > 0.0 {
+        if !result.unseen.is_zero() {
             parts.push(format!("no evidence for up to {}", time(result.unseen)));
         }
         if parts.is_empty() {
@@ -38,17 +38,17 @@ impl Always {
 fn left_out(all: &[LeftOut]) -> String {
     let mut all = all.to_vec();
     all.sort_by(|one, other| one.why.cmp(&other.why));
-    let groups =
-        all.chunk_by(|one, other| one.why == other.why && time(one.seconds) == time(other.seconds));
+    let groups = all
+        .chunk_by(|one, other| one.why == other.why && time(one.duration) == time(other.duration));
     let parts = groups.map(|group| {
-        let LeftOut { why, seconds, .. } = &group[0];
+        let LeftOut { why, duration, .. } = &group[0];
         let machines: Vec<&str> = group
             .iter()
             .filter_map(|it| it.machine.as_deref())
             .collect();
         match machines.as_slice() {
-            [] => format!("{} {why}", time(*seconds)),
-            _ => format!("{} on {} {why}", time(*seconds), machines.join(", ")),
+            [] => format!("{} {why}", time(*duration)),
+            _ => format!("{} on {} {why}", time(*duration), machines.join(", ")),
         }
     });
     parts.collect::<Vec<_>>().join(", and ")
@@ -79,6 +79,8 @@ impl Summary {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use std::path::Path;
 
     use quorate_model::event::{EventKind, InvariantResult, Measurement, Unit};
@@ -102,9 +104,9 @@ mod tests {
             left_out: vec![LeftOut {
                 machine: Some("worker1".to_owned()),
                 why: "while cut off".to_owned(),
-                seconds: 20.0,
+                duration: Duration::from_secs(20),
             }],
-            unseen: 3.0,
+            unseen: Duration::from_secs(3),
             ..InvariantResult::default()
         };
         let mut judged = events.last().unwrap().clone();

@@ -51,7 +51,7 @@ pub fn write_series(
 fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     let run = &summary.run;
     let mut suite = TestSuite::new(run.scenario.clone());
-    suite.set_time(Duration::from_secs_f64(run.seconds.max(0.0)));
+    suite.set_time(run.duration);
     let folder = evidence.display().to_string();
     suite.add_properties([
         ("run", run.id.as_str()),
@@ -61,10 +61,10 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     if !summary.always.is_empty() {
         suite.set_system_out(summary.results().join("\n"));
     }
-    let mut add = |name: &str, status, seconds: Option<f64>| {
+    let mut add = |name: &str, status, duration: Option<Duration>| {
         let mut case = TestCase::new(name, status);
         case.set_classname(run.scenario.clone());
-        case.time = seconds.map(|seconds| Duration::from_secs_f64(seconds.max(0.0)));
+        case.time = duration;
         suite.add_test_case(case);
     };
     for step in &summary.steps {
@@ -76,7 +76,7 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
         add(
             &label(Some(step.step), None, &step.title),
             status,
-            step.seconds,
+            step.duration,
         );
     }
     // A run can fail outside of its steps, for example during the bring-up.

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use jiff::Timestamp;
@@ -63,7 +64,11 @@ impl std::str::FromStr for LogFocus {
 }
 
 /// The time to show.
-pub fn window(log: &Log, around: LogFocus, margin: f64) -> Result<RangeInclusive<Moment>, String> {
+pub fn window(
+    log: &Log,
+    around: LogFocus,
+    margin: Duration,
+) -> Result<RangeInclusive<Moment>, String> {
     let (from, to) = match around {
         LogFocus::At(seconds) => {
             let at = StepClock::of(&log.events).time_of(seconds);
@@ -74,11 +79,11 @@ pub fn window(log: &Log, around: LogFocus, margin: f64) -> Result<RangeInclusive
             let ran = summary
                 .steps
                 .get(step - 1)
-                .and_then(|step| step.start.zip(step.seconds));
+                .and_then(|step| step.start.zip(step.duration));
             let all = summary.steps.len();
-            let (start, seconds) = ran
+            let (start, duration) = ran
                 .ok_or_else(|| format!("step {step} did not run; the scenario has {all} steps"))?;
-            (start, start + seconds)
+            (start, start + duration)
         }
     };
     Ok(from - margin..=to + margin)

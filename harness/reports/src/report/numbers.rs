@@ -1,7 +1,9 @@
 //! Durations that are worth comparing between runs.
 
+use std::time::Duration;
+
 use quorate_model::Moment;
-use quorate_model::event::{CHECK_INVARIANTS, Phase, Ready, rounded};
+use quorate_model::event::{CHECK_INVARIANTS, Phase, Ready};
 use quorate_model::history::{History, percentile};
 use quorate_model::named::named;
 use schemars::JsonSchema;
@@ -19,8 +21,10 @@ pub struct Number {
     pub machine: Option<String>,
     /// The step that injected or reverted the fault, from 0.
     pub step: Option<usize>,
-    /// The duration.
-    pub seconds: f64,
+    /// Its length in seconds.
+    #[serde(rename = "seconds", with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub duration: Duration,
 }
 
 named! {
@@ -73,16 +77,16 @@ pub(super) fn numbers(
     history: &History,
 ) -> Vec<Number> {
     let mut numbers = Vec::new();
-    let mut add = |name, seconds: Option<f64>, fault: Option<&FaultSummary>| {
-        numbers.extend(seconds.map(|seconds| Number {
+    let mut add = |name, duration: Option<Duration>, fault: Option<&FaultSummary>| {
+        numbers.extend(duration.map(|duration| Number {
             name,
             machine: fault.map(|fault| fault.machine.clone()),
             step: fault.and_then(|fault| fault.step),
-            seconds: rounded(seconds),
+            duration,
         }));
     };
     let first_fault = faults.iter().find(|fault| !fault.reverts);
-    let to_first_fault = first_fault.map(|fault| fault.begun.since_start());
+    let to_first_fault = first_fault.map(|fault| fault.begun - Moment::START);
     add(Name::CommandToFirstFault, to_first_fault, None);
     let bring_up = brought_up(spans).map(|(start, end)| end - start);
     add(Name::BringUp, bring_up, None);
@@ -108,7 +112,7 @@ pub(super) fn numbers(
 }
 
 /// The time from the end of the scenario to the end of the run, if that has ended.
-fn time_to_exit(spans: &[Span], end: Option<Moment>) -> Option<f64> {
+fn time_to_exit(spans: &[Span], end: Option<Moment>) -> Option<Duration> {
     let scenario = spans.iter().filter(|span| span.phase == Phase::Scenario);
     let last = latest(scenario.map(|span| span.end))?;
     Some(end? - last)
@@ -133,8 +137,8 @@ fn brought_up(spans: &[Span]) -> Option<(Moment, Moment)> {
     is_new.then_some((start, end))
 }
 
-/// Seconds from the end of the last step until the cluster passed the health check, if it did.
-fn recovery(spans: &[Span]) -> Option<f64> {
+/// The time from the end of the last step until the cluster passed the health check, if it did.
+fn recovery(spans: &[Span]) -> Option<Duration> {
     let (steps, rest): (Vec<&Span>, Vec<&Span>) = spans
         .iter()
         .filter(|span| span.phase == Phase::Scenario)
@@ -165,7 +169,7 @@ fn time_to_status(
     from: Moment,
     until: Moment,
     ready: bool,
-) -> Option<f64> {
+) -> Option<Duration> {
     let is_ready = |(_, status): &(Moment, Ready)| *status == Ready::True;
     let turns = &history.nodes.get(node)?.turns;
     let turned = turns.windows(2).find(|pair| {
@@ -183,7 +187,7 @@ fn time_to_another(
     machine: &str,
     from: Moment,
     until: Moment,
-) -> Option<f64> {
+) -> Option<Duration> {
     let (before, after) = holders.split_at(holders.partition_point(|(at, _)| *at < from));
     before.last().filter(|(_, holder)| *holder == machine)?;
     let (at, _) = after.iter().find(|(_, holder)| *holder != machine)?;
@@ -191,14 +195,14 @@ fn time_to_another(
 }
 
 /// The median time between two renewals of a node's lease.
-fn lease_renewal(history: &History) -> Option<f64> {
+fn lease_renewal(history: &History) -> Option<Duration> {
     let pairs = history
         .nodes
         .values()
         .flat_map(|node| node.renewals.windows(2));
     percentile(
         pairs
-            .map(|pair| pair[1].1.duration_since(pair[0].1).as_secs_f64())
+            .map(|pair| pair[1].1.duration_since(pair[0].1).unsigned_abs())
             .collect(),
         0.5,
     )
@@ -258,7 +262,7 @@ mod tests {
         };
         assert_eq!(
             after(&[(21.0, Verdict::Passed), (32.5, Verdict::Passed)]),
-            Some(12.5)
+            Some(Duration::from_millis(12_500))
         );
         assert_eq!(
             after(&[(21.0, Verdict::Passed), (32.5, Verdict::Failed)]),
@@ -280,7 +284,9 @@ mod tests {
             .iter()
             .filter(|number| number.name == Name::FaultToNotReady);
         assert_eq!(
-            noticed.map(|number| number.seconds).collect::<Vec<_>>(),
+            noticed
+                .map(|number| number.duration.as_secs_f64())
+                .collect::<Vec<_>>(),
             [40.0, 39.0]
         );
     }
@@ -355,7 +361,7 @@ mod tests {
                     Moment::from_secs(60.0),
                     ready
                 ),
-                expected,
+                expected.map(Duration::from_secs_f64),
                 "{name}"
             );
         }
@@ -393,7 +399,7 @@ mod tests {
                     Moment::from_secs(10.0),
                     Moment::from_secs(60.0)
                 ),
-                expected,
+                expected.map(Duration::from_secs_f64),
                 "{name}"
             );
             assert_eq!(
@@ -433,7 +439,7 @@ mod tests {
                 Moment::from_secs(10.0),
                 Moment::from_secs(60.0)
             ),
-            Some(3.5)
+            Some(Duration::from_millis(3500))
         );
         assert_eq!(
             time_to_another(
@@ -464,7 +470,7 @@ mod tests {
             for (node, renewed) in renewals {
                 log.lease(renewed + 3.0, node, *renewed);
             }
-            lease_renewal(&History::of(&log.finish()))
+            lease_renewal(&History::of(&log.finish())).map(|it| it.as_secs_f64())
         };
         assert_eq!(of(&[]), None);
         assert_eq!(of(&[("a", 1.0), ("b", 5.0)]), None);

@@ -1,7 +1,9 @@
 //! Writes to the API, the long watch of these writes, and elections of etcd leaders.
 
+use std::time::Duration;
+
 use quorate_model::Moment;
-use quorate_model::event::{WritesAudit, rounded};
+use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -29,8 +31,9 @@ pub struct Writes {
     /// Number of writes without an acknowledgement. They may have happened all the same.
     pub unacknowledged: usize,
     /// The longest outage of writes, in seconds: a time in which none was acknowledged.
-    #[serde(default)]
-    pub longest_gap: f64,
+    #[serde(default, with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub longest_gap: Duration,
     /// Whether that was still under way at the end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_short: bool,
@@ -55,7 +58,9 @@ pub struct Watch {
     /// How often it was cut.
     pub cuts: usize,
     /// Longest time in which it was cut or late, in seconds.
-    pub longest_gap: f64,
+    #[serde(with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub longest_gap: Duration,
     /// Whether that was still under way at the end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_short: bool,
@@ -120,9 +125,7 @@ pub(super) fn writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes
 pub(super) fn watch(history: &History, from: Moment, to: Moment) -> Watch {
     let stream = &history.stream;
     let gaps = history.watch_gaps(from, to).without(&history.stalls());
-    let longest = gaps
-        .iter()
-        .max_by(|one, other| (one.end - one.start).total_cmp(&(other.end - other.start)));
+    let longest = gaps.iter().max_by_key(|gap| gap.end - gap.start);
     Watch {
         cuts: stream
             .cuts
@@ -131,7 +134,7 @@ pub(super) fn watch(history: &History, from: Moment, to: Moment) -> Watch {
             .count(),
         longest_gap: longest
             .as_ref()
-            .map_or(0.0, |gap| rounded(gap.end - gap.start)),
+            .map_or(Duration::ZERO, |gap| gap.end - gap.start),
         is_cut_short: longest.is_some_and(|gap| gap.end >= to),
         missed: stream.missed,
         repeated: stream.repeated,
@@ -196,7 +199,7 @@ mod tests {
         let writes = Writes {
             acknowledged,
             unacknowledged,
-            longest_gap: 1.004,
+            longest_gap: Duration::from_millis(1004),
             is_cut_short: false,
             latency_ms,
             lost,
@@ -205,7 +208,7 @@ mod tests {
         };
         let watch = Watch {
             cuts: 1,
-            longest_gap: 2.5,
+            longest_gap: Duration::from_millis(2500),
             ..Watch::default()
         };
         assert_eq!(

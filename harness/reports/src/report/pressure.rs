@@ -1,5 +1,7 @@
 //! A starved host makes a sound cluster miss its time limits, so the report must say so.
 
+use std::time::Duration;
+
 use quorate_diagnosis::is_about_data;
 use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, PRESSURE_INTERVAL, Verdict};
@@ -10,8 +12,8 @@ use super::Summary;
 const STARVED: usize = 80;
 /// At least so many samples are averaged.
 const SAMPLES: usize = 3;
-/// Only the pressure in this many seconds before the failure counts.
-const RECENT: f64 = 60.0;
+/// Only the pressure in this time before the failure counts.
+const RECENT: Duration = Duration::from_secs(60);
 
 /// The note for a run whose host was starved in the time that led to its failure.
 pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
@@ -28,9 +30,9 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
     let began = invariants
         .chain(step.and_then(|it| it.start))
         .fold(failure.logs_from, Moment::min);
-    let interval = PRESSURE_INTERVAL.as_secs_f64();
+    let interval = PRESSURE_INTERVAL;
     let began = began.max(failure.at - RECENT);
-    let time = began.min(failure.at - SAMPLES as f64 * interval)..=failure.at + interval;
+    let time = began.min(failure.at - SAMPLES as u32 * interval)..=failure.at + interval;
     let (cpu, io): (Vec<usize>, Vec<usize>) = events
         .iter()
         .filter_map(|event| match event.what {

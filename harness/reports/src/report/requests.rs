@@ -1,18 +1,19 @@
 //! How the API and the applications answered requests.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::event::rounded;
 use quorate_model::history::{Outage, Periods, Request, between, percentile};
+use quorate_model::milliseconds;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Failures that are at most this many seconds apart belong together.
-const SAME_SPELL: f64 = 5.0;
-/// From this many seconds on, an outage is a trouble of its own. Shorter ones happen by chance
+/// Failures that are at most this far apart belong together.
+const SAME_SPELL: Duration = Duration::from_secs(5);
+/// From this length on, an outage is a trouble of its own. Shorter ones happen by chance
 /// while a share of the requests fails.
-pub(crate) const NOTABLE: f64 = 1.0;
+pub(crate) const NOTABLE: Duration = Duration::from_secs(1);
 
 /// Requests during the steps of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -30,7 +31,9 @@ pub struct Requests {
     #[serde(default)]
     pub failed_percent: f64,
     /// Duration of the longest outage, in seconds.
-    pub longest_outage: f64,
+    #[serde(with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub longest_outage: Duration,
     /// All outages, in order.
     pub outages: Vec<Outage>,
     /// The times in which some requests failed while others were answered, in order.
@@ -55,13 +58,13 @@ pub struct DegradedPeriod {
 }
 
 impl DegradedPeriod {
-    pub(super) fn seconds(&self) -> f64 {
-        rounded(self.end - self.start)
+    pub(super) fn duration(&self) -> Duration {
+        self.end - self.start
     }
 
     /// The spells of these requests, outside of notable outages.
     fn among<'a>(requests: impl Iterator<Item = &'a Request>, outages: &[Outage]) -> Vec<Self> {
-        let notable = || outages.iter().filter(|outage| outage.seconds() >= NOTABLE);
+        let notable = || outages.iter().filter(|outage| outage.duration() >= NOTABLE);
         let is_outside =
             |request: &&Request| !notable().any(|it| (it.start..=it.end).contains(&request.sent));
         let mut requests: Vec<&Request> = requests.filter(is_outside).collect();
@@ -143,7 +146,11 @@ impl Requests {
             failed: bad.len(),
             failed_by_server,
             failed_percent: (1e4 * bad.len() as f64 / samples as f64).round() / 1e2,
-            longest_outage: outages.iter().map(Outage::seconds).fold(0.0, f64::max),
+            longest_outage: outages
+                .iter()
+                .map(Outage::duration)
+                .max()
+                .unwrap_or_default(),
             spells: DegradedPeriod::among(between(requests, from, to), &outages),
             outages,
             latency_ms: latency(&good),
@@ -154,9 +161,10 @@ impl Requests {
 fn latency(good: &[&Request]) -> Option<Latency> {
     let at = |share| {
         percentile(
-            good.iter().map(|request| request.latency_ms).collect(),
+            good.iter().map(|request| request.latency()).collect(),
             share,
         )
+        .map(milliseconds)
     };
     Some(Latency {
         median: at(0.5)?,

@@ -1,6 +1,8 @@
 //! The phases of upgrades and other procedures: which service was restarted where, and what clients
 //! saw meanwhile.
 
+use std::time::Duration;
+
 use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind};
 use quorate_model::history::{History, Request};
@@ -28,9 +30,13 @@ pub struct Restart {
     pub api: Option<Requests>,
     /// Longest time between two acknowledged writes to the API, in seconds. Absent if no write was
     /// sent.
-    pub longest_write_gap: Option<f64>,
+    #[serde(default, with = "quorate_model::seconds::optional")]
+    #[schemars(with = "Option<f64>")]
+    pub longest_write_gap: Option<Duration>,
     /// Longest time in which the watch of these writes was cut or late, in seconds.
-    pub longest_watch_gap: f64,
+    #[serde(with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub longest_watch_gap: Duration,
 }
 
 impl std::fmt::Display for Restart {

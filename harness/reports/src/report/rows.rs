@@ -141,7 +141,7 @@ fn duration(number: &Number, faults: &[FaultSummary]) -> [String; 3] {
     }
     [
         label(None, number.machine.as_deref(), number.name.title()),
-        time(number.seconds),
+        time(number.duration),
         details,
     ]
 }
@@ -249,6 +249,8 @@ fn watch(watch: &Watch) -> [[String; 3]; 2] {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::report::testing;
 
@@ -264,7 +266,7 @@ mod tests {
         summary.observed.writes = Some(Writes {
             acknowledged,
             unacknowledged,
-            longest_gap,
+            longest_gap: Duration::from_secs_f64(longest_gap),
             is_cut_short: false,
             latency_ms: None,
             lost,
@@ -273,7 +275,7 @@ mod tests {
         });
         let watch = Watch {
             cuts: 4,
-            longest_gap: 13.0,
+            longest_gap: Duration::from_secs(13),
             is_cut_short: false,
             missed: 5,
             repeated: 6,

@@ -1,6 +1,8 @@
 //! What a run did: pieces of work, the steps of the scenario, and faults, each with its title. The
 //! HTML page shows these titles beside each step.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
 use quorate_model::history::History;
@@ -64,7 +66,9 @@ pub struct Span {
     /// When it ended.
     pub end: Option<Moment>,
     /// Seconds that it took, or took until the log ended.
-    pub seconds: f64,
+    #[serde(rename = "seconds", with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub duration: Duration,
     /// Its outcome.
     pub outcome: Outcome,
     /// Why it did not pass, or its result.
@@ -89,7 +93,9 @@ pub struct Step {
     /// When it started.
     pub start: Option<Moment>,
     /// Seconds that it took, or took until the log ended.
-    pub seconds: Option<f64>,
+    #[serde(default, rename = "seconds", with = "quorate_model::seconds::optional")]
+    #[schemars(with = "Option<f64>")]
+    pub duration: Option<Duration>,
     /// Why it did not pass, or its result.
     pub message: Option<String>,
     /// Requests to the API through the balancer meanwhile.

@@ -1,8 +1,10 @@
 //! Computes the summary of a run from its events.
 
+use std::time::Duration;
+
 use quorate_model::Moment;
 use quorate_model::event::{
-    CHECK_INVARIANTS, Event, EventKind, InvariantOutcome, InvariantResult, Phase, Verdict, rounded,
+    CHECK_INVARIANTS, Event, EventKind, InvariantOutcome, InvariantResult, Phase, Verdict,
 };
 use quorate_model::history::{History, Request};
 use quorate_model::text::time;
@@ -71,11 +73,11 @@ impl Summary {
         if !self.run.ended {
             self.reason = format!(
                 "the log ends after {:.1} s: the run was killed or is still running",
-                self.run.seconds
+                self.run.duration.as_secs_f64()
             );
         }
         for span in self.spans.iter_mut().filter(|span| span.end.is_none()) {
-            span.seconds = rounded(end - span.start);
+            span.duration = end - span.start;
         }
     }
 
@@ -89,8 +91,8 @@ impl Summary {
             step.outcome = span.outcome;
             step.message.clone_from(&span.message);
             step.start = Some(span.start);
-            step.seconds = Some(span.seconds);
-            step.api = Requests::among(&history.requests, span.start, span.start + span.seconds);
+            step.duration = Some(span.duration);
+            step.api = Requests::among(&history.requests, span.start, span.start + span.duration);
             let end = span.end.unwrap_or(self.run.last_event());
             step.restarts = restarts(events, history, span.start, end);
         }
@@ -130,7 +132,7 @@ impl Summary {
         let ends = self
             .steps
             .iter()
-            .filter_map(|it| Some(it.start? + it.seconds?));
+            .filter_map(|it| Some(it.start? + it.duration?));
         self.window.map_or_else(
             || ends.fold(Moment::START, Moment::max),
             |it| it.steps_ended,
@@ -167,7 +169,7 @@ impl Summary {
         let at = event.at;
         // Comparisons are appended later.
         if !matches!(event.what, EventKind::Compared { .. }) {
-            self.run.seconds = at.since_start();
+            self.run.duration = at - Moment::START;
         }
         match event.what.clone() {
             EventKind::ConsoleOpened => self.run.by_hand = true,
@@ -201,11 +203,11 @@ impl Summary {
                 };
             }
             EventKind::Measured(window) => self.window = Some(window),
-            EventKind::Unseen { step, seconds } => {
+            EventKind::Unseen { step, duration } => {
                 self.caveats.push(format!(
                     "step {} had no evidence for up to {}",
                     step + 1,
-                    time(seconds)
+                    time(duration)
                 ));
             }
             EventKind::Provider(provider) => self.provider = Some(provider),
@@ -260,7 +262,7 @@ impl Summary {
                     step,
                     start: at,
                     end: None,
-                    seconds: 0.0,
+                    duration: Duration::ZERO,
                     outcome: Outcome::Unfinished,
                     message: None,
                 });
@@ -273,7 +275,7 @@ impl Summary {
             } => {
                 if let Some(span) = self.spans.iter_mut().rfind(|span| span.id == id) {
                     span.end = Some(at);
-                    span.seconds = rounded(took);
+                    span.duration = took;
                     span.outcome = verdict.into();
                     span.message = message;
                 }
@@ -316,7 +318,9 @@ fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
 /// The note for a run that has passed without the health check after its last step.
 fn unchecked_health(summary: &Summary, history: &History) -> Option<String> {
     let ended = summary.window?.steps_ended;
-    let has_fault = history.injected().any(|it| it.period().end > ended + 0.001);
+    let has_fault = history
+        .injected()
+        .any(|it| it.period().end > ended + Duration::from_millis(1));
     (summary.verdict == Verdict::Passed && has_fault).then(|| {
         "a fault was still active after the last step, so nobody checked that the cluster recovers".to_owned()
     })

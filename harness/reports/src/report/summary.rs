@@ -1,6 +1,7 @@
 //! The summary of a run: the data that all reports show. `summarize` computes it from the events.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use quorate_diagnosis::{Diagnosis, Finding, LongOutage, Stop};
@@ -173,7 +174,9 @@ pub struct Run {
     /// When it started, by the clock of the host.
     pub started: Timestamp,
     /// Seconds until its last event.
-    pub seconds: f64,
+    #[serde(rename = "seconds", with = "quorate_model::seconds")]
+    #[schemars(with = "f64")]
+    pub duration: Duration,
     /// Whether the log is complete. If not, the run was killed or is still running.
     pub ended: bool,
 }
@@ -181,7 +184,7 @@ pub struct Run {
 impl Run {
     /// When its last event was recorded.
     pub(crate) fn last_event(&self) -> Moment {
-        Moment::from_secs(self.seconds)
+        Moment::START + self.duration
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
+use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use jiff::{SignedDuration, Timestamp};
@@ -10,7 +11,7 @@ use quorate_model::comparison::{
     Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit,
 };
 use quorate_model::event::{
-    Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict, rounded,
+    Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict,
 };
 use quorate_model::history::log;
 use quorate_model::{FaultAction, Moment, State};
@@ -82,7 +83,7 @@ impl LogBuilder {
 
     pub(crate) fn add(&mut self, at: f64, what: EventKind) {
         self.events.push(Event {
-            at: Moment::from_secs(rounded(at)),
+            at: Moment::from_secs(at).rounded(),
             wall: wall(at),
             what,
         });
@@ -124,7 +125,7 @@ impl LogBuilder {
             EventKind::SpanEnded {
                 span,
                 verdict,
-                took: to - from,
+                took: Moment::from_secs(*to) - Moment::from_secs(*from),
                 message,
             },
         );
@@ -168,7 +169,7 @@ impl LogBuilder {
             at,
             EventKind::Stream {
                 state,
-                gap,
+                gap: Duration::from_secs_f64(gap),
                 revision,
                 delivered,
                 missed: 0,

@@ -148,7 +148,10 @@ fn an_invalid_log_is_rejected_with_the_line_number() {
 fn requests_that_hang_when_a_run_is_interrupted_count_as_failed() {
     let events = testing::recorded("interrupted-outage");
     let api = Summary::of(&events).api.unwrap();
-    assert_eq!((api.failed, api.longest_outage.round()), (12, 4.0));
+    assert_eq!(
+        (api.failed, api.longest_outage.as_secs_f64().round()),
+        (12, 4.0)
+    );
 }
 
 #[test]

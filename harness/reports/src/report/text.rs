@@ -40,7 +40,7 @@ pub(super) fn verdict(
     let mut lines = vec![format!(
         "{name}  {} in {}",
         summary.run.scenario,
-        time(summary.run.seconds)
+        time(summary.run.duration)
     )];
     for (name, text) in explanation(summary) {
         lines.extend(wrapped(&text, &label(name), width));
@@ -64,7 +64,7 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
         .into_iter()
         .map(|it| [format!("{:>9}", summary.clock().show(it.at)), it.text]);
     let steps = summary.steps.iter().map(|step| {
-        let took = step.seconds.map_or_else(String::new, time);
+        let took = step.duration.map_or_else(String::new, time);
         let start = step
             .start
             .map_or_else(String::new, |at| summary.clock().show(at));

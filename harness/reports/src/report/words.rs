@@ -1,13 +1,15 @@
 //! How reports write times, outcomes and names.
 
+use std::time::Duration;
+
 use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::Phase;
 use quorate_model::text::time;
 
 /// How long an outage lasted. One that was cut short would have lasted longer.
-pub(super) fn outage(seconds: f64, is_cut_short: bool) -> String {
+pub(super) fn outage(duration: Duration, is_cut_short: bool) -> String {
     let at_least = if is_cut_short { "at least " } else { "" };
-    format!("{at_least}{}", time(seconds))
+    format!("{at_least}{}", time(duration))
 }
 
 /// A time of the run, such as `101.3 s`.
@@ -91,7 +93,7 @@ mod tests {
             (300.0, "5m00s"),
             (3725.0, "1h02m"),
         ] {
-            assert_eq!(time(seconds), expected);
+            assert_eq!(time(Duration::from_secs_f64(seconds)), expected);
         }
     }
 }

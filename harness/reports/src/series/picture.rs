@@ -1,8 +1,8 @@
 //! What clients felt during a run, as bars over time.
 
 use quorate_model::Moment;
-use quorate_model::event::rounded;
 use quorate_model::history::History;
+use quorate_model::seconds;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -71,9 +71,9 @@ impl OutageChart {
         let faults = summary.faults.iter().filter(|fault| !fault.reverts);
         let faults = faults.map(|it| (it.begun, it.over.unwrap_or(to).min(to)));
         Self {
-            seconds: rounded((to - origin).max(0.0)),
+            seconds: seconds::of(to - origin),
             faults: faults
-                .map(|(start, end)| (rounded(start - origin), rounded(end - origin)))
+                .map(|(start, end)| (start.offset_from(origin), end.offset_from(origin)))
                 .collect(),
             lanes: all.map(|(name, it)| Lane::of(name, it, origin)).collect(),
         }
@@ -89,11 +89,14 @@ impl OutageChart {
 impl Lane {
     fn of(name: &str, requests: &Requests, origin: Moment) -> Self {
         let bar = |start: Moment, end: Moment, share| Bar {
-            start: rounded((start - origin).max(0.0)),
-            end: rounded((end - origin).max(0.0)),
+            start: seconds::of(start - origin),
+            end: seconds::of(end - origin),
             share,
         };
-        let outages = requests.outages.iter().filter(|it| it.seconds() >= NOTABLE);
+        let outages = requests
+            .outages
+            .iter()
+            .filter(|it| it.duration() >= NOTABLE);
         let outages: Vec<Bar> = outages.map(|it| bar(it.start, it.end, 1.0)).collect();
         let spells = requests.spells.iter().filter(|it| it.failed < it.samples);
         let spells: Vec<Bar> = spells

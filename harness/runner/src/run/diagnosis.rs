@@ -10,6 +10,7 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result};
+use quorate_model::Moment;
 use quorate_model::event::{Crash, EventKind, Phase, UNHEALTHY, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, State};
@@ -103,7 +104,7 @@ fn crash(machine: &str, paragraph: &str) -> Option<Crash> {
 }
 
 async fn record_warnings(testbed: &Testbed) {
-    let started = Timestamp::now() - Duration::from_secs_f64(testbed.recorder.now().since_start());
+    let started = Timestamp::now() - (testbed.recorder.now() - Moment::START);
     match ask_any_server(testbed).await {
         Ok((events, pending)) => {
             for warning in events

@@ -13,6 +13,7 @@ use flate2::write::GzEncoder;
 use futures::future::{join_all, try_join};
 use jiff::Timestamp;
 use quorate_machines::process::Command;
+use quorate_model::Moment;
 use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, State, secret};
@@ -26,9 +27,9 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// The time limit for connecting to a machine for the first time. It is short, because the user may
 /// have interrupted the run.
 const CONNECT: Duration = Duration::from_secs(15);
-/// Logs from this many seconds before the run are collected too. A cluster that somebody else built
+/// Logs from this long before the run are collected too. A cluster that somebody else built
 /// may have months of logs.
-const BEFORE: f64 = 3600.0;
+const BEFORE: Duration = Duration::from_secs(3600);
 /// Only this many bytes of a log are kept.
 const LONGEST_LOG: u64 = 256 << 20;
 const STATIC_PODS: [&str; 4] = [
@@ -93,13 +94,13 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         state => return Err(format!("the machine is {state} ({})", observed.proof).into()),
     }
     let session = tokio::time::timeout(CONNECT, fleet.connect_to(name, CONNECT, &cancel)).await??;
-    let run_age = testbed.recorder.now().since_start();
+    let run_age = testbed.recorder.now() - Moment::START;
     // The logs have the times of the machine's clock.
     let now = session
         .script("date --utc +%FT%T.%NZ", &[])
         .deadline(deadline);
     let now: Timestamp = now.run_async(&cancel).await?.stdout.trim().parse()?;
-    let started = now - Duration::from_secs_f64(run_age);
+    let started = now - run_age;
     let save = async |command: Command, file: &str, role: FileRole, copy: MaskedCopy| {
         // It is as secret as the credentials until it is masked.
         let raw = NamedTempFile::new_in(testbed.folder.credentials())?;
@@ -118,7 +119,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         }
         Ok::<_, Error>(())
     };
-    let age = (run_age + BEFORE).ceil().to_string();
+    let age = (run_age + BEFORE).as_secs_f64().ceil().to_string();
     let journal = save(
         session.script(include_str!("journal.sh"), &[&age]),
         "journal.txt",

@@ -31,7 +31,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long it asks one API server alone, before it asks the next one too.
 const HEAD_START: Duration = Duration::from_millis(300);
 
-/// The shared state of a run that has a cluster.
+/// The shared state of a run that has a cluster. Stages store what the clean-up needs in cells,
+/// because a stage that fails or is interrupted returns nothing.
 pub(super) struct Testbed {
     pub(super) scenario: Scenario,
     /// The folder of this run.

@@ -4,6 +4,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::join_all;
 use quorate_engine::failure::{Failure, Result, broken};
 use quorate_engine::scenario::{Step, StepSource};
 use quorate_engine::{Inspection, World};
@@ -147,6 +148,7 @@ impl World for RealWorld<'_> {
     ) -> Result<()> {
         self.testbed.condition.set(ClusterCondition::Changed);
         let before = self.observers.acknowledged();
+        let begun = self.testbed.recorder.now();
         procedure::run(
             self.testbed,
             &format!("step-{}", step + 1),
@@ -156,6 +158,11 @@ impl World for RealWorld<'_> {
         )
         .await?;
         let acknowledged = (before, self.observers.acknowledged());
+        let faults = self.testbed.faults(Some(step), cancel);
+        let nodes = self.testbed.scenario.topology.nodes().map(|it| &it.name);
+        // A command on this host can reach all of them.
+        let reached = nodes.filter(|it| on.is_none_or(|on| on.contains(it)));
+        join_all(reached.map(|it| faults.check_runtime(it, begun))).await;
         match procedure.snapshot {
             Some(Snapshot::Saved) => self.saved.set(acknowledged),
             Some(Snapshot::Restored) => {

@@ -95,30 +95,32 @@ impl Series {
 
     /// The next task, unless the goal is reached or the time is up.
     pub fn next_task(&self) -> Option<Task> {
-        let has_time = self.limit.is_none_or(|it| self.spent() < it.as_secs_f64());
+        let has_time = self.limit.is_none_or(|it| self.spent() < it);
         let next = || self.ledger.plan.next(self.ledger.seed, &self.done);
         has_time.then(next).flatten()
     }
 
-    /// The seconds that its runs have taken.
-    fn spent(&self) -> f64 {
-        self.done.iter().map(|it| it.run.summary.run.seconds).sum()
+    /// How long its runs have taken.
+    fn spent(&self) -> Duration {
+        self.done.iter().map(|it| it.run.summary.run.duration).sum()
     }
 
     /// The number of the next run, and the time that is left.
     fn progress(&self, task: &Task) -> String {
         let done = self.done.len();
-        let minutes = |seconds: f64| format!("{} min", (seconds / 60.0).ceil());
+        let minutes = |left: Duration| format!("{} min", (left.as_secs_f64() / 60.0).ceil());
         let mut text = format!("run {}", done + 1);
         let planned = self.ledger.plan.runs();
         text.extend(planned.map(|planned| format!(" of {planned}")));
         if let Some(planned) = planned.filter(|_| done > 0) {
-            let left = self.spent() / done as f64 * planned.saturating_sub(done) as f64;
+            let left = self
+                .spent()
+                .mul_f64(planned.saturating_sub(done) as f64 / done as f64);
             text += &format!(", about {} left", minutes(left));
         } else if let Some(limit) = self.limit {
             text += &format!(
                 ", up to {} left",
-                minutes(limit.as_secs_f64() - self.spent())
+                minutes(limit.saturating_sub(self.spent()))
             );
         }
         format!("{text}: {}", self.ledger.plan.describe(task))

@@ -1,6 +1,7 @@
 //! Whether the API answers, through the balancer and directly.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
@@ -20,10 +21,10 @@ use crate::constructors;
 /// take turns at the balancer too, but by chance that happens less than once in 10,000 times.
 const TURNS: usize = 10;
 
-/// For this many seconds after a fault, the last answer of an API server may be out of date. For 3
+/// For this long after a fault, the last answer of an API server may be out of date. For 3
 /// s, it can repeat that it is ready: it asks etcd once per second and waits 2 s for the answer.
 /// Quorate asks it every half second, and also waits for 2 s.
-const REPEATED: f64 = 5.5;
+const REPEATED: Duration = Duration::from_millis(5500);
 
 const BALANCER: &str = "the balancer";
 const REQUEST: &str = "request to the API";

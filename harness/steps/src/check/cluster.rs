@@ -5,6 +5,8 @@ mod applications;
 mod canary;
 mod trial;
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES, PODS};
@@ -26,8 +28,8 @@ use super::{api, kubelet};
 use crate::constructors;
 
 const WORDS: &str = "the cluster working";
-/// A report of a kubelet that is dated this many seconds after a fault was certainly sent after it.
-const LATE_REPORT: f64 = 20.0;
+/// A report of a kubelet that is dated this long after a fault was certainly sent after it.
+const LATE_REPORT: Duration = Duration::from_secs(20);
 
 static WORKING: Words<ClusterWorking> = Words {
     what: "`working`",
@@ -225,7 +227,7 @@ fn api_servers_work(topology: &Topology, history: &History) -> Judgement {
                 .map(|it| it.period().end)
                 .reduce(Moment::max);
             // The question may have been asked before the fault was over.
-            let asked = history.servers[name].at - ANSWER_TIMEOUT.as_secs_f64();
+            let asked = history.servers[name].at - ANSWER_TIMEOUT;
             Some(match restored.is_some_and(|it| asked < it) {
                 true => Judgement::unknown(Obstacle::TooEarly, reason),
                 false => Judgement::False(reason),

@@ -1,5 +1,7 @@
 //! Which containers have crashed.
 
+use std::time::Duration;
+
 use quorate_model::event::{RestartPolicy, Window, names};
 use quorate_model::history::{ContainerExit, History, Periods, PodDeletion};
 use quorate_model::{Doubt, Moment, Obstacle, Topology};
@@ -8,10 +10,12 @@ use super::except::Exception;
 use super::invariant::Violation;
 use super::{evidence, kubelet};
 
-/// Kubernetes rounds the times of a container down to this many seconds.
-const ROUNDING: f64 = 1.0;
-/// Within this many seconds, a kubelet reports that a container has ended.
-const REPORT_DELAY: f64 = 4.0;
+/// Kubernetes rounds the times of a container down to this unit.
+const ROUNDING: Duration = Duration::from_secs(1);
+/// Within this time, a kubelet reports that a container has ended.
+const REPORT_DELAY: Duration = Duration::from_secs(4);
+/// How often a kubelet looks at its containers. One that is hindered for less time has lost no look.
+const RELIST_PERIOD: Duration = Duration::from_secs(1);
 
 /// Fails while a crash before the steps `ended` may not have been reported.
 pub(super) fn are_reported(
@@ -43,26 +47,50 @@ pub(super) fn are_reported(
     Ok(())
 }
 
-/// Fails if a pod was deleted while its kubelet could not report. Its last crashes have gone with it.
+/// Fails if a kubelet could not report for a while, and never will: the pod is gone, or the machine has gone off.
 pub(super) fn none_is_hidden(
     except: &[Exception],
     topology: &Topology,
     history: &History,
     window: Window,
 ) -> Result<(), Doubt> {
+    // Whether a kubelet was hindered just before the left-out time that contains `at`, and has not
+    // caught up since. `None` if `at` is not left out.
+    let had_backlog = |node: &str, at: Moment| {
+        let left_out = left_out(node, except, topology, history);
+        let start = left_out.iter().find(|it| it.contains(&at))?.start;
+        let was_hindered = |at| kubelet::was_hindered(node, at, topology, history);
+        let mut reports = history
+            .nodes
+            .get(node)
+            .into_iter()
+            .flat_map(|it| &it.reports);
+        let has_caught_up = reports.any(|it| (start..at).contains(it) && !was_hindered(*it));
+        let before = [start - RELIST_PERIOD, start.just_before()];
+        Some(start > window.from && before.into_iter().all(was_hindered) && !has_caught_up)
+    };
+    let hidden = |reason| Err(Doubt::new(Obstacle::Cluster, reason));
     for PodDeletion { at, pod, .. } in history.deletions.iter().filter(|it| it.at >= window.from) {
         // Before a kubelet deletes a pod, it reports that its containers have ended.
         let may_have_crashed = pod.started.is_some() && pod.restart_policy != RestartPolicy::Never;
         let Some(node) = pod.node.as_deref().filter(|_| may_have_crashed) else {
             continue;
         };
-        let is_left_out = left_out(node, except, topology, history).overlaps(*at, *at);
-        if !is_left_out && kubelet::could_not_report(node, *at, topology, history) {
-            let reason = format!(
+        if had_backlog(node, *at)
+            .unwrap_or_else(|| kubelet::could_not_report(node, *at, topology, history))
+        {
+            return hidden(format!(
                 "{} was deleted while the kubelet of {node} could not report, so nobody knows whether it had crashed",
                 pod.pod
-            );
-            return Err(Doubt::new(Obstacle::Cluster, reason));
+            ));
+        }
+    }
+    for node in topology.nodes().map(|it| it.name.as_str()) {
+        let mut power_cuts = history.faults_of(node).filter(|it| it.verb.powers_off());
+        if power_cuts.any(|it| had_backlog(node, it.begun) == Some(true)) {
+            return hidden(format!(
+                "{node} went off while its kubelet could not report, so nobody knows whether a container had crashed"
+            ));
         }
     }
     Ok(())
@@ -122,7 +150,7 @@ fn latest_end(container: &ContainerExit) -> Moment {
     container
         .reported
         .clamp(container.ended, container.ended + ROUNDING)
-        - 1e-6
+        - Duration::from_micros(1)
 }
 
 fn leaves_out(

@@ -11,23 +11,22 @@ use quorate_model::{App, Doubt, Moment, Obstacle};
 /// to confirm its pods.
 pub const TOLERANCE: Duration = Duration::from_secs(30);
 
-/// For how many seconds an answer of a server counts. Clients send a request every second or more
+/// How long an answer of a server counts. Clients send a request every second or more
 /// often, and wait 4 s for the answer. Observers that poll a server repeat its answer every 5 s.
-pub(super) const ANSWER: f64 = 10.0;
+pub(super) const ANSWER: Duration = Duration::from_secs(10);
 /// The same for what takes longer: a list of objects, a comparison of etcd's data, or a test.
-pub(super) const SURVEY: f64 = 25.0;
+pub(super) const SURVEY: Duration = Duration::from_secs(25);
 
-/// Whether more than these seconds have passed since then. A slow host gets more time.
-pub(super) fn is_older(at: Moment, seconds: f64, history: &History) -> bool {
-    history.now - at > seconds * f64::from(slowness())
+/// Whether more than this time has passed since then. A slow host gets more time.
+pub(super) fn is_older(at: Moment, time: Duration, history: &History) -> bool {
+    history.now - at > time * slowness()
 }
 
-/// The latest observation of something, if it was made since `since` and is at most `lifetime`
-/// seconds old.
+/// The latest observation of something, if it was made since `since` and is not older than `lifetime`.
 pub(super) fn latest<'a, T>(
     what: &str,
     seen: Option<&'a LastSeen<T>>,
-    lifetime: f64,
+    lifetime: Duration,
     history: &History,
     since: Moment,
 ) -> Result<&'a LastSeen<T>, Doubt> {
@@ -79,11 +78,11 @@ pub(super) fn requests<'a>(
     Ok((last, between(all, since, Moment::NEVER)))
 }
 
-/// The last of these requests, for a client whose answers count for `lifetime` seconds.
+/// The last of these requests, for a client whose answers count for `lifetime`.
 pub(super) fn last_request<'a>(
     what: &str,
     all: &'a [Request],
-    lifetime: f64,
+    lifetime: Duration,
     history: &History,
     since: Moment,
 ) -> Result<&'a Request, Doubt> {

@@ -185,7 +185,7 @@ impl Exception {
                 (Moment::LONG_AGO..first_success.unwrap_or(Moment::NEVER)).into()
             }
         };
-        let plus = self.plus.as_secs_f64();
+        let plus = self.plus;
         periods.iter().map(|it| it.start..it.end + plus).collect()
     }
 

@@ -1,10 +1,13 @@
 //! Whether a kubelet can have confirmed what the API says. The API repeats the last report of a
 //! kubelet for 40 s and more after its machine was killed, paused or cut off.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use jiff::Timestamp;
 use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NO_NETWORK_PLUGIN};
-use quorate_model::history::{FaultRecord, History};
+use quorate_model::history::{FaultRecord, History, Periods};
 use quorate_model::slowness::slowness;
 use quorate_model::{
     Direction, Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
@@ -13,19 +16,17 @@ use quorate_model::{
 use super::evidence::is_older;
 use crate::fault::FaultActionExt;
 
-/// How often a kubelet reports the changes of its pods, and by default renews its lease, in seconds.
-const PERIOD: f64 = 10.0;
+/// How often a kubelet reports the changes of its pods, and by default renews its lease.
+const PERIOD: Duration = Duration::from_secs(10);
 /// After this many periods without a renewal of its lease, a kubelet counts as silent.
-const SILENT: f64 = 2.0;
+const SILENT: u32 = 2;
 /// If the API shows no renewal for this many periods, the kubelet has missed one.
 const OVERDUE: f64 = 1.2;
 
-/// The seconds within which a healthy kubelet renews its lease and reports its pods. The user's settings
+/// The time within which a healthy kubelet renews its lease and reports its pods. The user's settings
 /// can make that longer.
-fn period(topology: &Topology) -> f64 {
-    let renewal = topology
-        .kubeadm()
-        .map(|it| it.lease_renewal().as_secs_f64());
+fn period(topology: &Topology) -> Duration {
+    let renewal = topology.kubeadm().map(|it| it.lease_renewal());
     renewal.map_or(PERIOD, |it| it.max(PERIOD))
 }
 
@@ -55,7 +56,7 @@ pub(super) fn confirms_node(
     history: &History,
 ) -> Result<(), KubeletSilence> {
     let step = disturbed(machine, topology, history);
-    has_renewed(machine, 0.0, step, topology, history)
+    has_renewed(machine, Duration::ZERO, step, topology, history)
 }
 
 /// The same for a pod, which may also depend on what a step has done to any other machine.
@@ -72,8 +73,12 @@ pub(super) fn confirms_pod(
     sees_containers(machine, history)?;
     let is_new = is_after_last_step(started, history);
     // The next renewal can come a little early.
-    let seconds = if is_new { 0.0 } else { 0.95 * PERIOD };
-    has_renewed(machine, seconds, last_step(history), topology, history)
+    let time = if is_new {
+        Duration::ZERO
+    } else {
+        PERIOD.mul_f64(0.95)
+    };
+    has_renewed(machine, time, last_step(history), topology, history)
 }
 
 /// Fails while a kubelet cannot see its containers.
@@ -121,7 +126,7 @@ pub(super) fn has_missed(
         .faults_of(machine)
         .any(|it| it.period().contains(&change));
     let silent_until = if had_fault { history.now } else { change };
-    let was_silent = silent_until - last > SILENT * period(topology) * f64::from(slowness());
+    let was_silent = silent_until - last > SILENT * period(topology) * slowness();
     let is_blind = blind_since(machine, history).is_some_and(|since| since <= change);
     is_blind || (was_not_ready || was_stopped || was_silent) && last < change
 }
@@ -147,9 +152,30 @@ pub(super) fn could_not_report(
     topology: &Topology,
     history: &History,
 ) -> bool {
-    was_kept_from_reporting(machine, at, topology, history)
-        || was_silent_at(machine, at, topology, history)
-        || was_blind_at(machine, at, history)
+    was_hindered(machine, at, topology, history) || was_silent_at(machine, at, topology, history)
+}
+
+/// The same, but only if a step is known to be the reason.
+pub(super) fn was_hindered(
+    machine: &str,
+    at: Moment,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    was_kept_from_reporting(machine, at, topology, history) || was_blind_at(machine, at, history)
+}
+
+/// Whether a kubelet can start containers now, but cannot report that.
+pub(super) fn works_unseen(machine: &str, topology: &Topology, history: &History) -> bool {
+    // These disable all services only for other machines.
+    let only_cuts_off =
+        |verb: &FaultAction| matches!(verb, FaultAction::Isolate | FaultAction::ChangeAddress);
+    let faults = history
+        .active_faults(machine)
+        .filter(|it| !only_cuts_off(&it.verb));
+    let mut disabled = faults.flat_map(|it| it.verb.spec().disables);
+    !disabled.any(|it| it == Service::Kubelet || it == Service::Containerd)
+        && has_missed(machine, history.now, topology, history)
 }
 
 /// Whether a fault kept a node from the API at this time of the run.
@@ -177,7 +203,7 @@ fn was_silent_at(machine: &str, at: Moment, topology: &Topology, history: &Histo
     let mut times = node.into_iter().flat_map(|it| &it.reports).copied();
     let before = times.clone().rfind(|it| *it <= at).unwrap_or(Moment::START);
     let after = times.find(|it| *it > at).unwrap_or(history.now);
-    after - before > SILENT * period(topology) * f64::from(slowness())
+    after - before > SILENT * period(topology) * slowness()
 }
 
 /// Whether a node was cut off from all machines that are only balancers, at this time of the run.
@@ -227,10 +253,10 @@ fn disturbed(machine: &str, topology: &Topology, history: &History) -> Option<Ti
         .max()
 }
 
-/// Fails if a kubelet is silent, or has not been renewing its lease for this many `seconds` since a step.
+/// Fails if a kubelet is silent, or has not been renewing its lease for this `time` since a step.
 fn has_renewed(
     machine: &str,
-    seconds: f64,
+    time: Duration,
     step: Option<Timestamp>,
     topology: &Topology,
     history: &History,
@@ -259,11 +285,7 @@ fn has_renewed(
     let (before, after) =
         renewals.split_at(renewals.partition_point(|(_, renewed)| *renewed <= step));
     match after.first().zip(after.last()) {
-        Some(((_, first), (_, latest)))
-            if latest.duration_since(*first).as_secs_f64() >= seconds =>
-        {
-            Ok(())
-        }
+        Some(((_, first), (_, latest))) if *latest >= *first + time => Ok(()),
         _ => Err(unconfirmed(last(before))),
     }
 }
@@ -279,7 +301,7 @@ fn obstacle(machine: &str, alive: Moment, topology: &Topology, history: &History
     let leases = history.listed.get(LEASES);
     let looked =
         leases.and_then(|leases| leases.error.as_ref().map(|error| error.at).or(leases.at));
-    let limit = OVERDUE * period(topology) * f64::from(slowness());
+    let limit = period(topology).mul_f64(OVERDUE) * slowness();
     let is_overdue = looked.is_some_and(|at| at - alive > limit);
     if is_disabled || is_overdue {
         Obstacle::Cluster
@@ -292,6 +314,7 @@ fn obstacle(machine: &str, alive: Moment, topology: &Topology, history: &History
 fn blind_since(machine: &str, history: &History) -> Option<Moment> {
     let mut active = history.active_faults(machine);
     let stopped = active.find(|fault| stops_runtime(fault));
+    let silent = || runtime_silences(machine, history).find(|it| it.end == Moment::NEVER);
     let not_ready = || {
         history
             .nodes
@@ -302,15 +325,25 @@ fn blind_since(machine: &str, history: &History) -> Option<Moment> {
     };
     stopped
         .map(|fault| fault.begun)
+        .or_else(|| silent().map(|it| it.start))
         .or_else(|| not_ready().map(|(at, _)| *at))
 }
 
-/// Whether a fault kept a kubelet from seeing its containers at this time of the run.
+/// Whether a step kept a kubelet from seeing its containers at this time of the run.
 fn was_blind_at(machine: &str, at: Moment, history: &History) -> bool {
     let mut faults = history.faults_of(machine);
     faults.any(|it| stops_runtime(it) && it.period().contains(&at))
+        || runtime_silences(machine, history).any(|it| it.contains(&at))
+}
+
+fn runtime_silences(machine: &str, history: &History) -> impl Iterator<Item = Range<Moment>> {
+    history
+        .runtime_silences
+        .get(machine)
+        .into_iter()
+        .flat_map(Periods::iter)
 }
 
 fn stops_runtime(fault: &FaultRecord) -> bool {
-    fault.hits_runtime || fault.verb.spec().disables == [Service::Containerd]
+    fault.verb.spec().disables == [Service::Containerd]
 }

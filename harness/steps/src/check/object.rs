@@ -1,6 +1,6 @@
 //! Whether objects of any kind have a condition or a value, exist, or are gone.
 
-use std::sync::OnceLock;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
+use quorate_model::event::RestartPolicy;
 use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings, PodDeletion};
 use quorate_model::{
     DEFAULT_NAMESPACE, Doubt, Judgement, Moment, Obstacle, Topology, qualified_name,
@@ -84,7 +85,7 @@ fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
         namespace: namespace.unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()),
         wanted: wanted?,
         at_most,
-        discovered: OnceLock::new(),
+        discovered: Mutex::default(),
     }))
 }
 
@@ -117,7 +118,7 @@ struct ObjectHas {
     /// How many may have it, unless all must.
     at_most: Option<u32>,
     /// Discovery takes dozens of requests, so it is repeated only if the API stops serving the kind.
-    discovered: OnceLock<Kind>,
+    discovered: Mutex<Option<Kind>>,
 }
 
 #[async_trait(?Send)]
@@ -183,29 +184,37 @@ impl ObjectHas {
         }
     }
 
+    fn discovered(&self) -> MutexGuard<'_, Option<Kind>> {
+        self.discovered
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn look(&self, context: &TestContext<'_>) -> Result<Vec<ObjectReading>, Doubt> {
         let client = context.observers.balancer();
-        let kind = match self.discovered.get() {
+        let known = self.discovered().clone();
+        let mut kind = match known {
             Some(kind) => kind,
-            None => {
-                let kind = Kind::discover(client, &self.kind).await?;
-                self.discovered.get_or_init(|| kind)
-            }
+            None => Kind::discover(client, &self.kind).await?,
         };
         let read = async |kind: &Kind| kind.read(client, &self.namespace, &self.which).await;
-        let objects = match read(kind).await? {
+        let objects = match read(&kind).await? {
             Some(objects) => objects,
             None => match Kind::rediscover(client, &self.kind).await? {
-                Some(kind) => read(&kind).await?.ok_or_else(|| {
-                    let reason = format!(
-                        "the API lists the kind `{}`, but does not serve it",
-                        self.kind
-                    );
-                    Doubt::new(Obstacle::Cluster, reason)
-                })?,
+                Some(moved) => {
+                    kind = moved;
+                    read(&kind).await?.ok_or_else(|| {
+                        let reason = format!(
+                            "the API lists the kind `{}`, but does not serve it",
+                            self.kind
+                        );
+                        Doubt::new(Obstacle::Cluster, reason)
+                    })?
+                }
                 None => Vec::new(),
             },
         };
+        *self.discovered() = Some(kind.clone());
         if objects.is_empty() {
             kind.require_namespace(client, &self.namespace).await?;
         }
@@ -372,6 +381,26 @@ impl ObjectHas {
         each.collect()
     }
 
+    /// A kubelet needs no API to start a killed pod again.
+    fn liveness(
+        &self,
+        pod: &ObjectReading,
+        machine: &str,
+        topology: &Topology,
+        history: &History,
+    ) -> Liveness {
+        let name = self.in_history(pod);
+        let restarts = history
+            .pod_named(&name)
+            .is_none_or(|it| it.restart_policy != RestartPolicy::Never);
+        match history.pod_liveness(&name, machine, pod.started) {
+            Liveness::Dead if restarts && kubelet::works_unseen(machine, topology, history) => {
+                history.liveness(machine, pod.started)
+            }
+            liveness => liveness,
+        }
+    }
+
     /// Corrects what the API says about a pod by what has become of its machine.
     fn really_has(
         &self,
@@ -386,7 +415,7 @@ impl ObjectHas {
             return has.clone();
         };
         let claims_life = self.wanted.claims_life();
-        let liveness = history.pod_liveness(&self.in_history(object), machine, *started);
+        let liveness = self.liveness(object, machine, topology, history);
         // Once a kubelet has a pod, it needs no API to start it or to find it ready.
         let can_change = started.is_some()
             && history
@@ -420,7 +449,10 @@ impl ObjectHas {
                             *has == Judgement::True && is_outdated(second_before)
                                 || may_have_it_unseen
                         }
-                        Some(false) => self.at_most.is_some() && *has != Judgement::True,
+                        Some(false) => {
+                            *has != Judgement::True
+                                && (self.at_most.is_some() || is_outdated(second_before))
+                        }
                         None => self.wanted.is_about_containers() && is_outdated(object.reported),
                     }
                 };
@@ -647,7 +679,7 @@ pub(super) mod tests {
                 namespace: "shop".to_owned(),
                 wanted: WaitCondition::parse(wanted).unwrap(),
                 at_most: None,
-                discovered: OnceLock::new(),
+                discovered: Mutex::default(),
             };
             let expected = Judgement::unless(problem.map(str::to_owned));
             assert_eq!(check.judge_all(vec![], &History::default()), expected);
@@ -712,7 +744,7 @@ pub(super) mod tests {
             namespace: "shop".to_owned(),
             wanted: WaitCondition::parse(wanted).unwrap(),
             at_most: Some(at_most),
-            discovered: OnceLock::new(),
+            discovered: Mutex::default(),
         }
     }
 

@@ -1,9 +1,12 @@
 //! Whether writes to the API or to an application are acknowledged, and whether acknowledged writes
 //! are still there.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
+use quorate_model::text::{time, whole_seconds};
 use quorate_model::{App, Doubt, Judgement, Moment, Obstacle, Service, Target, Topology};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
@@ -17,8 +20,8 @@ use super::key::{CheckYaml, Key, NODES};
 use super::statement::Check;
 use super::{clients, evidence};
 
-/// After this many seconds without an acknowledgement, writes count as stopped.
-const STOPPED: f64 = 2.0;
+/// After this long without an acknowledgement, writes count as stopped.
+const STOPPED: Duration = Duration::from_secs(2);
 
 const WRITE: &str = "write to the API";
 
@@ -228,7 +231,7 @@ impl WritesAre {
         let waited = all
             .last()
             .filter(|it| !it.ok)
-            .map_or(0.0, |it| it.done - it.sent);
+            .map_or(Duration::ZERO, Request::latency);
         let lifetime = SURVEY.max(waited + evidence::ANSWER);
         evidence::last_request(what, all, lifetime, history, from)
     }
@@ -267,8 +270,8 @@ fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Judgem
             return Judgement::True;
         }
         return Judgement::False(format!(
-            "a {what} was acknowledged {:.1} s into the step",
-            write.done - since
+            "a {what} was acknowledged {} into the step",
+            time(write.done - since)
         ));
     }
     let tried = last.done - writes.next().unwrap_or(last).sent;
@@ -276,7 +279,9 @@ fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Judgem
         return Judgement::True;
     }
     let reason = format!(
-        "writes have been tried for only {tried:.1} s since the step began; it takes {STOPPED} s to tell"
+        "writes have been tried for only {} since the step began; it takes {} to tell",
+        time(tried),
+        whole_seconds(STOPPED)
     );
     Judgement::unknown(Obstacle::TooEarly, reason)
 }

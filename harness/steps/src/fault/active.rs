@@ -122,6 +122,8 @@ struct Known {
     steps: Vec<StepFault>,
     /// The pods that each fault in pods has hit, the latest fault last.
     hit: Vec<(MachineName, FaultAction, Vec<Pod>)>,
+    /// The machines whose container runtime did not answer when it was last asked.
+    silent_runtimes: BTreeSet<MachineName>,
 }
 
 /// The fault of one step.
@@ -273,6 +275,19 @@ impl FaultTracker {
             || self.any(machine, |verb| matches!(verb, FaultAction::Pause))
     }
 
+    pub(super) fn silent_runtimes(&self) -> BTreeSet<MachineName> {
+        self.known().silent_runtimes.clone()
+    }
+
+    pub(super) fn set_runtime_silent(&self, machine: &MachineName, is_silent: bool) {
+        let silent = &mut self.known().silent_runtimes;
+        if is_silent {
+            silent.insert(machine.clone());
+        } else {
+            silent.remove(machine);
+        }
+    }
+
     /// The faults that are active now.
     pub(super) fn faults(&self) -> ActiveFaults<MachineName> {
         self.known().faults.clone()
@@ -340,6 +355,15 @@ impl FaultTracker {
 impl OtherFaults for FaultTracker {
     fn lacks_etcd(&self, machine: &MachineName) -> bool {
         self.any(machine, |fault| fault.spec().takes_etcd())
+    }
+
+    fn is_down(&self, machine: &MachineName) -> bool {
+        self.any(machine, |fault| {
+            matches!(
+                fault,
+                FaultAction::Kill | FaultAction::Stop | FaultAction::Pause
+            )
+        })
     }
 
     fn wiped(&self, machine: &MachineName) -> bool {

@@ -81,8 +81,8 @@ behind() {
 partition() {
   local direction=$1 kind=$2 hooks=(POSTROUTING INPUT) peers networks hook
   IFS=, read -r -a peers <<< "$3"
+  [ "$kind" = others ] || remember knows_peers "$namespace" "$uid" "$3,$4"
   case $kind in
-  pods) remember knows_peers "$namespace" "$uid" "$3,$4" ;;
   machines) mapfile -t -O "${#peers[@]}" peers < <(behind "${peers[@]}" && pod_networks "${5-}") ;;
   others) peers=(0.0.0.0/0) hooks=(FORWARD) ;;
   esac
@@ -105,7 +105,7 @@ knows_peers() { # NAMESPACE UID KNOWN
     peer=${seen%/*}
     [[ ,$3, != *,$peer,* ]] || continue
     if [ "$seen" = "$peer/$2" ] || exists "$1"; then
-      lapsed="\`from\` has gained the pod at $peer, which was not cut off; use \`block\`, or \`from: others\`"
+      lapsed="\`from\` has gained the address $peer, which was not cut off; use \`block\`, or \`from: others\`"
     fi
   done
 }

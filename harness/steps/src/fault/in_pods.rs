@@ -2,8 +2,10 @@
 //! spares the rest of their nodes.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use futures::FutureExt;
+use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use quorate_model::{FaultAction, MachineName, Peers, Selector, Service};
@@ -122,7 +124,7 @@ async fn look_up(
         unreachable!("only faults in pods get here");
     };
     let mut arguments = match &**fault {
-        FaultAction::Partition { from, .. } => partition(tools, machine, pods, from).await?,
+        FaultAction::Partition { from, .. } => partition(tools, machine, verb, pods, from).await?,
         FaultAction::Slow { .. } => args(&[&tools.address(machine)]),
         _ => Vec::new(),
     };
@@ -167,6 +169,7 @@ fn argument(pod: &Pod, is_about_network: bool) -> Result<String> {
 async fn partition(
     tools: &FaultTools<'_>,
     machine: &MachineName,
+    verb: &FaultAction,
     pods: &Selector,
     from: &Peers,
 ) -> Result<Vec<String>> {
@@ -192,15 +195,12 @@ async fn partition(
             ("pods", addresses(peers))
         }
         _ => {
-            let machines = peer_machines(tools, from);
+            let machines = peer_machines(tools, verb, from);
             let mut pods = on(&machines, all_pods(tools).await?);
             pods.retain(|pod| !pod.host_network);
             pods_of_machines = addresses(pods);
-            let of_machines = machines.iter().map(|it| tools.address(it));
-            let of_machines = of_machines.chain(tools.fleet.virtual_address_of(&machines));
-            let mut peers = pods_of_machines.clone();
-            peers.extend(of_machines.map(|it| it.to_string()));
-            ("machines", peers)
+            let of_machines = addresses_of_machines(tools, &machines).await;
+            ("machines", &pods_of_machines | &of_machines)
         }
     };
     let peers = Vec::from_iter(&peers - &own);
@@ -216,19 +216,40 @@ async fn partition(
     Ok(arguments)
 }
 
-fn peer_machines(tools: &FaultTools<'_>, from: &Peers) -> Vec<MachineName> {
+fn peer_machines(tools: &FaultTools<'_>, verb: &FaultAction, from: &Peers) -> Vec<MachineName> {
     let machines = tools
         .fleet
         .machines()
         .filter(|it| from.include(&it.name, it.role));
     let mut machines = Vec::from_iter(machines.map(|it| it.name.clone()));
     if *from == Peers::OtherMasters {
-        machines.retain(|it| !tools.step_machines.contains(it));
+        // After the step, only the pods that it has hit show where it acted.
+        machines.retain(|it| {
+            !tools.step_machines.contains(it) && tools.active.hit_by(it, verb).is_empty()
+        });
     }
     machines
 }
 
-/// The pods that `from` names now, as the `SEEN_PEER`s of the script. The partition has not cut off
+/// All IPv4 addresses that these machines have now, and the virtual address of the API if it can move to them.
+/// A machine that does not answer is asked again during the partition.
+async fn addresses_of_machines(
+    tools: &FaultTools<'_>,
+    machines: &[MachineName],
+) -> BTreeSet<String> {
+    let known = machines.iter().map(|it| tools.address(it));
+    let known = known
+        .chain(tools.fleet.virtual_address_of(machines))
+        .map(IpAddr::V4);
+    let running = machines.iter().filter(|it| !tools.active.is_down(it));
+    let current = join_all(running.map(|it| tools.current_addresses(it))).await;
+    let all = known
+        .chain(current.into_iter().flatten().flatten())
+        .filter(IpAddr::is_ipv4);
+    all.map(|it| it.to_string()).collect()
+}
+
+/// The addresses that `from` names now, as the `SEEN_PEER`s of the script. The partition has not cut off
 /// a new one.
 async fn current_peers(
     tools: &FaultTools<'_>,
@@ -237,7 +258,13 @@ async fn current_peers(
 ) -> Result<Vec<String>> {
     let peers = match verb.clone().peers_mut() {
         Some(Peers::Pods(peers)) => addresses(peer_pods(tools, peers).await?),
-        _ => return Ok(Vec::new()),
+        None | Some(Peers::Others) => return Ok(Vec::new()),
+        Some(from) => {
+            let machines = peer_machines(tools, verb, from);
+            return Ok(Vec::from_iter(
+                addresses_of_machines(tools, &machines).await,
+            ));
+        }
     };
     // Asked second, so that a pod is never paired with a peer that came after its end.
     let mut remaining = tools.remaining(&tools.active.hit_by(machine, verb)).await?;

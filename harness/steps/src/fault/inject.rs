@@ -11,6 +11,8 @@ use kube::ResourceExt;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::power::PowerCutBarrier;
+use quorate_machines::process::ProcessError;
+use quorate_model::Moment;
 use quorate_model::event::EventKind;
 use quorate_model::record::Recorder;
 use quorate_model::text::format_duration;
@@ -31,6 +33,8 @@ const DROPPED_NOTHING: &str = "dropped 0 packets";
 /// What the script of a fault in pods prints at its revert if the fault has ended with these pods.
 const PODS_ENDED: &str = "all of them had ended";
 const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
+/// The time limit of runtime.sh, which gives the runtime 10 s.
+const RUNTIME_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Separates what was done from a problem that does not change that: something else had ended the
 /// fault before, its effect is not proven, or the cluster did not let it finish.
@@ -134,6 +138,7 @@ impl FaultContext<'_> {
         // Before anything changes on the machine: what fails or is killed halfway may have
         // happened.
         self.active.begin(machine, verb)?;
+        let begun = self.recorder.now();
         let tools = FaultTools {
             step_machines,
             together: Cell::new(together),
@@ -162,22 +167,58 @@ impl FaultContext<'_> {
                 pods,
             });
         }
-        if matches!(verb, FaultAction::Own(_)) && !self.runtime_answers(machine).await {
-            let machine = machine.to_string();
-            self.recorder.record(EventKind::RuntimeHit { machine });
+        if matches!(verb, FaultAction::Own(_)) {
+            self.check_runtime(machine, begun).await;
         }
         problem
     }
 
-    /// Asks the container runtime of a machine. kubelet takes minutes to report one that hangs.
-    async fn runtime_answers(&self, machine: &MachineName) -> bool {
-        let Ok(ssh) = self.fleet.ssh(machine) else {
-            return false;
-        };
+    /// Records it if the container runtime of a machine does not answer after a command of the user's,
+    /// which has begun at this time. kubelet takes up to minutes to report that.
+    pub async fn check_runtime(&self, machine: &MachineName, begun: Moment) {
+        if self.ask_runtime(machine).await == Some(false) {
+            self.record_runtime(machine, Some(begun));
+        }
+    }
+
+    /// Records when such a runtime answers again, until this is dropped.
+    pub async fn watch_silent_runtimes(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(LOOK_UP_INTERVAL).await;
+            for machine in self.active.silent_runtimes() {
+                if self.ask_runtime(&machine).await == Some(true) {
+                    self.record_runtime(&machine, None);
+                }
+            }
+        }
+    }
+
+    /// Whether it answers. `None` if Quorate cannot log in to the machine.
+    async fn ask_runtime(&self, machine: &MachineName) -> Option<bool> {
+        let ssh = self
+            .fleet
+            .ssh(machine)
+            .ok()
+            .filter(|_| !self.active.is_down(machine))?;
         let script = ssh
             .script(super::CHECK_RUNTIME, &[])
-            .deadline(self.fleet.timeout(super::LIMIT));
-        script.run_async(self.cancel).await.is_ok()
+            .deadline(self.fleet.timeout(RUNTIME_TIMEOUT));
+        match script.run_async(self.cancel).await {
+            Ok(_) => Some(true),
+            Err(ProcessError::Status { status, .. }) if status.code() == Some(1) => Some(false),
+            Err(ProcessError::Deadline { .. }) => Some(false),
+            Err(_) => None,
+        }
+    }
+
+    fn record_runtime(&self, machine: &MachineName, silent_since: Option<Moment>) {
+        self.active
+            .set_runtime_silent(machine, silent_since.is_some());
+        let machine = machine.to_string();
+        self.recorder.record(EventKind::Runtime {
+            machine,
+            silent_since,
+        });
     }
 
     /// Ends the faults on these machines, or `only` the one with this name. Those that are `spared`

@@ -4,8 +4,11 @@ name=$1
 
 # The kernel truncates the name of a process to 15 characters, and programs such as nginx overwrite their command line.
 find_processes() {
+  local pid
   pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" || true
-  ps -e -o pid=,stat=,comm= | awk -v name="$name" '$2 !~ /^Z/ && $3 == name && NF == 3 && length(name) < 15 { print $1 }'
+  for pid in $(ps -e -o pid=,stat=,comm= | awk -v name="${name:0:15}" '$2 !~ /^Z/ && $3 == name && NF == 3 { print $1 }'); do
+    if [[ ${#name} -lt 15 || $(readlink "/proc/$pid/exe") == */"$name"?(' (deleted)') ]]; then echo "$pid"; fi
+  done
   find_scripts
 }
 # With `#!/usr/bin/env`, a process has the name of its interpreter. An editor that has the same file open is not meant.

@@ -1,8 +1,7 @@
 //! `partition` and `block`: the kernel drops packets between machines, all of them or those to some
 //! ports.
 
-use std::net::Ipv6Addr;
-use std::time::Duration;
+use std::net::IpAddr;
 
 use futures::FutureExt;
 use quorate_machines::machine::Fleet;
@@ -21,10 +20,7 @@ use crate::constructors;
 /// Drops packets in the machine.
 const SCRIPT: &str = include_str!("network.sh");
 /// What it changes.
-const DROPS: &str = "drops packets with rules in the tables `raw` and `mangle`, in chains named `quorate-…`. `partition` also adds the nftables table `quorate-partition`";
-
-/// How long a machine gets to list its addresses. It may be paused.
-const LIST_TIMEOUT: Duration = Duration::from_secs(30);
+const DROPS: &str = "drops packets with rules in the tables `raw` and `mangle`, in chains named `quorate-…`, and adds the nftables table `quorate-partition` or `quorate-block`";
 
 /// How many ports one rule of the packet filter can have.
 const PORTS: usize = 15;
@@ -253,14 +249,11 @@ async fn ipv6_of_peers(
 }
 
 async fn ipv6_of(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Vec<String>> {
-    let ipv4 = tools.address(machine).to_string();
-    let ssh = tools.fleet.ssh(machine)?;
-    let script = ssh.script(include_str!("ipv6.sh"), &[&ipv4]);
-    let script = script.deadline(tools.fleet.timeout(LIST_TIMEOUT));
-    let output = script.run_async(tools.cancel).await;
-    let output = output.map_err(|error| FaultError::Other(error.to_string()))?;
-    let addresses = output.stdout.lines().flat_map(str::parse::<Ipv6Addr>);
-    Ok(addresses.map(|it| it.to_string()).collect())
+    let all = tools.current_addresses(machine).await?.into_iter();
+    Ok(all
+        .filter(IpAddr::is_ipv6)
+        .map(|it| it.to_string())
+        .collect())
 }
 
 fn block(ports: &[u16], direction: Direction) -> FaultSpec {

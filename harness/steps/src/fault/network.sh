@@ -29,7 +29,7 @@ each_version() {
 ipt() { "$tool" --wait 10 --table "$([ "$1" = in ] && echo raw || echo mangle)" "${@:2}"; }
 both_ways() { ipt in "$@" && ipt out "$@"; }
 rules() { both_ways -S | grep -e "quorate-$kind-" || true; }
-# nft_table VERB [OPTION...]: acts on the table of `drop_by_mac`, and fails if there is none.
+# nft_table VERB [OPTION...]: acts on the table of `add_nft_table`, and fails if there is none.
 nft_table() { nft "${@:2}" "$1" table netdev "quorate-$kind" 2> /dev/null; }
 all_rules() {
   each_version rules
@@ -110,36 +110,49 @@ loss_rules() { # VERDICT
     meta l4proto ipv6-icmp ip6 length 41 $1
     counter $1"
 }
-# iptables cannot tell which network card gets a packet, nor learn the card of a peer that is off now. So it would miss additional
-# addresses, and virtual ones that move to a peer. These rules come before iptables on the way in, and after it on the way out.
-drop_by_mac() { # WAYS PEER...
-  local ipv4 known shared incoming='' outgoing=''
-  ipv4=$(printf '%s\n' "${@:2}" | sed /:/d | paste -s -d ,)
-  known=$(own_macs_of "${@:2}" | paste -s -d ,) shared=$(shared_macs | paste -s -d ,)
-  [[ $1 != *in* ]] || incoming="${known:+ether saddr != { $known \} }ether saddr @peers jump lose_incoming"
-  [[ $1 != *out* ]] || outgoing='ether daddr @peers jump lose_outgoing'
+# These rules come before iptables on the way in, and after it on the way out. No rule of another program can skip them.
+add_nft_table() { # DEVICES VERDICT_FOR_OUTGOING INCOMING_RULES OUTGOING_RULES [DECLARATIONS]
   nft --file - << END
 table netdev quorate-$kind {
-  set peers { type ether_addr; flags dynamic; ${known:+elements = { $known \}}
-  }
+  ${5-}
   chain lose_incoming {
     $(loss_rules drop)
   }
-  # With drop, the sender could get ENOBUFS. So forward to lo, which discards frames for other MAC addresses.
   chain lose_outgoing {
-    $(loss_rules 'fwd to "lo"')
+    $(loss_rules "$2")
   }
   chain incoming {
-    type filter hook ingress device "$interface" priority 0
-    arp saddr ip { $ipv4 } ${shared:+ether saddr != { $shared \}} add @peers { ether saddr }
-    $incoming
+    type filter hook ingress devices = { $1 } priority 0
+    $3
   }
   chain outgoing {
-    type filter hook egress device "$interface" priority 0
-    $outgoing
+    type filter hook egress devices = { $1 } priority 0
+    $4
   }
 }
 END
+}
+# iptables cannot tell which network card gets a packet, nor learn the card of a peer that is off now. So it would miss additional
+# addresses, and virtual ones that move to a peer.
+drop_by_mac() { # WAYS PEER...
+  local ipv4 known shared incoming outgoing=''
+  ipv4=$(printf '%s\n' "${@:2}" | sed /:/d | paste -s -d ,)
+  known=$(own_macs_of "${@:2}" | paste -s -d ,) shared=$(shared_macs | paste -s -d ,)
+  incoming="arp saddr ip { $ipv4 } ${shared:+ether saddr != { $shared \}} add @peers { ether saddr }"
+  [[ $1 != *in* ]] || incoming+="; ${known:+ether saddr != { $known \} }ether saddr @peers jump lose_incoming"
+  [[ $1 != *out* ]] || outgoing='ether daddr @peers jump lose_outgoing'
+  # With drop, the sender could get ENOBUFS. So forward to lo, which discards frames for other MAC addresses.
+  add_nft_table "\"$interface\"" 'fwd to "lo"' "$incoming" "$outgoing" \
+    "set peers { type ether_addr; flags dynamic; ${known:+elements = { $known \};} }"
+}
+# A firewall may put a rule that accepts packets before the chains of iptables. Only then does an outgoing packet get here.
+drop_by_port() { # WAYS PORT...
+  local match devices incoming='' outgoing=''
+  match="meta l4proto { tcp, udp } th dport { $(IFS=, && echo "${*:2}") }"
+  devices=$({ echo "$interface" && tunnels; } | sort --unique | sed 's/.*/"&"/' | paste -s -d ,)
+  [[ $1 != *in* ]] || incoming="$match jump lose_incoming"
+  [[ $1 != *out* ]] || outgoing="$match jump lose_outgoing"
+  add_nft_table "$devices" drop "$incoming" "$outgoing"
 }
 
 cut_peers() { # in|out PEER...
@@ -197,6 +210,8 @@ inject() {
   done
   if [ "$verb" = partition ] && ! drop_by_mac "$ways" "$@" 2> /dev/null; then
     remark+='; additional addresses of the peers may be missed, because nft is missing or has failed (it needs Linux 5.16)'
+  elif [ "$verb" = block ] && ! drop_by_port "$ways" "$@" 2> /dev/null; then
+    remark+='; a newer rule of a firewall could let them pass, because nft is missing or has failed (it needs Linux 5.16)'
   fi
   all_rules > "$state/$verb"
   count=$(grep -c NFQUEUE "$state/$verb")
@@ -205,7 +220,7 @@ inject() {
     [ -z "$after" ] || fail "these addresses still answer pings: $after"
     echo "$count rules on $interface drop packets; pinged $*; answers before: ${before:-none}; answers now: none$remark"
   else
-    echo "$count rules on $interface drop packets to TCP and UDP ports $*"
+    echo "$count rules on $interface drop packets to TCP and UDP ports $*$remark"
   fi
 }
 
@@ -213,7 +228,7 @@ restore() {
   local before after count still_cut
   # If iptables does not work, the rules must not seem to be gone.
   each_version both_ways -S > /dev/null
-  before=$(all_rules) count=$(lost) still_cut=$(each_version cut_ways && { nft_table list | grep 'daddr @peers' || true; })
+  before=$(all_rules) count=$(lost) still_cut=$(each_version cut_ways && { nft_table list | grep -e 'daddr @peers' -e dport || true; })
   each_version remove
   nft_table delete || true
   after=$(all_rules)

@@ -91,7 +91,7 @@ add)
   read -r device path data <<< "$targets"
   now=$(measure "$rate")
   [ "$now" -le "$((rate * 3 / 2))" ] || fail "$data still takes $now bytes per second"
-  echo "writes to $data on disk $device slowed down from $before to $now bytes per second"
+  echo "writes to $data on disk $device slowed down from $before to $now bytes per second for each container"
   ;;
 remove)
   [ -e "$state" ] || gone "the machine was rebooted, or the disk never had a limit"

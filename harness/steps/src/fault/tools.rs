@@ -1,7 +1,7 @@
 //! What the module of a fault can use to inject and revert it.
 
 use std::cell::Cell;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -20,6 +20,9 @@ pub const LIMIT: Duration = Duration::from_secs(360);
 
 /// How long a fault's script may run, so that its own error is seen.
 const SCRIPT: Duration = Duration::from_secs(LIMIT.as_secs() - 30);
+
+/// How long a machine gets to list its addresses. It may be paused.
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Functions for all scripts.
 pub(super) const COMMON: &str = include_str!("common.sh");
@@ -67,6 +70,9 @@ pub struct FaultTools<'a> {
 pub(super) trait OtherFaults {
     /// Whether an active fault makes the machine's etcd member unavailable to the others.
     fn lacks_etcd(&self, machine: &MachineName) -> bool;
+
+    /// Whether a machine is off or paused.
+    fn is_down(&self, machine: &MachineName) -> bool;
 
     /// Whether the etcd member of a machine is wiped.
     fn wiped(&self, machine: &MachineName) -> bool;
@@ -133,6 +139,17 @@ impl FaultTools<'_> {
     pub(super) fn address(&self, machine: &MachineName) -> Ipv4Addr {
         let found = self.fleet.machines().find(|other| other.name == *machine);
         found.map_or(Ipv4Addr::UNSPECIFIED, |machine| machine.ip)
+    }
+
+    /// Asks a machine for all its global addresses on the private network, including virtual ones.
+    pub(super) async fn current_addresses(&self, machine: &MachineName) -> Result<Vec<IpAddr>> {
+        let own = self.address(machine).to_string();
+        let ssh = self.fleet.ssh(machine)?;
+        let script = ssh.script(include_str!("addresses.sh"), &[&own]);
+        let script = script.deadline(self.fleet.timeout(LIST_TIMEOUT));
+        let output = script.run_async(self.cancel).await;
+        let output = output.map_err(|error| FaultError::Other(error.to_string()))?;
+        Ok(output.stdout.lines().flat_map(str::parse).collect())
     }
 
     /// The addresses of all other machines.

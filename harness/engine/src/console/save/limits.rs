@@ -1,5 +1,7 @@
 //! Proposes limits from what clients saw during the times that a saved scenario goes through again.
 
+use std::time::Duration;
+
 use quorate_model::history::{History, Outage, Periods, Request};
 use quorate_model::text::time;
 use quorate_model::{App, Destination, Probe};
@@ -80,8 +82,8 @@ struct Measurer<'a> {
 
 /// What a client has felt.
 struct Felt {
-    /// Its longest outage, in seconds.
-    outage: f64,
+    /// Its longest outage.
+    outage: Duration,
     /// The share of its requests that have failed, if that is worth a limit.
     percent: Option<f64>,
 }
@@ -103,7 +105,11 @@ impl Measurer<'_> {
         );
         let failed = sent.iter().filter(|it| !it.ok).count();
         Some(Felt {
-            outage: outages.iter().map(Outage::seconds).fold(0.0, f64::max),
+            outage: outages
+                .iter()
+                .map(Outage::duration)
+                .max()
+                .unwrap_or_default(),
             percent: Some(100.0 * failed as f64 / sent.len().max(1) as f64),
         })
     }
@@ -150,7 +156,10 @@ impl Felt {
     fn limit<'a>(&self, client: &str, mut keys: Vec<String>) -> Item<'a> {
         keys.push(format!(
             "outage-below: {}",
-            rounded_up(2.0 * self.outage + 5.0, 1.0)
+            rounded_up(
+                2 * self.outage + Duration::from_secs(5),
+                Duration::from_secs(1)
+            )
         ));
         let mut comment = format!("measured {}", time(self.outage));
         let allowed = self.percent.map(|it| (it, (2.0 * it + 3.0).ceil()));

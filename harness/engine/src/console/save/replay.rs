@@ -15,13 +15,14 @@ use crate::console::diary::{Diary, Entry};
 use crate::scenario::Action;
 
 /// A fault stays this long even if nothing happens, unless the person has ended it sooner.
-const SHORTEST_FAULT: f64 = 30.0;
+const SHORTEST_FAULT: Duration = Duration::from_secs(30);
 /// After this long without an error, clients have recovered. A shorter `hold` is left out.
-const QUIET: f64 = 5.0;
+const QUIET: Duration = Duration::from_secs(5);
 /// The shortest time limit for the recovery of the cluster. kubelet backs off for minutes.
-const RECOVERY_TIMEOUT: f64 = 180.0;
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 /// The same for all else. It allows for a new controller manager, which starts its timers again.
-const SHORTEST_TIMEOUT: f64 = 60.0;
+const SHORTEST_TIMEOUT: Duration = Duration::from_secs(60);
+const HALF_A_MINUTE: Duration = Duration::from_secs(30);
 
 pub(super) struct Replay<'a> {
     pub(super) steps: Vec<Item<'a>>,
@@ -36,7 +37,7 @@ struct Sight {
     check: String,
     /// What it was, for the comment.
     what: &'static str,
-    shortest_timeout: f64,
+    shortest_timeout: Duration,
 }
 
 /// A change, and the time until the next one.
@@ -163,7 +164,7 @@ impl<'a> Replay<'a> {
 
 /// Whether a typed `expect` was false at first, and has the time to begin earlier.
 fn has_waited(entry: &Entry, from: Moment) -> bool {
-    matches!(entry.step.action, Action::Expect { within, .. } if within.as_secs_f64() > entry.ended - from)
+    matches!(entry.step.action, Action::Expect { within, .. } if within > entry.ended - from)
         && entry.result.is_ok()
         && entry.ended - entry.began > QUIET
 }
@@ -179,44 +180,42 @@ impl Sight {
     }
 
     /// The step that waits for it: twice as long as it took, and half a minute.
-    fn wait<'a>(&self, took: f64) -> Item<'a> {
+    fn wait<'a>(&self, took: Duration) -> Item<'a> {
         let comment = match self.what {
             "" => String::new(),
             what => format!("{what} after {}", time(took)),
         };
         expect(
             &self.check,
-            self.shortest_timeout.max(2.0 * took + 30.0),
+            self.shortest_timeout.max(2 * took + HALF_A_MINUTE),
             comment,
         )
     }
 
     /// Whether the person has typed this wait, with enough time.
-    fn is_awaited_by(&self, entry: &Entry, took: f64) -> bool {
+    fn is_awaited_by(&self, entry: &Entry, took: Duration) -> bool {
         let Action::Expect { within, .. } = entry.step.action else {
             return false;
         };
         // They may have written the machines in another way.
         let state = self.check.rsplit(", ").next().unwrap_or_default();
-        entry.result.is_ok()
-            && within.as_secs_f64() > took
-            && flow::value(&entry.node).contains(state)
+        entry.result.is_ok() && within > took && flow::value(&entry.node).contains(state)
     }
 }
 
-fn expect<'a>(check: &str, seconds: f64, comment: String) -> Item<'a> {
+fn expect<'a>(check: &str, within: Duration, comment: String) -> Item<'a> {
     Item::new(
         &format!(
             "expect: {{ {check}, within: {} }}",
-            rounded_up(seconds, 30.0)
+            rounded_up(within, HALF_A_MINUTE)
         ),
         comment,
     )
 }
 
-/// A duration as a multiple of `unit` seconds.
-pub(super) fn rounded_up(seconds: f64, unit: f64) -> String {
-    format_duration(Duration::from_secs_f64((seconds / unit).ceil() * unit))
+/// A duration as a multiple of `unit`.
+pub(super) fn rounded_up(duration: Duration, unit: Duration) -> String {
+    format_duration(unit.mul_f64(duration.div_duration_f64(unit).ceil()))
 }
 
 impl Aftermath<'_> {
@@ -296,7 +295,7 @@ impl Aftermath<'_> {
     fn outage(&self, requests: &[Request]) -> Option<Outage> {
         Outage::among(requests, self.change.began, self.until)
             .into_iter()
-            .rfind(|it| it.seconds() >= QUIET)
+            .rfind(|it| it.duration() >= QUIET)
     }
 
     fn api(&self) -> Option<Sight> {
@@ -325,15 +324,18 @@ impl Aftermath<'_> {
             ChoiceRule::ControllerManagerLeader => Service::KubeControllerManager,
             _ => return None,
         };
-        let holder = |seconds: u32| {
+        let holder = |later: Duration| {
             self.history
-                .leaders_at(self.change.wall + Duration::from_secs(seconds.into()))
+                .leaders_at(self.change.wall + later)
                 .remove(component.as_str())
         };
-        let mut seconds = (0..).take_while(|it| self.contains(self.change.began + f64::from(*it)));
-        let moved = seconds.find(|it| holder(*it).is_some() && holder(*it) != holder(0))?;
+        let mut seconds = (0..)
+            .map(Duration::from_secs)
+            .take_while(|it| self.contains(self.change.began + *it));
+        let moved =
+            seconds.find(|it| holder(*it).is_some() && holder(*it) != holder(Duration::ZERO))?;
         Some(Sight::new(
-            self.change.began + f64::from(moved),
+            self.change.began + moved,
             format!("lease: {component}, is: moved"),
             "new leader",
         ))
@@ -391,7 +393,7 @@ impl Aftermath<'_> {
         let shortest = if self.has_fault() {
             SHORTEST_FAULT
         } else {
-            0.0
+            Duration::ZERO
         };
         last_errors
             .map(|it| it.done + QUIET)

@@ -10,6 +10,7 @@ mod tests;
 mod timeline;
 
 use std::ops::Range;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -17,8 +18,9 @@ use jiff::Timestamp;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
-use quorate_model::event::{EventKind, rounded};
+use quorate_model::event::EventKind;
 use quorate_model::history::{History, Log, between};
+use quorate_model::milliseconds;
 use quorate_model::text::time;
 use quorate_model::{Adaptation, Moment};
 use serde::Serialize;
@@ -64,7 +66,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         .collect();
     // The axis, until the script draws it.
     let ticks: Vec<Moment> = (0..10)
-        .map(|tick| zero + (end - zero) * f64::from(tick) / 10.0)
+        .map(|tick| zero + (end - zero) * tick / 10)
         .collect();
     let variables = context! {
         summary => value(&summary),
@@ -112,12 +114,12 @@ fn axis(summary: &Summary) -> Range<Moment> {
     let steps = summary
         .steps
         .iter()
-        .filter_map(|it| Some(it.start?..it.start? + it.seconds?));
+        .filter_map(|it| Some(it.start?..it.start? + it.duration?));
     let Range { start, end } = match steps.reduce(|all, step| all.start..all.end.max(step.end)) {
         Some(steps) => steps.start..steps.end.max(summary.measured_time().1),
         None => Moment::START..summary.run.last_event(),
     };
-    start..end.max(start + 0.001)
+    start..end.max(start + Duration::from_millis(1))
 }
 
 /// The requests to the API, as JSON for the script.
@@ -126,13 +128,14 @@ fn script_data(history: &History, started: Timestamp, axis: &Range<Moment>) -> V
     for request in between(&history.requests, axis.start, axis.end) {
         let error = request.error.as_deref().unwrap_or_default();
         requests.push((
-            rounded(request.sent - axis.start),
-            request.latency_ms,
+            request.sent.offset_from(axis.start),
+            milliseconds(request.latency()),
             error,
         ));
     }
     let start = started.as_millisecond() as f64 + 1e3 * axis.start.since_start();
-    let data = json!({ "start": start, "end": axis.end - axis.start, "requests": requests });
+    let data =
+        json!({ "start": start, "end": axis.end.offset_from(axis.start), "requests": requests });
     // Without `<`, it cannot end the script element.
     Value::from_safe_string(data.to_string().replace('<', "\\u003c"))
 }
@@ -147,7 +150,9 @@ pub(crate) fn environment() -> Result<Environment<'static>, minijinja::Error> {
             .lstrip_blocks(true)
             .build()?,
     );
-    environment.add_filter("time", time);
+    environment.add_filter("time", |seconds: f64| {
+        time(Duration::try_from_secs_f64(seconds).unwrap_or_default())
+    });
     Ok(environment)
 }
 
@@ -159,7 +164,9 @@ fn template(
     let mut environment = environment()?;
     // In a template, a moment is a plain number.
     let [zero, end] = [axis.start, axis.end].map(Moment::since_start);
-    environment.add_filter("on_axis", move |at: f64| rounded(at - zero));
+    environment.add_filter("on_axis", move |at: f64| {
+        Moment::from_secs(at).offset_from(axis.start)
+    });
     environment.add_filter("percent", move |seconds: f64| {
         format!("{:.4}", 100.0 * seconds / (end - zero))
     });

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use quorate_diagnosis::Wait;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
@@ -58,12 +59,12 @@ pub(super) struct Lane {
 pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
     let steps = summary.steps.iter().filter_map(|step| {
         let from = step.start?;
-        let seconds = step.seconds?;
+        let duration = step.duration?;
         let name = format!("{} {}", step.step + 1, step.title);
-        let title = format!("step {name}: {} after {}", step.outcome, time(seconds));
+        let title = format!("step {name}: {} after {}", step.outcome, time(duration));
         Some(Bar {
             from,
-            to: from + seconds,
+            to: from + duration,
             ..bar(step.outcome.as_str(), &name, title)
         })
     });
@@ -132,9 +133,9 @@ fn waits(summary: &Summary) -> Vec<Row> {
         .map(|it| (it.name.as_str(), it.start, &it.waits));
     let mut bars: BTreeMap<&str, Vec<Bar>> = BTreeMap::new();
     for (name, mut from, waits) in clients.chain(stops) {
-        for Wait { seconds, reason } in waits {
-            let title = format!("{name}: {} {reason}", time(*seconds));
-            let to = from + *seconds;
+        for Wait { duration, reason } in waits {
+            let title = format!("{name}: {} {reason}", time(*duration));
+            let to = from + *duration;
             bars.entry(name).or_default().push(Bar {
                 from,
                 to,
@@ -167,7 +168,9 @@ fn client(name: &str, requests: &[Request], history: &History, axis: &Range<Mome
         (
             "isolated",
             "some fail",
-            failed.map(|it| it.sent..it.sent + 1.0).collect(),
+            failed
+                .map(|it| it.sent..it.sent + Duration::from_secs(1))
+                .collect(),
         ),
         ("up", "fine", Periods::always()),
     ];
@@ -269,7 +272,7 @@ pub(super) fn outages(requests: &Requests, class: &str, label: &str) -> Vec<Bar>
     let outages = requests.outages.iter().map(|outage| {
         let title = format!(
             "outage of {:.3} s, failed requests: {}",
-            outage.seconds(),
+            outage.duration().as_secs_f64(),
             outage.failed
         );
         Bar {
@@ -408,13 +411,13 @@ impl Lane {
 
 impl Row {
     /// If there are very many bars, merges those that are too short to see.
-    fn merge(&mut self, length: f64) {
+    fn merge(&mut self, length: Duration) {
         if self.bars.len() <= MAX_BARS {
             return;
         }
         for bar in std::mem::take(&mut self.bars) {
             match self.bars.last_mut() {
-                Some(last) if bar.to - last.from < length / 400.0 => {
+                Some(last) if bar.to - last.from < length / 400 => {
                     let title = format!("several changes, the last one: {}", bar.title);
                     *last = Bar {
                         from: last.from,
@@ -598,7 +601,7 @@ fn stack(name: &str, class: &'static str, bars: impl IntoIterator<Item = Bar>) -
         let is_free = |row: &&mut Row| {
             row.bars
                 .last()
-                .is_none_or(|last| last.to <= bar.from + 1e-3)
+                .is_none_or(|last| last.to <= bar.from + Duration::from_millis(1))
         };
         match rows.iter_mut().find(is_free) {
             Some(row) => row.bars.push(bar),
@@ -821,7 +824,7 @@ mod tests {
             class: "node",
             bars: bars.collect(),
         };
-        row.merge(100.0);
+        row.merge(Duration::from_secs(100));
         assert!(row.bars.len() < 500, "{}", row.bars.len());
         assert!(row.bars.windows(2).all(|pair| pair[0].to == pair[1].from));
         assert_eq!(

@@ -1,6 +1,7 @@
 //! Tests with logs as machines leave them.
 
 use std::io::Write;
+use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -94,7 +95,7 @@ fn journal_pods_and_events_are_merged_by_time() {
         &log,
         temp.path(),
         "master2",
-        &window(&log, LogFocus::At(70.5), 1.0).unwrap(),
+        &window(&log, LogFocus::At(70.5), Duration::from_secs(1)).unwrap(),
     )
     .unwrap();
     insta::assert_snapshot!(text(&found));
@@ -105,11 +106,12 @@ fn a_step_lasts_from_its_start_to_its_end() {
     let log = Log {
         events: testing::interrupted(),
     };
-    let of = |step| window(&log, LogFocus::Step(step), 5.0);
+    let margin = Duration::from_secs(5);
+    let of = |step| window(&log, LogFocus::Step(step), margin);
     let step = &Summary::of(&log.events).steps[2];
     let (from, to) = of(3).unwrap().into_inner();
-    assert!((from - (step.start.unwrap() - 5.0)).abs() < 1e-9);
-    assert!((to - (step.start.unwrap() + step.seconds.unwrap() + 5.0)).abs() < 1e-9);
+    assert_eq!(from, step.start.unwrap() - margin);
+    assert_eq!(to, step.start.unwrap() + step.duration.unwrap() + margin);
     assert_eq!(
         of(4).unwrap_err(),
         "step 4 did not run; the scenario has 4 steps"

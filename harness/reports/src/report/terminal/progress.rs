@@ -16,9 +16,9 @@ use crate::report::words::{first_line, label, phase};
 
 /// Without a terminal, work that takes longer than this is announced, and then again when its
 /// progress changes.
-const PATIENCE: f64 = 10.0;
+const PATIENCE: Duration = Duration::from_secs(10);
 /// Passed work that took less than this is only shown if it is a step.
-const SHORT: f64 = 0.5;
+const SHORT: Duration = Duration::from_millis(500);
 
 pub(super) struct Progress {
     verbose: bool,
@@ -190,7 +190,7 @@ impl Progress {
         &mut self,
         id: SpanId,
         verdict: Verdict,
-        took: f64,
+        took: Duration,
         message: Option<&str>,
     ) -> Option<String> {
         let span = self.running.remove(&id)?;

@@ -1,6 +1,7 @@
 //! The page for terminals and as Markdown. Both have the same sections.
 
 use std::path::Path;
+use std::time::Duration;
 
 use console::truncate_str;
 use quorate_model::event::Verdict;
@@ -128,7 +129,7 @@ impl Page {
         if rows.iter().any(|row| !row.picture.lanes.is_empty()) {
             lines.push(format!(
                 "  █ down  ▒ some requests fail  · no errors. Each line starts at the first fault, and a character is {}.",
-                time(self.scale / CELLS as f64)
+                time(Duration::from_secs_f64(self.scale / CELLS as f64))
             ));
         }
         lines

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -19,7 +21,7 @@ fn run(grace: f64, random: &mut StdRng) -> Summary {
         name,
         machine: None,
         step: None,
-        seconds,
+        duration: Duration::from_secs_f64(seconds),
     };
     let not_ready = grace + takeover - random.random_range(0.0..8.0);
     Summary {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
+use std::time::Duration;
 
 use futures::future::join3;
 use jiff::Timestamp;
@@ -17,8 +18,8 @@ use super::flags::Flags;
 use crate::run::evidence::visible_namespaces;
 use crate::run::testbed::Testbed;
 
-/// An error that was logged this many seconds before the fault is not new.
-const BEFORE_FAULT: f64 = 20.0;
+/// An error that was logged this long before the fault is not new.
+const BEFORE_FAULT: Duration = Duration::from_secs(20);
 /// For how many seconds to look for connections that get no answer during a fault.
 const WATCH_CALLS: &str = "6";
 
@@ -89,7 +90,10 @@ pub(super) async fn all(
         (fault.map_or(Moment::START, |it| it.begun), active.is_some())
     };
     let age_of_fault = testbed.recorder.now() - fault;
-    let seconds = (age_of_fault + BEFORE_FAULT).ceil().to_string();
+    let seconds = (age_of_fault + BEFORE_FAULT)
+        .as_secs_f64()
+        .ceil()
+        .to_string();
     let mut log_args = vec![seconds.as_str()];
     log_args.extend(visible_namespaces(testbed));
     let call_args = [if is_active { WATCH_CALLS } else { "0" }];
@@ -138,22 +142,25 @@ fn add_calls(machine: &mut MachineSnapshot, printed: &Printed) {
     }
 }
 
-fn errors(printed: &Printed, age_of_fault: f64) -> Vec<LoggedError> {
+fn errors(printed: &Printed, age_of_fault: Duration) -> Vec<LoggedError> {
     // The machine has a clock of its own.
     let mut now = Timestamp::now();
     let mut logs = Vec::new();
     for fields in printed.records() {
         match fields[..] {
             ["now", time] => now = time.parse().unwrap_or(now),
-            ["log", program, time, line] => logs.extend(
-                time.parse()
-                    .map(|time| (now.duration_since(time).as_secs_f64(), program, line)),
-            ),
+            ["log", program, time, line] => logs.extend(time.parse().map(|time| {
+                (
+                    now.duration_since(time).try_into().unwrap_or_default(),
+                    program,
+                    line,
+                )
+            })),
             _ => {}
         }
     }
     // Some of these times are whole seconds.
-    new_errors(logs.into_iter(), age_of_fault + 2.0)
+    new_errors(logs.into_iter(), age_of_fault + Duration::from_secs(2))
 }
 
 /// What a script has printed before its deadline.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_model::event::names::STALENESS;
 use quorate_model::event::{StaleRead, Unit};
 use quorate_model::history::{LastSeen, Request, SplitBrain, between};
+use quorate_model::seconds;
 use quorate_model::text::{format_duration, time};
 use quorate_model::{Doubt, Moment, Obstacle};
 
@@ -40,9 +41,14 @@ impl Limit<'_> {
         let worst = self
             .stale_reads(reader, checked)
             .filter(|it| !reader.left_out.overlaps(it.began, it.at))
-            .max_by(|one, other| one.seconds().total_cmp(&other.seconds()));
-        let seconds = worst.map_or(0.0, |it| it.seconds());
-        let measurement = measurement(STALENESS, Unit::Seconds, seconds, bound.as_secs_f64());
+            .max_by_key(|it| it.age());
+        let age = worst.map_or(Duration::ZERO, |it| it.age());
+        let measurement = measurement(
+            STALENESS,
+            Unit::Seconds,
+            seconds::of(age),
+            seconds::of(bound),
+        );
         let violation = worst.filter(|_| measurement.is_violation()).map(|read| {
             let StaleRead { reader, write, writer, .. } = &**read;
             let [began, acknowledged] = [read.began, read.acknowledged].map(|at| self.history.clock.seconds(at));
@@ -73,7 +79,7 @@ impl Limit<'_> {
         let mut missed = self
             .stale_reads(reader, answered.sent)
             .filter(|it| it.acknowledged <= self.window.steps_ended);
-        match missed.find(|it| last.ok || last.sent < it.acknowledged + bound.as_secs_f64()) {
+        match missed.find(|it| last.ok || last.sent < it.acknowledged + bound) {
             Some(read) => Err(Doubt::new(
                 Obstacle::TooEarly,
                 format!("{} still misses write {}", read.reader, read.write),
@@ -141,7 +147,7 @@ impl Limit<'_> {
                 message: format!(
                     "two primaries of {of} acknowledged writes for {}: {second} acknowledged one at {start:.2} s, \
                      and {first} still acknowledged one that was sent at {end:.2} s or later",
-                    time(splits[0].seconds())
+                    time(splits[0].duration())
                 ),
                 began: Some(splits[0].start),
             }

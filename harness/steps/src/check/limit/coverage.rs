@@ -2,6 +2,7 @@
 //! between.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use quorate_model::event::Window;
 use quorate_model::history::{Outage, Periods, SHORTEST_OUTAGE, between, idle, longest_break};
@@ -176,8 +177,7 @@ impl Limit<'_> {
     /// Fails if a client was silent for too long.
     fn was_looking(&self, client: &Client<'_>) -> Result<(), Doubt> {
         for silence in self.silences(client) {
-            let is_too_long =
-                client.seconds(silence.clone()) >= (TOLERANCE * slowness()).as_secs_f64();
+            let is_too_long = client.counted_time(silence.clone()) >= TOLERANCE * slowness();
             if is_too_long
                 || self
                     .longest_outage()
@@ -203,8 +203,8 @@ impl Limit<'_> {
         Ok(())
     }
 
-    /// The seconds of the longest outage that a silence could be a part of.
-    fn could_hide(&self, client: &Client<'_>, silence: &Range<Moment>) -> f64 {
+    /// The length of the longest outage that a silence could be a part of.
+    fn could_hide(&self, client: &Client<'_>, silence: &Range<Moment>) -> Duration {
         let mut outage = client.success_before(silence.start)..client.success_after(silence.start);
         if self.is_about_watch() {
             let gaps = self.history.watch_gaps(self.window.from, self.window.to);
@@ -214,20 +214,21 @@ impl Limit<'_> {
                 .find(|it| it.contains(&silence.start))
                 .unwrap_or(outage);
         }
-        client.seconds(outage)
+        client.counted_time(outage)
     }
 
-    /// The longest time in which a client was silent, in seconds. Pauses between its requests do not count.
-    pub fn longest_silence(&self) -> f64 {
+    /// The longest time in which a client was silent. Pauses between its requests do not count.
+    pub fn longest_silence(&self) -> Duration {
         let clients = self.clients();
-        let seconds = clients.iter().flat_map(|client| {
+        let lengths = clients.iter().flat_map(|client| {
             self.silences(client)
                 .into_iter()
-                .map(|it| client.seconds(it))
+                .map(|it| client.counted_time(it))
         });
-        seconds
+        lengths
             .filter(|it| *it > longest_break())
-            .fold(0.0, f64::max)
+            .max()
+            .unwrap_or_default()
     }
 
     /// The times in which a client should have had a request under way, but had none. Time that
@@ -237,9 +238,7 @@ impl Limit<'_> {
         for time in idle(client.requests, self.window.from, self.window.to) {
             let parts = Periods::from(time).without(&client.left_out);
             let whole = parts.iter().reduce(|first, last| first.start..last.end);
-            silences.extend(
-                whole.filter(|it| client.seconds(it.clone()) > SHORTEST_OUTAGE.as_secs_f64()),
-            );
+            silences.extend(whole.filter(|it| client.counted_time(it.clone()) > SHORTEST_OUTAGE));
         }
         silences
     }
@@ -250,7 +249,7 @@ impl Limit<'_> {
             .into_iter()
             .flatten()
             // After a stall of the relay, a new request may leave before the stalled ones have ended.
-            .rfind(|it| (time.start..=time.end + SHORTEST_OUTAGE.as_secs_f64()).contains(&it.at))
+            .rfind(|it| (time.start..=time.end + SHORTEST_OUTAGE).contains(&it.at))
         {
             Some(doubt) => Some(Doubt::clone(doubt)),
             None => self
@@ -275,9 +274,9 @@ impl Limit<'_> {
         })
     }
 
-    /// The limit in seconds, if it is one on outages.
-    fn longest_outage(&self) -> Option<f64> {
-        Some(self.always.invariant.longest_outage()?.as_secs_f64())
+    /// The limit, if it is one on outages.
+    fn longest_outage(&self) -> Option<Duration> {
+        self.always.invariant.longest_outage()
     }
 
     fn is_about_watch(&self) -> bool {

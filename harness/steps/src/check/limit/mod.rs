@@ -7,8 +7,9 @@ mod coverage;
 mod number;
 
 use std::ops::Range;
+use std::time::Duration;
 
-use quorate_model::event::{LeftOut, Window, rounded};
+use quorate_model::event::{LeftOut, Window};
 use quorate_model::history::{History, Periods, Request, between};
 use quorate_model::{Moment, Topology};
 
@@ -116,10 +117,10 @@ impl<'a> Limit<'a> {
             all.extend(reasons.into_iter().map(|(why, periods)| LeftOut {
                 machine: machine.map(str::to_owned),
                 why,
-                seconds: periods.seconds_within(self.window.from..self.window.to),
+                duration: periods.duration_within(self.window.from..self.window.to),
             }));
         }
-        all.retain(|it| it.seconds > 0.0);
+        all.retain(|it| !it.duration.is_zero());
         all
     }
 }
@@ -131,9 +132,9 @@ impl Client<'_> {
             .filter(|it| !self.left_out.overlaps(it.sent, it.done))
     }
 
-    /// The seconds of a period that count.
-    fn seconds(&self, period: Range<Moment>) -> f64 {
-        rounded(period.end - period.start - self.left_out.seconds_within(period))
+    /// How much of a period counts.
+    fn counted_time(&self, period: Range<Moment>) -> Duration {
+        (period.end - period.start).saturating_sub(self.left_out.duration_within(period))
     }
 
     /// When its last success up to this time came, or else when the window begins.

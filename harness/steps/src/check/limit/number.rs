@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_model::event::{Measurement, Unit, WritesAudit};
-use quorate_model::history::{Outage, between, percentile};
+use quorate_model::history::{Outage, Request, between, percentile};
+use quorate_model::seconds;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{App, Moment};
@@ -172,8 +173,8 @@ impl Limit<'_> {
 
     fn gap(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Number {
         // Look back far enough for a gap of the limit's length, which may be reported late.
-        let left_out = writer.left_out.seconds_within(self.window.from..checked);
-        let recent = (bound + TOLERANCE).as_secs_f64() + left_out;
+        let left_out = writer.left_out.duration_within(self.window.from..checked);
+        let recent = bound + TOLERANCE + left_out;
         let from = self.window.from.max(checked - recent);
         let gaps = self
             .history
@@ -227,30 +228,34 @@ impl Limit<'_> {
 }
 
 impl Client<'_> {
-    /// The outage with the most seconds that count, and its measurement.
+    /// The outage with the most time that counts, and its measurement.
     fn longest(
         &self,
         outages: impl IntoIterator<Item = Outage>,
         name: &str,
         bound: Duration,
     ) -> (Outage, Measurement) {
-        let (outage, seconds) = outages
+        let (outage, duration) = outages
             .into_iter()
-            .map(|it| (it, self.seconds(it.start..it.end)))
-            .max_by(|(_, one), (_, other)| one.total_cmp(other))
+            .map(|it| (it, self.counted_time(it.start..it.end)))
+            .max_by_key(|(_, duration)| *duration)
             .unwrap_or_default();
         let measurement = Measurement {
             is_cut_short: outage.open && !self.left_out.overlaps(self.window.to, self.window.to),
-            ..measurement(name, Unit::Seconds, seconds, bound.as_secs_f64())
+            ..measurement(
+                name,
+                Unit::Seconds,
+                seconds::of(duration),
+                seconds::of(bound),
+            )
         };
         (outage, measurement)
     }
 }
 
 fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
-    let limit = bound.as_secs_f64();
     let successes = client.counted().filter(|it| it.ok);
-    let mut latencies: Vec<f64> = successes.clone().map(|it| it.latency_ms / 1e3).collect();
+    let mut latencies: Vec<_> = successes.clone().map(Request::latency).collect();
     if latencies.len() < ENOUGH_REQUESTS {
         return None;
     }
@@ -262,7 +267,7 @@ fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
     }
     let p99 = percentile(latencies, 0.99)?;
     Some(Number::new(
-        measurement("p99", Unit::Latency, p99, limit),
+        measurement("p99", Unit::Latency, seconds::of(p99), seconds::of(bound)),
         |amount| Violation {
             message: format!(
                 "the p99 latency of {} was {amount} (limit {})",
@@ -270,7 +275,7 @@ fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
                 format_duration(bound)
             ),
             began: successes
-                .filter(|it| it.latency_ms / 1e3 >= limit)
+                .filter(|it| it.latency() >= bound)
                 .map(|it| it.sent)
                 .reduce(Moment::min),
         },
@@ -279,10 +284,10 @@ fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
 
 /// The latency of a write, and of those that were due while it was under way. Otherwise, a long freeze
 /// would be one slow write. This is known as coordinated omission.
-fn with_waiting_writes(latency: f64) -> impl Iterator<Item = f64> {
-    let interval = (WRITE_INTERVAL * slowness()).as_secs_f64();
+fn with_waiting_writes(latency: Duration) -> impl Iterator<Item = Duration> {
+    let interval = WRITE_INTERVAL * slowness();
     std::iter::successors(Some(latency), move |it| {
-        Some(it - interval).filter(|it| *it >= interval)
+        it.checked_sub(interval).filter(|it| *it >= interval)
     })
 }
 
@@ -327,10 +332,12 @@ mod tests {
 
     #[test]
     fn a_slow_write_counts_for_those_that_were_due_meanwhile() {
-        assert_eq!(Vec::from_iter(with_waiting_writes(0.01)), [0.01]);
-        assert_eq!(
-            Vec::from_iter(with_waiting_writes(1.0)),
-            [1.0, 0.75, 0.5, 0.25]
-        );
+        let of = |millis| {
+            Vec::from_iter(
+                with_waiting_writes(Duration::from_millis(millis)).map(|it| it.as_millis()),
+            )
+        };
+        assert_eq!(of(10), [10]);
+        assert_eq!(of(1000), [1000, 750, 500, 250]);
     }
 }

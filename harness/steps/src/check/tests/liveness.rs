@@ -366,3 +366,70 @@ fn at_most_doubts_that_a_pod_is_not_ready_if_it_is_paused_or_was_deleted_behind_
         );
     }
 }
+
+#[test]
+fn a_killed_pod_may_be_back_if_its_kubelet_works_unseen() {
+    let pods = Selector {
+        labels: "app=db".to_owned(),
+        namespace: None,
+    };
+    let service = Service::Kubelet;
+    for (verb, expected) in [
+        (FaultAction::Isolate, 'n'),
+        (FaultAction::StopService { service }, 'y'),
+        (FaultAction::FillEtcd, 'y'),
+    ] {
+        let hit = EventKind::PodsHit {
+            machine: VICTIM.into(),
+            pods: [(POD.into(), String::new())].into(),
+        };
+        let kill = FaultAction::KillPod { pods: pods.clone() };
+        let story = after(&verb).fault(NOW, NOW, kill, VICTIM).add(NOW, hit);
+        assert_eq!(answer(&ready_pods(Some(2)), &story), expected, "{verb:?}");
+    }
+}
+
+#[test]
+fn an_old_report_does_not_prove_that_a_pod_has_not_become_unready() {
+    let ready = Judgement::False("is ready".to_owned());
+    let check = pods_with("condition=Ready=False");
+    for (verb, expected) in [(FaultAction::Isolate, '?'), (FaultAction::FillEtcd, 'n')] {
+        assert_eq!(
+            answer_if_victim_has(&ready, &check, &after(&verb), STARTED),
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_kubelet_is_blind_until_its_runtime_answers_again() {
+    let runtime = |silent_since| EventKind::Runtime {
+        machine: VICTIM.into(),
+        silent_since,
+    };
+    let silent = after(&FaultAction::FillEtcd).add(NOW, runtime(Some(Moment::from_secs(80.0))));
+    assert_eq!(answer(&ready_pods(None), &silent), '?');
+    assert_eq!(
+        answer(&ready_pods(None), &silent.add(NOW, runtime(None))),
+        'y'
+    );
+}
+
+#[test]
+fn a_crash_that_waits_to_be_reported_is_lost_with_its_machine_or_its_pod() {
+    let service = Service::Containerd;
+    for (verb, begun, is_hidden) in [
+        (FaultAction::StopService { service }, 20.0, true),
+        (FaultAction::Isolate, 20.0, true),
+        (FaultAction::Isolate, 29.5, false),
+        (FaultAction::FillEtcd, 20.0, false),
+    ] {
+        let story = Story::healthy().fault(begun, begun, verb.clone(), VICTIM);
+        let killed = story.clone().fault(30.0, 31.0, FaultAction::Kill, VICTIM);
+        assert_eq!(hides_a_crash(&killed), is_hidden, "{verb:?}");
+        let paused = story.fault(30.0, 31.0, FaultAction::Pause, VICTIM);
+        assert!(!hides_a_crash(&paused));
+        let deleted = paused.pod_as(32.0, POD, Some(VICTIM), STARTED, "absent", false, true);
+        assert_eq!(hides_a_crash(&deleted), is_hidden, "{verb:?}");
+    }
+}

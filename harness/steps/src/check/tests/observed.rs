@@ -1,6 +1,8 @@
 //! Checks of data from the writer, the long watch, and the observers that query members and API
 //! servers directly.
 
+use std::time::Duration;
+
 use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::event::{Etcd, Readyz, Silence, StreamState, Test, WritesAudit};
 use quorate_model::history::History;
@@ -65,7 +67,7 @@ impl Story {
             at,
             EventKind::Stream {
                 state,
-                gap,
+                gap: Duration::from_secs_f64(gap),
                 revision: 1,
                 delivered: 1,
                 missed,
