@@ -156,7 +156,11 @@ pub mod seconds {
 
     /// Reads the number. Fails if it is negative, or too large for a duration.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
-        Duration::try_from_secs_f64(f64::deserialize(deserializer)?).map_err(de::Error::custom)
+        parse(f64::deserialize(deserializer)?)
+    }
+
+    fn parse<E: de::Error>(seconds: f64) -> Result<Duration, E> {
+        Duration::try_from_secs_f64(super::rounded(seconds)).map_err(E::custom)
     }
 
     /// The same for a duration that may be absent.
@@ -176,10 +180,7 @@ pub mod seconds {
             deserializer: D,
         ) -> Result<Option<Duration>, D::Error> {
             let seconds = Option::<f64>::deserialize(deserializer)?;
-            seconds
-                .map(Duration::try_from_secs_f64)
-                .transpose()
-                .map_err(de::Error::custom)
+            seconds.map(parse).transpose()
         }
     }
 }

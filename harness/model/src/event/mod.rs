@@ -681,12 +681,12 @@ pub enum EventKind {
         /// The uids of the pods by their names, as in [`Pod`].
         pods: BTreeMap<String, String>,
     },
-    /// The container runtime of a machine does not answer after a command of the user's, or answers again.
-    Runtime {
+    /// A command of the user's has stopped a kubelet or its container runtime, or both work again.
+    KubeletBlind {
         /// The machine.
         machine: String,
-        /// When that command began. Absent if it answers again.
-        silent_since: Option<Moment>,
+        /// When that command began. Absent if they work again.
+        blind_since: Option<Moment>,
     },
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {

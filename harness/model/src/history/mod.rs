@@ -114,8 +114,8 @@ pub struct History {
     pub tests: BTreeMap<String, LastSeen<Test>>,
     /// The last step that acted on each machine, by the machine's name.
     pub disturbed: BTreeMap<String, Disturbance>,
-    /// When the container runtime of each machine did not answer after a command of the user's.
-    pub runtime_silences: BTreeMap<String, Periods>,
+    /// When a command of the user's had stopped the kubelet of each machine, or its container runtime.
+    pub blind_periods: BTreeMap<String, Periods>,
     /// The machine that holds the lease of each control plane component, by component.
     pub leaders: BTreeMap<String, String>,
     /// Earlier and current values of `leaders`, each with the host's time from which it was valid,
@@ -559,15 +559,15 @@ impl History {
                     fault.pods.clone_from(pods);
                 }
             }
-            EventKind::Runtime {
+            EventKind::KubeletBlind {
                 machine,
-                silent_since,
+                blind_since,
             } => {
-                let silences = self.runtime_silences.entry(machine.clone()).or_default();
-                let change = silent_since.unwrap_or(event.at)..Moment::NEVER;
-                *silences = match silent_since {
-                    Some(_) => silences.iter().chain([change]).collect(),
-                    None => silences.without(&change.into()),
+                let periods = self.blind_periods.entry(machine.clone()).or_default();
+                let change = blind_since.unwrap_or(event.at)..Moment::NEVER;
+                *periods = match blind_since {
+                    Some(_) => periods.iter().chain([change]).collect(),
+                    None => periods.without(&change.into()),
                 };
             }
             EventKind::StaleRead(read) => self.stale_reads.push(LastSeen::new(event.at, read)),

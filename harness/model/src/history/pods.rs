@@ -108,17 +108,17 @@ impl History {
             .active_faults(machine)
             .any(|it| it.pauses_pods() && it.pods.contains_key(pod) && !it.has_thawed(oldest));
         match self.liveness(machine, started) {
-            _ if self.was_killed(pod, started) => Liveness::Dead,
+            _ if self.killed_at(pod, started).is_some() => Liveness::Dead,
             Liveness::Running | Liveness::Unconfirmed if is_paused => Liveness::Frozen,
             liveness => liveness,
         }
     }
 
-    /// Whether `kill-pod` has hit the containers that started at this time. kubelet reports that later.
-    fn was_killed(&self, name: &str, started: Option<Timestamp>) -> bool {
+    /// When `kill-pod` last hit the containers that started at this time. kubelet reports that later.
+    pub fn killed_at(&self, name: &str, started: Option<Timestamp>) -> Option<Moment> {
         let kills = self.injected();
-        let mut kills = kills.filter(|it| matches!(it.verb, FaultAction::KillPod { .. }));
-        kills.any(|kill| {
+        let kills = kills.filter(|it| matches!(it.verb, FaultAction::KillPod { .. }));
+        let hits = kills.filter(|kill| {
             let latest = kill
                 .pods
                 .get(name)
@@ -126,7 +126,8 @@ impl History {
             latest.is_some_and(|(start, reported)| {
                 *reported <= kill.begun && started.is_some_and(|it| it <= *start)
             })
-        })
+        });
+        hits.map(|it| it.begun).reduce(Moment::max)
     }
 
     /// Whether the API reported the pod with this owner and name as ready at this time of the run.

@@ -6,6 +6,7 @@ use quorate_model::Moment;
 use quorate_model::event::{CHECK_INVARIANTS, Phase, Ready};
 use quorate_model::history::{History, percentile};
 use quorate_model::named::named;
+use quorate_model::seconds;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -206,6 +207,8 @@ fn lease_renewal(history: &History) -> Option<Duration> {
             .collect(),
         0.5,
     )
+    // Kubernetes is more precise than events and reports.
+    .map(|median| Duration::from_secs_f64(seconds::of(median)))
 }
 
 #[cfg(test)]

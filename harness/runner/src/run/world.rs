@@ -162,7 +162,7 @@ impl World for RealWorld<'_> {
         let nodes = self.testbed.scenario.topology.nodes().map(|it| &it.name);
         // A command on this host can reach all of them.
         let reached = nodes.filter(|it| on.is_none_or(|on| on.contains(it)));
-        join_all(reached.map(|it| faults.check_runtime(it, begun))).await;
+        join_all(reached.map(|it| faults.check_kubelet(it, begun))).await;
         match procedure.snapshot {
             Some(Snapshot::Saved) => self.saved.set(acknowledged),
             Some(Snapshot::Restored) => {

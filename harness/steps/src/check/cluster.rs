@@ -195,6 +195,14 @@ fn nodes_work(topology: &Topology, history: &History) -> Judgement {
             (Judgement::True, Err(silent)) => {
                 silent.judgement(format!("{name} has not reported since the last fault"))
             }
+            (Judgement::True, Ok(())) => kubelet::sees_containers(name, history).map_or_else(
+                |blind| {
+                    blind.judgement(format!(
+                        "the kubelet of {name} cannot report on its containers"
+                    ))
+                },
+                |()| Judgement::True,
+            ),
             (state, _) => state,
         }
     });
@@ -303,6 +311,18 @@ mod tests {
         ] {
             story.misses(&check, 21.0, &[part]);
         }
+    }
+
+    #[test]
+    fn a_survivor_must_see_its_containers() {
+        let blind = EventKind::KubeletBlind {
+            machine: "master2".to_owned(),
+            blind_since: Some(Moment::from_secs(72.0)),
+        };
+        let check = Check::new(ClusterWorking);
+        survived()
+            .add(73.0, blind)
+            .unknown(&check, 21.0, "master2 cannot report");
     }
 
     #[test]

@@ -165,17 +165,32 @@ pub(super) fn was_hindered(
     was_kept_from_reporting(machine, at, topology, history) || was_blind_at(machine, at, history)
 }
 
-/// Whether a kubelet can start containers now, but cannot report that.
-pub(super) fn works_unseen(machine: &str, topology: &Topology, history: &History) -> bool {
-    // These disable all services only for other machines.
-    let only_cuts_off =
-        |verb: &FaultAction| matches!(verb, FaultAction::Isolate | FaultAction::ChangeAddress);
-    let faults = history
-        .active_faults(machine)
-        .filter(|it| !only_cuts_off(&it.verb));
-    let mut disabled = faults.flat_map(|it| it.verb.spec().disables);
-    !disabled.any(|it| it == Service::Kubelet || it == Service::Containerd)
-        && has_missed(machine, history.now, topology, history)
+/// Whether a kubelet may have started a container since this time of the run, and cannot report that.
+pub(super) fn may_have_worked_unseen(
+    machine: &str,
+    since: Moment,
+    topology: &Topology,
+    history: &History,
+) -> bool {
+    let stops_it = |fault: &&FaultRecord| {
+        let disabled = fault.verb.spec().disables;
+        // These disable all services only for other machines.
+        !matches!(
+            fault.verb,
+            FaultAction::Isolate | FaultAction::ChangeAddress
+        ) && disabled
+            .iter()
+            .any(|it| matches!(it, Service::Kubelet | Service::Containerd))
+    };
+    let stopped = history
+        .faults_of(machine)
+        .filter(stops_it)
+        .map(FaultRecord::period);
+    let stopped = Periods::from_iter(stopped.chain(blind_periods(machine, history)));
+    let has_stayed_stopped = stopped
+        .iter()
+        .any(|it| it.start <= since && history.now < it.end);
+    !has_stayed_stopped && has_missed(machine, history.now, topology, history)
 }
 
 /// Whether a fault kept a node from the API at this time of the run.
@@ -314,7 +329,7 @@ fn obstacle(machine: &str, alive: Moment, topology: &Topology, history: &History
 fn blind_since(machine: &str, history: &History) -> Option<Moment> {
     let mut active = history.active_faults(machine);
     let stopped = active.find(|fault| stops_runtime(fault));
-    let silent = || runtime_silences(machine, history).find(|it| it.end == Moment::NEVER);
+    let silent = || blind_periods(machine, history).find(|it| it.end == Moment::NEVER);
     let not_ready = || {
         history
             .nodes
@@ -333,12 +348,12 @@ fn blind_since(machine: &str, history: &History) -> Option<Moment> {
 fn was_blind_at(machine: &str, at: Moment, history: &History) -> bool {
     let mut faults = history.faults_of(machine);
     faults.any(|it| stops_runtime(it) && it.period().contains(&at))
-        || runtime_silences(machine, history).any(|it| it.contains(&at))
+        || blind_periods(machine, history).any(|it| it.contains(&at))
 }
 
-fn runtime_silences(machine: &str, history: &History) -> impl Iterator<Item = Range<Moment>> {
+fn blind_periods(machine: &str, history: &History) -> impl Iterator<Item = Range<Moment>> {
     history
-        .runtime_silences
+        .blind_periods
         .get(machine)
         .into_iter()
         .flat_map(Periods::iter)

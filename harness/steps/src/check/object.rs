@@ -390,15 +390,18 @@ impl ObjectHas {
         history: &History,
     ) -> Liveness {
         let name = self.in_history(pod);
-        let restarts = history
-            .pod_named(&name)
-            .is_none_or(|it| it.restart_policy != RestartPolicy::Never);
-        match history.pod_liveness(&name, machine, pod.started) {
-            Liveness::Dead if restarts && kubelet::works_unseen(machine, topology, history) => {
-                history.liveness(machine, pod.started)
-            }
-            liveness => liveness,
+        let deleted = history.deletions.iter().map(|it| &it.pod);
+        let mut known = history.pod_named(&name).into_iter().chain(deleted);
+        let never_restarts =
+            known.any(|it| it.uid == pod.uid && it.restart_policy == RestartPolicy::Never);
+        let killed = history
+            .killed_at(&name, pod.started)
+            .filter(|_| !never_restarts);
+        if killed.is_some_and(|at| kubelet::may_have_worked_unseen(machine, at, topology, history))
+        {
+            return history.liveness(machine, pod.started);
         }
+        history.pod_liveness(&name, machine, pod.started)
     }
 
     /// Corrects what the API says about a pod by what has become of its machine.

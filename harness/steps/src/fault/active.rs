@@ -122,8 +122,8 @@ struct Known {
     steps: Vec<StepFault>,
     /// The pods that each fault in pods has hit, the latest fault last.
     hit: Vec<(MachineName, FaultAction, Vec<Pod>)>,
-    /// The machines whose container runtime did not answer when it was last asked.
-    silent_runtimes: BTreeSet<MachineName>,
+    /// The machines whose kubelet could not see its containers when Quorate last looked.
+    blind_kubelets: BTreeSet<MachineName>,
 }
 
 /// The fault of one step.
@@ -275,16 +275,16 @@ impl FaultTracker {
             || self.any(machine, |verb| matches!(verb, FaultAction::Pause))
     }
 
-    pub(super) fn silent_runtimes(&self) -> BTreeSet<MachineName> {
-        self.known().silent_runtimes.clone()
+    pub(super) fn blind_kubelets(&self) -> BTreeSet<MachineName> {
+        self.known().blind_kubelets.clone()
     }
 
-    pub(super) fn set_runtime_silent(&self, machine: &MachineName, is_silent: bool) {
-        let silent = &mut self.known().silent_runtimes;
-        if is_silent {
-            silent.insert(machine.clone());
+    pub(super) fn set_blind(&self, machine: &MachineName, is_blind: bool) {
+        let blind = &mut self.known().blind_kubelets;
+        if is_blind {
+            blind.insert(machine.clone());
         } else {
-            silent.remove(machine);
+            blind.remove(machine);
         }
     }
 

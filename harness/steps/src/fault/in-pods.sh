@@ -89,7 +89,7 @@ partition() {
   if ! grep -q -e "-X $chain" "$undo"; then
     remember mangle - -X "$chain"
     mangle - -N "$chain"
-    for hook in "${hooks[@]}"; do add_rule - "$hook" -j "$chain"; done
+    for hook in "${hooks[@]}"; do add_rule - "$hook" -j "$chain"; remember was_reached "$hook"; done
   fi
   if [ "$kind" = pods ]; then assert_address_is_kept "$3,$4"; else assert_address_is_kept "$4"; fi
   networks=$(IFS=, && echo "${peers[*]}")
@@ -97,6 +97,10 @@ partition() {
   for_own_pings separate "$networks" "${discard[@]}"
   separate "$4" -j RETURN
   assert_unreachable "$3"
+}
+# Fails if a newer rule has accepted packets before they could get to the partition.
+was_reached() { # HOOK
+  mangle - -L "$1" -v -x -n | awk -v chain="$chain" '$3 == chain { passed = 1 } !passed && $3 == "ACCEPT" { sum += $1 } END { exit sum > 0 }'
 }
 # A peer that came after the end of the pod is no hole. It may be its successor.
 knows_peers() { # NAMESPACE UID KNOWN

@@ -256,21 +256,20 @@ async fn current_peers(
     machine: &MachineName,
     verb: &FaultAction,
 ) -> Result<Vec<String>> {
+    let mut exposed = tools.active.hit_by(machine, verb);
     let peers = match verb.clone().peers_mut() {
-        Some(Peers::Pods(peers)) => addresses(peer_pods(tools, peers).await?),
         None | Some(Peers::Others) => return Ok(Vec::new()),
-        Some(from) => {
-            let machines = peer_machines(tools, verb, from);
-            return Ok(Vec::from_iter(
-                addresses_of_machines(tools, &machines).await,
-            ));
+        Some(Peers::Pods(peers)) => {
+            let peers = addresses(peer_pods(tools, peers).await?);
+            // Asked second, so that a pod is never paired with a peer that came after its end.
+            exposed = tools.remaining(&exposed).await?;
+            exposed.retain(|pod| !has_ended(pod));
+            peers
         }
+        Some(from) => addresses_of_machines(tools, &peer_machines(tools, verb, from)).await,
     };
-    // Asked second, so that a pod is never paired with a peer that came after its end.
-    let mut remaining = tools.remaining(&tools.active.hit_by(machine, verb)).await?;
-    remaining.retain(|pod| !has_ended(pod));
     let mut seen = Vec::from_iter(peers.clone());
-    for uid in remaining.iter().filter_map(ResourceExt::uid) {
+    for uid in exposed.iter().filter_map(ResourceExt::uid) {
         seen.extend(peers.iter().map(|peer| format!("{peer}/{uid}")));
     }
     Ok(seen)

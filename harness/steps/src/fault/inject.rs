@@ -168,40 +168,40 @@ impl FaultContext<'_> {
             });
         }
         if matches!(verb, FaultAction::Own(_)) {
-            self.check_runtime(machine, begun).await;
+            self.check_kubelet(machine, begun).await;
         }
         problem
     }
 
-    /// Records it if the container runtime of a machine does not answer after a command of the user's,
-    /// which has begun at this time. kubelet takes up to minutes to report that.
-    pub async fn check_runtime(&self, machine: &MachineName, begun: Moment) {
-        if self.ask_runtime(machine).await == Some(false) {
-            self.record_runtime(machine, Some(begun));
+    /// Records it if a command of the user's, which began at this time, has stopped a kubelet or its
+    /// container runtime. The API takes up to minutes to show that.
+    pub async fn check_kubelet(&self, machine: &MachineName, begun: Moment) {
+        if self.can_kubelet_see(machine).await == Some(false) {
+            self.record_blindness(machine, Some(begun));
         }
     }
 
-    /// Records when such a runtime answers again, until this is dropped.
-    pub async fn watch_silent_runtimes(&self) -> Infallible {
+    /// Records when such a kubelet sees its containers again, until this is dropped.
+    pub async fn watch_blind_kubelets(&self) -> Infallible {
         loop {
             tokio::time::sleep(LOOK_UP_INTERVAL).await;
-            for machine in self.active.silent_runtimes() {
-                if self.ask_runtime(&machine).await == Some(true) {
-                    self.record_runtime(&machine, None);
+            for machine in self.active.blind_kubelets() {
+                if self.can_kubelet_see(&machine).await == Some(true) {
+                    self.record_blindness(&machine, None);
                 }
             }
         }
     }
 
-    /// Whether it answers. `None` if Quorate cannot log in to the machine.
-    async fn ask_runtime(&self, machine: &MachineName) -> Option<bool> {
+    /// Whether kubelet runs and its runtime answers. `None` if Quorate cannot log in to the machine.
+    async fn can_kubelet_see(&self, machine: &MachineName) -> Option<bool> {
         let ssh = self
             .fleet
             .ssh(machine)
             .ok()
             .filter(|_| !self.active.is_down(machine))?;
         let script = ssh
-            .script(super::CHECK_RUNTIME, &[])
+            .script(super::CHECK_RUNTIME, &["kubelet"])
             .deadline(self.fleet.timeout(RUNTIME_TIMEOUT));
         match script.run_async(self.cancel).await {
             Ok(_) => Some(true),
@@ -211,13 +211,12 @@ impl FaultContext<'_> {
         }
     }
 
-    fn record_runtime(&self, machine: &MachineName, silent_since: Option<Moment>) {
-        self.active
-            .set_runtime_silent(machine, silent_since.is_some());
+    fn record_blindness(&self, machine: &MachineName, blind_since: Option<Moment>) {
+        self.active.set_blind(machine, blind_since.is_some());
         let machine = machine.to_string();
-        self.recorder.record(EventKind::Runtime {
+        self.recorder.record(EventKind::KubeletBlind {
             machine,
-            silent_since,
+            blind_since,
         });
     }
 

@@ -4,10 +4,12 @@ name=$1
 
 # The kernel truncates the name of a process to 15 characters, and programs such as nginx overwrite their command line.
 find_processes() {
-  local pid
-  pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)" || true
+  local named pid program
+  named=$(pgrep --full "^([^ ]*/)?${name//./\\.}( |\$)") && echo "$named"
   for pid in $(ps -e -o pid=,stat=,comm= | awk -v name="${name:0:15}" '$2 !~ /^Z/ && $3 == name && NF == 3 { print $1 }'); do
-    if [[ ${#name} -lt 15 || $(readlink "/proc/$pid/exe") == */"$name"?(' (deleted)') ]]; then echo "$pid"; fi
+    [[ ${#name} -ge 15 && $(readlink "/proc/$pid/exe") != */"$name"?(' (deleted)') ]] || echo "$pid"
+    # The name may be that of a link.
+    for program in $named; do [[ ! /proc/$pid/exe -ef /proc/$program/exe ]] || echo "$pid"; done
   done
   find_scripts
 }

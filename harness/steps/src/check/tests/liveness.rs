@@ -386,6 +386,10 @@ fn a_killed_pod_may_be_back_if_its_kubelet_works_unseen() {
         let kill = FaultAction::KillPod { pods: pods.clone() };
         let story = after(&verb).fault(NOW, NOW, kill, VICTIM).add(NOW, hit);
         assert_eq!(answer(&ready_pods(Some(2)), &story), expected, "{verb:?}");
+        let stopped_later = story.fault(NOW + 1.0, NOW + 1.0, FaultAction::Pause, VICTIM);
+        if verb == FaultAction::Isolate {
+            assert_eq!(answer(&ready_pods(Some(2)), &stopped_later), 'n');
+        }
     }
 }
 
@@ -403,9 +407,9 @@ fn an_old_report_does_not_prove_that_a_pod_has_not_become_unready() {
 
 #[test]
 fn a_kubelet_is_blind_until_its_runtime_answers_again() {
-    let runtime = |silent_since| EventKind::Runtime {
+    let runtime = |blind_since| EventKind::KubeletBlind {
         machine: VICTIM.into(),
-        silent_since,
+        blind_since,
     };
     let silent = after(&FaultAction::FillEtcd).add(NOW, runtime(Some(Moment::from_secs(80.0))));
     assert_eq!(answer(&ready_pods(None), &silent), '?');
