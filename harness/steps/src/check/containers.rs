@@ -14,7 +14,7 @@ use super::{evidence, kubelet};
 const ROUNDING: Duration = Duration::from_secs(1);
 /// Within this time, a kubelet reports that a container has ended.
 const REPORT_DELAY: Duration = Duration::from_secs(4);
-/// How often a kubelet looks at its containers. One that is hindered for less time has lost no look.
+/// How often a kubelet looks at its containers. Even a healthy one can miss a crash in this time.
 const RELIST_PERIOD: Duration = Duration::from_secs(1);
 
 /// Fails while a crash before the steps `ended` may not have been reported.

@@ -174,7 +174,7 @@ pub(super) fn may_have_worked_unseen(
 ) -> bool {
     let stops_it = |fault: &&FaultRecord| {
         let disabled = fault.verb.spec().disables;
-        // These disable all services only for other machines.
+        // These cut the services off, but leave them running.
         !matches!(
             fault.verb,
             FaultAction::Isolate | FaultAction::ChangeAddress
@@ -329,7 +329,7 @@ fn obstacle(machine: &str, alive: Moment, topology: &Topology, history: &History
 fn blind_since(machine: &str, history: &History) -> Option<Moment> {
     let mut active = history.active_faults(machine);
     let stopped = active.find(|fault| stops_runtime(fault));
-    let silent = || blind_periods(machine, history).find(|it| it.end == Moment::NEVER);
+    let ongoing = || blind_periods(machine, history).find(|it| it.end == Moment::NEVER);
     let not_ready = || {
         history
             .nodes
@@ -340,7 +340,7 @@ fn blind_since(machine: &str, history: &History) -> Option<Moment> {
     };
     stopped
         .map(|fault| fault.begun)
-        .or_else(|| silent().map(|it| it.start))
+        .or_else(|| ongoing().map(|it| it.start))
         .or_else(|| not_ready().map(|(at, _)| *at))
 }
 

@@ -381,7 +381,7 @@ impl ObjectHas {
         each.collect()
     }
 
-    /// A kubelet needs no API to start a killed pod again.
+    /// The liveness from the history, except that a cut-off kubelet may have started a killed pod again.
     fn liveness(
         &self,
         pod: &ObjectReading,

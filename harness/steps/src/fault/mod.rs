@@ -46,7 +46,8 @@ pub use rules::{conflict, describe, impossible, inverse, reverts, short_name};
 pub use step::{Fault, SparedFaults, decode};
 pub use tools::LIMIT;
 
-/// A script that exits with 1 if the container runtime of a machine does not answer.
+/// A script that exits with 1 if the container runtime of a machine does not answer, or if a unit
+/// in its arguments does not run.
 pub const CHECK_RUNTIME: &str = include_str!("runtime.sh");
 
 #[cfg(test)]
