@@ -405,7 +405,8 @@ async fn serving_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
 fn serves(engine: &Engine<'_>, pod: &RunningPod) -> bool {
     let name = qualified_name(&pod.namespace, &pod.name);
     let history = engine.monitor.history();
-    let liveness = history.pod_liveness(&name, &pod.machine, pod.started);
+    let liveness =
+        history.pod_liveness(&name, &pod.machine, pod.started, &engine.scenario.topology);
     liveness == Liveness::Running && pod.has_all_containers
 }
 

@@ -8,7 +8,7 @@ use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
 use crate::named::named;
-use crate::{MachineName, Role, Selector, Service, Target};
+use crate::{MachineName, Role, Selector, Service, Supervisor, Target};
 
 /// What a step does to a machine: it injects a fault or reverts one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -215,6 +215,22 @@ impl FaultAction {
     /// Whether it switches the machine off, for good or for a restart.
     pub fn powers_off(&self) -> bool {
         matches!(self, Self::Kill | Self::Stop | Self::Reboot | Self::Crash)
+    }
+
+    /// The services of its machine that nobody can use while it is active.
+    pub fn disables(&self) -> Vec<Service> {
+        match self {
+            Self::Kill | Self::Stop | Self::Pause | Self::Isolate | Self::ChangeAddress => {
+                Service::all()
+            }
+            Self::StopService { service } => vec![*service],
+            Self::StopUnit { unit } => Service::all()
+                .into_iter()
+                .filter(|it| it.supervisor() == Supervisor::Unit && it.as_str() == unit)
+                .collect(),
+            Self::Wipe => vec![Service::Etcd],
+            _ => Vec::new(),
+        }
     }
 
     /// Whether it stays active until another step reverts it.

@@ -31,6 +31,9 @@ crate::case::cases! {
     Verdicts, Workers: a_rule_of_a_firewall_does_not_bypass_a_block;
     Verdicts, Workers: a_partition_of_pods_has_a_hole_if_its_peer_gains_an_address;
     Verdicts, Workers: a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime;
+    Verdicts, Workers: a_partition_of_pods_has_a_hole_if_a_newer_rule_accepts_their_packets;
+    Verdicts, Workers: a_command_that_stops_a_kubelet_cannot_hide_a_crash;
+    Verdicts, Workers: the_containers_of_a_pod_share_a_slow_disk;
     Verdicts, Workers: a_process_is_killed_even_if_it_has_changed_its_title;
     Verdicts, Workers: a_pod_that_has_stopped_just_before_a_fault_does_not_count;
     Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
@@ -255,6 +258,28 @@ fn a_partition_of_pods_has_a_hole_if_its_peer_gains_an_address(bench: Bench) {
 
 fn a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime(bench: Bench) {
     assert_verdict(&bench, "runbook-stops-the-runtime", Failed, &["step 4"]);
+}
+
+fn a_partition_of_pods_has_a_hole_if_a_newer_rule_accepts_their_packets(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "rule-ahead-of-a-partition-of-pods",
+        Broken,
+        &["did not last"],
+    );
+}
+
+fn a_command_that_stops_a_kubelet_cannot_hide_a_crash(bench: Bench) {
+    assert_verdict(
+        &bench,
+        "runbook-hides-a-crash",
+        Failed,
+        &["could not report"],
+    );
+}
+
+fn the_containers_of_a_pod_share_a_slow_disk(bench: Bench) {
+    assert_verdict(&bench, "two-writers-on-a-slow-disk", Passed, &[]);
 }
 
 fn a_process_is_killed_even_if_it_has_changed_its_title(bench: Bench) {

@@ -292,7 +292,7 @@ impl<'a> Walk<'a> {
             self.active
                 .0
                 .iter()
-                .filter(move |(_, verb)| verb.spec().disables.contains(&service))
+                .filter(move |(_, verb)| verb.disables().contains(&service))
         };
         let faults: Vec<_> = disabling(service)
             .filter(|(subject, _)| Self::includes(&on, subject))
@@ -712,7 +712,7 @@ impl<'a> Walk<'a> {
             .active
             .0
             .iter()
-            .filter(|(_, verb)| verb.spec().takes_etcd())
+            .filter(|(_, verb)| verb.takes_etcd())
             .map(|(subject, _)| subject);
         let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
         let count = named + chosen;

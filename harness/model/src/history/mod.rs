@@ -4,6 +4,7 @@
 
 mod api;
 mod faults;
+pub mod kubelet;
 pub mod log;
 mod objects;
 mod periods;
@@ -31,6 +32,7 @@ use crate::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StaleRead, StreamState,
     Test, WritesAudit,
 };
+use crate::slowness::slowness;
 use crate::snapshot::Snapshot;
 use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, Moment, Peers, State};
 
@@ -315,6 +317,11 @@ pub struct WatchState {
 }
 
 impl History {
+    /// Whether more than this time has passed since `at`. A slow host gets more time.
+    pub fn is_older(&self, at: Moment, time: Duration) -> bool {
+        self.now - at > time * slowness()
+    }
+
     /// The history of a run, from its events.
     pub fn of<'a>(events: impl IntoIterator<Item = &'a Event>) -> Self {
         let mut history = Self::default();

@@ -6,10 +6,10 @@ use std::ops::Range;
 
 use jiff::Timestamp;
 
-use super::History;
-use crate::event::{Pod, Ready};
+use super::{FaultRecord, History, kubelet};
+use crate::event::{Pod, Ready, RestartPolicy};
 use crate::machine::State;
-use crate::{FaultAction, Moment};
+use crate::{FaultAction, Moment, Topology};
 
 /// What has become of a pod that the API reports as running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +20,8 @@ pub enum Liveness {
     Frozen,
     /// Its machine is off. Or the pod has not started again since its machine booted, or a step killed it.
     Dead,
-    /// Its machine runs, but its node is not Ready.
+    /// Its machine runs, but its node is not Ready. Or a step killed it, and its kubelet may have
+    /// started it again unseen.
     Unconfirmed,
 }
 
@@ -99,7 +100,13 @@ impl History {
     }
 
     /// The same for the pod with this name, which a fault may have paused or killed alone.
-    pub fn pod_liveness(&self, pod: &str, machine: &str, started: Option<Timestamp>) -> Liveness {
+    pub fn pod_liveness(
+        &self,
+        pod: &str,
+        machine: &str,
+        started: Option<Timestamp>,
+        topology: &Topology,
+    ) -> Liveness {
         let oldest = self
             .pod_named(pod)
             .and_then(|it| self.last_full_start(it))
@@ -107,15 +114,21 @@ impl History {
         let is_paused = self
             .active_faults(machine)
             .any(|it| it.pauses_pods() && it.pods.contains_key(pod) && !it.has_thawed(oldest));
+        let kill = self.last_kill(pod, started);
+        let stays_dead = |kill: &FaultRecord| {
+            self.never_restarts(&kill.pods[pod])
+                || !kubelet::may_have_worked_unseen(machine, kill.begun, topology, self)
+        };
         match self.liveness(machine, started) {
-            _ if self.killed_at(pod, started).is_some() => Liveness::Dead,
+            _ if kill.is_some_and(stays_dead) => Liveness::Dead,
             Liveness::Running | Liveness::Unconfirmed if is_paused => Liveness::Frozen,
+            Liveness::Running if kill.is_some() => Liveness::Unconfirmed,
             liveness => liveness,
         }
     }
 
-    /// When `kill-pod` last hit the containers that started at this time. kubelet reports that later.
-    pub fn killed_at(&self, name: &str, started: Option<Timestamp>) -> Option<Moment> {
+    /// The last `kill-pod` that hit the containers that started at this time. kubelet reports that later.
+    fn last_kill(&self, name: &str, started: Option<Timestamp>) -> Option<&FaultRecord> {
         let kills = self.injected();
         let kills = kills.filter(|it| matches!(it.verb, FaultAction::KillPod { .. }));
         let hits = kills.filter(|kill| {
@@ -127,7 +140,18 @@ impl History {
                 *reported <= kill.begun && started.is_some_and(|it| it <= *start)
             })
         });
-        hits.map(|it| it.begun).reduce(Moment::max)
+        hits.max_by(|one, other| one.begun.total_cmp(&other.begun))
+    }
+
+    /// Whether the pod with this UID has `restartPolicy: Never`. It may have been deleted.
+    fn never_restarts(&self, uid: &str) -> bool {
+        let deleted = self.deletions.iter().map(|it| &it.pod);
+        let mut all = self
+            .pods
+            .values()
+            .chain(self.batch_pods.values())
+            .chain(deleted);
+        all.any(|it| it.uid == uid && it.restart_policy == RestartPolicy::Never)
     }
 
     /// Whether the API reported the pod with this owner and name as ready at this time of the run.

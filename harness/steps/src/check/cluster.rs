@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES, PODS};
-use quorate_model::history::{History, between};
+use quorate_model::history::{History, between, kubelet};
 use quorate_model::{
     Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
 };
@@ -20,11 +20,11 @@ use serde_json::json;
 
 pub use self::trial::SERVICE_TARGETS;
 use self::trial::Trial;
+use super::api;
 use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};
 use super::key::Key;
 use super::nodes::{NodeState, has_state};
 use super::statement::Check;
-use super::{api, kubelet};
 use crate::constructors;
 
 const WORDS: &str = "the cluster working";

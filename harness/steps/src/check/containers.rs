@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use quorate_model::event::{RestartPolicy, Window, names};
-use quorate_model::history::{ContainerExit, History, Periods, PodDeletion};
+use quorate_model::history::{ContainerExit, History, Periods, PodDeletion, kubelet};
 use quorate_model::{Doubt, Moment, Obstacle, Topology};
 
+use super::evidence;
 use super::except::Exception;
 use super::invariant::Violation;
-use super::{evidence, kubelet};
 
 /// Kubernetes rounds the times of a container down to this unit.
 const ROUNDING: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ pub(super) fn are_reported(
                 })?;
         }
     }
-    if !evidence::is_older(ended, REPORT_DELAY, history) {
+    if !history.is_older(ended, REPORT_DELAY) {
         return Err(Doubt::new(
             Obstacle::TooEarly,
             "kubelets report a crash after a moment",

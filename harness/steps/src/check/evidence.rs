@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use quorate_model::history::{History, LastSeen, Request, between};
-use quorate_model::slowness::slowness;
 use quorate_model::{App, Doubt, Moment, Obstacle};
 
 /// For how long `hold` and `always` go on without evidence. After a fault, a kubelet may take 21 s
@@ -16,11 +15,6 @@ pub const TOLERANCE: Duration = Duration::from_secs(30);
 pub(super) const ANSWER: Duration = Duration::from_secs(10);
 /// The same for what takes longer: a list of objects, a comparison of etcd's data, or a test.
 pub(super) const SURVEY: Duration = Duration::from_secs(25);
-
-/// Whether more than this time has passed since then. A slow host gets more time.
-pub(super) fn is_older(at: Moment, time: Duration, history: &History) -> bool {
-    history.now - at > time * slowness()
-}
 
 /// The latest observation of something, if it was made since `since` and is not older than `lifetime`.
 pub(super) fn latest<'a, T>(
@@ -35,7 +29,7 @@ pub(super) fn latest<'a, T>(
             Obstacle::TooEarly,
             format!("{what} has not been checked since the step began"),
         )),
-        Some(seen) if is_older(seen.at, lifetime, history) => {
+        Some(seen) if history.is_older(seen.at, lifetime) => {
             let reason = format!(
                 "{what} has not been checked since {}",
                 history.clock.show(seen.at)
@@ -91,7 +85,7 @@ pub(super) fn last_request<'a>(
             Obstacle::TooEarly,
             format!("no {what} has finished since the step began"),
         )),
-        Some(last) if is_older(last.done, lifetime, history) => {
+        Some(last) if history.is_older(last.done, lifetime) => {
             let reason = format!(
                 "no {what} has finished since {}",
                 history.clock.show(last.done)
@@ -113,7 +107,7 @@ pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), 
     let has_failed = listing
         .error
         .as_ref()
-        .is_some_and(|error| !is_older(error.at, ANSWER, history));
+        .is_some_and(|error| !history.is_older(error.at, ANSWER));
     let Some(at) = listing.at.filter(|at| *at >= since) else {
         let obstacle = if has_failed || api_has_failed(history, since) {
             Obstacle::Cluster
@@ -126,10 +120,8 @@ pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), 
         ));
     };
     // Balancers cut idle watches all the time, and they are back in a moment.
-    let is_cut = listing
-        .cut
-        .is_some_and(|cut| is_older(cut, ANSWER, history));
-    if !is_cut && !is_older(at, SURVEY, history) {
+    let is_cut = listing.cut.is_some_and(|cut| history.is_older(cut, ANSWER));
+    if !is_cut && !history.is_older(at, SURVEY) {
         return Ok(());
     }
     let obstacle = if has_failed || api_has_failed(history, at) {

@@ -23,7 +23,6 @@ mod evidence;
 mod except;
 pub mod invariant;
 mod key;
-mod kubelet;
 mod lease;
 mod limit;
 mod nodes;

@@ -2,7 +2,7 @@
 
 use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
-use quorate_model::history::History;
+use quorate_model::history::{History, kubelet};
 use quorate_model::named::named;
 use quorate_model::{Doubt, Judgement, Moment, Service, Target, Topology};
 use quorate_syntax::table::{Field, Words};
@@ -10,9 +10,9 @@ use quorate_syntax::target;
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, targeted};
+use super::key;
 use super::key::Key;
 use super::statement::Check;
-use super::{key, kubelet};
 use crate::constructors;
 
 static READY: Words<NodesAre> = Words {

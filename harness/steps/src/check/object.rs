@@ -8,8 +8,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
-use quorate_model::event::RestartPolicy;
-use quorate_model::history::{History, Liveness, ObjectReading, ObjectReadings, PodDeletion};
+use quorate_model::history::{
+    History, Liveness, ObjectReading, ObjectReadings, PodDeletion, kubelet,
+};
 use quorate_model::{
     DEFAULT_NAMESPACE, Doubt, Judgement, Moment, Obstacle, Topology, qualified_name,
 };
@@ -22,7 +23,6 @@ use serde_json::{Value as Json, json};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};
 use super::key::{CheckYaml, Key};
-use super::kubelet;
 use super::statement::Check;
 use super::wanted::WaitCondition;
 use crate::constructors;
@@ -381,29 +381,6 @@ impl ObjectHas {
         each.collect()
     }
 
-    /// The liveness from the history, except that a cut-off kubelet may have started a killed pod again.
-    fn liveness(
-        &self,
-        pod: &ObjectReading,
-        machine: &str,
-        topology: &Topology,
-        history: &History,
-    ) -> Liveness {
-        let name = self.in_history(pod);
-        let deleted = history.deletions.iter().map(|it| &it.pod);
-        let mut known = history.pod_named(&name).into_iter().chain(deleted);
-        let never_restarts =
-            known.any(|it| it.uid == pod.uid && it.restart_policy == RestartPolicy::Never);
-        let killed = history
-            .killed_at(&name, pod.started)
-            .filter(|_| !never_restarts);
-        if killed.is_some_and(|at| kubelet::may_have_worked_unseen(machine, at, topology, history))
-        {
-            return history.liveness(machine, pod.started);
-        }
-        history.pod_liveness(&name, machine, pod.started)
-    }
-
     /// Corrects what the API says about a pod by what has become of its machine.
     fn really_has(
         &self,
@@ -418,7 +395,7 @@ impl ObjectHas {
             return has.clone();
         };
         let claims_life = self.wanted.claims_life();
-        let liveness = self.liveness(object, machine, topology, history);
+        let liveness = history.pod_liveness(&self.in_history(object), machine, *started, topology);
         // Once a kubelet has a pod, it needs no API to start it or to find it ready.
         let can_change = started.is_some()
             && history

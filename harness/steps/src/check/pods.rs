@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use quorate_model::event::Pod;
-use quorate_model::history::{History, Liveness};
+use quorate_model::history::kubelet::KubeletSilence;
+use quorate_model::history::{History, Liveness, kubelet};
 use quorate_model::{Judgement, Topology};
-
-use super::kubelet;
-use super::kubelet::KubeletSilence;
 
 /// Judges pods that should run on some machines. `missing` is what is wrong besides.
 pub(super) fn run_on(
@@ -25,7 +23,7 @@ pub(super) fn run_on(
         };
         if !machines.contains(&machine) {
             missing.push(format!("{name} is on {machine}, where it should not be"));
-        } else if let Some(reason) = unwell(name, pod, machine, history) {
+        } else if let Some(reason) = unwell(name, pod, machine, topology, history) {
             missing.push(reason);
         } else if let Err(unconfirmed) =
             kubelet::confirms_pod(pod.started, machine, topology, history)
@@ -53,7 +51,13 @@ pub(super) fn run_on(
 }
 
 /// Why a pod is certain not to run on its machine.
-fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<String> {
+fn unwell(
+    name: &str,
+    pod: &Pod,
+    machine: &str,
+    topology: &Topology,
+    history: &History,
+) -> Option<String> {
     if pod.terminating {
         return Some(format!("{name} on {machine} is being deleted"));
     }
@@ -62,7 +66,7 @@ fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<Str
         return Some(format!("{name} on {machine} is {} and {ready}", pod.phase));
     }
     // The caller says since when a machine has been off.
-    match history.pod_liveness(name, machine, pod.started) {
+    match history.pod_liveness(name, machine, pod.started, topology) {
         _ if history.halted(machine).is_some() => None,
         Liveness::Running | Liveness::Unconfirmed => None,
         Liveness::Frozen => Some(format!("{name} on {machine} is paused")),

@@ -354,7 +354,7 @@ impl FaultTracker {
 
 impl OtherFaults for FaultTracker {
     fn lacks_etcd(&self, machine: &MachineName) -> bool {
-        self.any(machine, |fault| fault.spec().takes_etcd())
+        self.any(machine, FaultActionExt::takes_etcd)
     }
 
     fn is_down(&self, machine: &MachineName) -> bool {

@@ -1,6 +1,11 @@
 #!/usr/bin/env bash
-# Prints the global addresses of the interface that has this IPv4 address: addresses.sh ADDRESS
+# Prints the global addresses at which others reach this machine, on the network of this IPv4 address: addresses.sh ADDRESS
 set -euo pipefail
-interface=$(ip -o -4 address show to "$1" | awk '{ print $2; exit }')
-[ -n "$interface" ] || exit 0 # its cable is unplugged
-ip -o address show dev "$interface" scope global | awk -F '[ /]+' '{ print $4 }'
+read -r _ interface _ network _ < <(ip -o -4 address show to "$1") || exit 0 # its cable is unplugged
+{
+  ip -o address show dev "$interface" scope global
+  # Linux answers ARP for the addresses of lo too, unless it is told not to.
+  if ! grep -qvx 0 /proc/sys/net/ipv4/conf/{all,"$interface"}/arp_ignore; then
+    ip -o -4 address show dev lo scope global to "$network"
+  fi
+} | awk -F '[ /]+' '{ print $4 }'

@@ -2,7 +2,7 @@
 //! with DHCP.
 
 use quorate_machines::machine::capability::Capability;
-use quorate_model::{FaultAction, Service};
+use quorate_model::FaultAction;
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
@@ -18,7 +18,6 @@ pub(super) static KEY: Key = Key::machines(
 
 fn spec() -> FaultSpec {
     FaultSpec {
-        disables: Service::all(),
         // Quorate must reach the machine on another network.
         requires: Some(Capability::Cable),
         programs: &["ping"],

@@ -28,8 +28,6 @@ pub struct FaultSpec {
     pub(super) outlasts_boot: bool,
     /// The pods that it acts on. Their nodes are its machines, unless the step names others.
     pub(super) pods: Option<Selector>,
-    /// The services that nobody can use while it is active.
-    pub disables: Vec<Service>,
     /// Whether the others may lose the machine's etcd member, although it is not disabled.
     pub(crate) risks_etcd: bool,
     /// The service that the machine must have.
@@ -135,11 +133,6 @@ impl FaultSpec {
             changes,
             ..Self::brief(name)
         }
-    }
-
-    /// Whether the others may lose the machine's etcd member while it is active.
-    pub fn takes_etcd(&self) -> bool {
-        self.risks_etcd || self.disables.contains(&Service::Etcd)
     }
 }
 

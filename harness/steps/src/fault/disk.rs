@@ -65,7 +65,7 @@ pub(super) static SLOW: Key = Key {
         PODS,
         Field::required(
             "rate: 1MiB",
-            "Bytes that each container can write per second, at most 128MiB",
+            "Bytes that each pod can write per second, at most 128MiB",
             size::schema,
         ),
     ],

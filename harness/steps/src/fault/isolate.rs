@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use quorate_machines::machine::capability::Capability;
-use quorate_model::{FaultAction, MachineName, Service};
+use quorate_model::{FaultAction, MachineName};
 use quorate_syntax::Field;
 use serde_json::json;
 
@@ -29,7 +29,6 @@ pub(super) static KEY: Key = Key {
 
 fn spec() -> FaultSpec {
     FaultSpec {
-        disables: Service::all(),
         requires: Some(Capability::Cable),
         inject: Some(|tools, machine, _| Box::pin(plug(tools, machine, false))),
         restore: Some(|tools, machine, _| Box::pin(plug(tools, machine, true))),

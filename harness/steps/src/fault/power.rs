@@ -9,7 +9,7 @@ use quorate_machines::machine::MachineError;
 use quorate_machines::machine::capability::Capability;
 use quorate_machines::machine::power::PowerReport;
 use quorate_machines::process::ProcessError;
-use quorate_model::{FaultAction, MachineName, Service, State};
+use quorate_model::{FaultAction, MachineName, State};
 use quorate_syntax::Field;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -76,7 +76,6 @@ fn spec(verb: &FaultAction) -> Option<FaultSpec> {
         let how = "switches the machine off through its provider or your own commands";
         FaultSpec {
             inverse: Some(FaultAction::Start),
-            disables: Service::all(),
             ..FaultSpec::from_outside(key.name(), how)
         }
     };
@@ -92,7 +91,6 @@ fn spec(verb: &FaultAction) -> Option<FaultSpec> {
                 Capability::Pause,
                 FaultSpec {
                     inverse: Some(FaultAction::Resume),
-                    disables: Service::all(),
                     ..lasting
                 },
             )

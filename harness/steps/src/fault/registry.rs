@@ -1,6 +1,6 @@
 //! The list of all faults, and how to find one in it.
 
-use quorate_model::FaultAction;
+use quorate_model::{FaultAction, Service};
 
 use super::definition::FaultSpec;
 use super::key::Key;
@@ -43,6 +43,9 @@ pub trait FaultActionExt {
 
     /// Its name in scenario files.
     fn as_str(&self) -> &str;
+
+    /// Whether the others may lose the machine's etcd member while it is active.
+    fn takes_etcd(&self) -> bool;
 }
 
 impl FaultActionExt for FaultAction {
@@ -54,5 +57,9 @@ impl FaultActionExt for FaultAction {
 
     fn as_str(&self) -> &str {
         self.spec().name
+    }
+
+    fn takes_etcd(&self) -> bool {
+        self.spec().risks_etcd || self.disables().contains(&Service::Etcd)
     }
 }

@@ -81,14 +81,14 @@ pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
         ) => true,
         // Without a cable there is no traffic to drop, and an etcd member cannot join again.
         (Isolate, Partition { .. } | Block { .. } | Slow { .. } | FillEtcd) => true,
-        (_, Wipe) if spec.disables.contains(&Service::Etcd) => true,
+        (_, Wipe) if active.disables().contains(&Service::Etcd) => true,
         (Partition { .. } | Block { .. }, Wipe) => spec.risks_etcd,
         (EatMemory { .. }, _) => needs_memory(&other),
         (_, EatMemory { .. }) => needs_memory(&spec),
         (StopService { service }, _) => uses(*service) && spec.inverse.as_ref() != Some(next),
         (StopUnit { .. }, _) => {
             let needs_unit =
-                spec.subject == other.subject || spec.disables.iter().copied().any(uses);
+                spec.subject == other.subject || active.disables().into_iter().any(uses);
             needs_unit && spec.inverse.as_ref() != Some(next)
         }
         // The member's manifest is set aside, so no other fault can do that.

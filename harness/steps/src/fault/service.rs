@@ -162,26 +162,14 @@ fn spec(verb: &FaultAction) -> Option<FaultSpec> {
                 "stops the unit, or moves the manifest of the static pod away",
             );
             let inverse = Some(FaultAction::StartService { service: *service });
-            (
-                "stop",
-                FaultSpec {
-                    inverse,
-                    disables: vec![*service],
-                    ..lasting
-                },
-            )
+            ("stop", FaultSpec { inverse, ..lasting })
         }
         FaultAction::StopUnit { unit } => {
             let inverse = Some(FaultAction::StartUnit { unit: unit.clone() });
-            let is_unit = |service: &Service| {
-                service.supervisor() == Supervisor::Unit && service.as_str() == unit
-            };
-            let disables = Service::all().into_iter().filter(is_unit).collect();
             (
                 "stop",
                 FaultSpec {
                     inverse,
-                    disables,
                     ..FaultSpec::on_machine(STOP.name(), "stops the unit")
                 },
             )

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Limits how fast some pods can write to their volumes, or else etcd to its disk, and prints the proof:
 # slow-disk.sh MANIFESTS add BYTES_PER_SECOND [POD_UID...] | remove
-# The limit is set on the control groups of the containers. A unit gives it to new containers of the same pods, because cgroup v1 does not inherit it.
+# The containers of a pod share the limit of its control group. cgroup v1 does not inherit limits, so a unit moves their processes into
+# that group. Until then, a new process has the limit of its container.
 verb=$2
 state=/run/quorate/slow-disk
 
@@ -51,11 +52,14 @@ targets_of_pods() { # UID...
   done | sort --unique
 }
 
-# Limits all containers in the pods of the targets: set_limits BYTES_PER_SECOND|0 STATE
+# Prints the limits of a pod and of all its containers: limits_of_pod FILE_OF_A_CONTAINER
+limits_of_pod() { limit "${1%/*/*}"{,/*}/"${1##*/}"; }
+
+# Limits the pods of the targets, and all their containers: set_limits BYTES_PER_SECOND|0 STATE
 set_limits() {
   local device path file
   while read -r device path _; do
-    for file in "${path%/*/*}"/*/"${path##*/}"; do
+    for file in "${path%/*/*}"{,/*}/"${path##*/}"; do
       # Setting a limit again would make the writes that wait for it start over.
       if [[ $1 != 0 && $'\n'$(< "$file") == *$'\n'"$device "* ]]; then continue; fi
       case $file in
@@ -63,7 +67,24 @@ set_limits() {
       *) echo "$device $1" ;;
       esac 2> /dev/null > "$file" || true
     done
+    if [[ $path == */io.max ]]; then continue; fi
+    if [ "$1" = 0 ]; then move_to_containers "${path%/*/*}"; else move_to_pod "${path%/*/*}"; fi 2> /dev/null || true
   done < "$2"
+}
+move_to_pod() { # GROUP_OF_THE_POD
+  local list pid
+  for list in "$1"/*/cgroup.procs; do
+    while read -r pid; do echo "$pid" > "$1/cgroup.procs"; done < "$list"
+  done
+}
+# The other controllers still know the container of a process. A process may start another one meanwhile.
+move_to_containers() { # GROUP_OF_THE_POD
+  local pid
+  for _ in 1 2 3; do
+    while read -r pid; do
+      echo "$pid" > "$1/$(sed -n 's|.*:memory:.*/||p' "/proc/$pid/cgroup")/cgroup.procs"
+    done < "$1/cgroup.procs"
+  done
 }
 
 shopt -s inherit_errexit
@@ -74,7 +95,7 @@ add)
   if [ $# -gt 3 ]; then targets=$(targets_of_pods "${@:4}"); else targets=$(targets_of_etcd "$1"); fi
   while read -r device path data; do
     [ -e "$path" ] || refuse "the control groups of this machine cannot limit disk writes"
-    [ -z "$(limit "$path")" ] || refuse "the disk of $data already has a limit: $(limit "$path")"
+    [ -z "$(limits_of_pod "$path")" ] || refuse "the disk of $data already has a limit: $(limits_of_pod "$path")"
   done <<< "$targets"
   # Measuring takes long at a low rate, so the first target stands for all.
   read -r device path data <<< "$targets"
@@ -83,25 +104,25 @@ add)
   mkdir -p "$(dirname "$state")"
   echo "$targets" > "$state"
   set_limits "$rate" "$state"
-  { declare -f set_limits && echo "while sleep 0.1; do set_limits $rate $state; done"; } > "$state.sh"
+  { declare -f set_limits move_to_pod && echo "while sleep 0.1; do set_limits $rate $state; done"; } > "$state.sh"
   systemd-run --quiet --collect --unit quorate-slow-disk bash "$state.sh"
   while read -r device path data; do
-    [ -n "$(limit "$path")" ] || fail "the disk of $data has not taken the limit"
+    [ -n "$(limit "${path%/*/*}/${path##*/}")" ] || fail "the disk of $data has not taken the limit"
   done <<< "$targets"
   read -r device path data <<< "$targets"
   now=$(measure "$rate")
   [ "$now" -le "$((rate * 3 / 2))" ] || fail "$data still takes $now bytes per second"
-  echo "writes to $data on disk $device slowed down from $before to $now bytes per second for each container"
+  echo "writes to $data on disk $device slowed down from $before to $now bytes per second"
   ;;
 remove)
   [ -e "$state" ] || gone "the machine was rebooted, or the disk never had a limit"
   lasted=yes
-  limits=$(while read -r device path _; do limit "${path%/*/*}"/*/"${path##*/}"; done < "$state")
+  limits=$(while read -r device path _; do limits_of_pod "$path"; done < "$state")
   systemctl stop quorate-slow-disk 2> /dev/null || lasted=no
   set_limits 0 "$state"
   while read -r device path data; do
     [ -d "${path%/*/*}" ] || lasted=no
-    [ -z "$(limit "$path")" ] || fail "the limit is still active: $(limit "$path")"
+    [ -z "$(limits_of_pod "$path")" ] || fail "the limit is still active: $(limits_of_pod "$path")"
     echo "removed the limit from the disk of $data"
   done < "$state"
   rm -f "$state" "$state.sh"

@@ -108,7 +108,6 @@ struct ListedMember {
 
 fn spec() -> FaultSpec {
     FaultSpec {
-        disables: vec![Service::Etcd],
         acts_on: Some(Service::Etcd),
         needs: &[Service::Kubelet, Service::Containerd, Service::Etcd],
         needs_to_restore: &[Service::Kubelet, Service::Containerd],

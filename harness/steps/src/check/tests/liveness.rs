@@ -2,7 +2,7 @@
 
 use quorate_model::event::{EventKind, Ready, RestartPolicy, Test, Window, names};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
-use quorate_model::history::ObjectReading;
+use quorate_model::history::{ObjectReading, kubelet};
 use quorate_model::{
     Direction, FaultAction, Judgement, Moment, Peers, Replicated, Selector, Service, State,
 };
@@ -11,7 +11,7 @@ use serde_json::json;
 use super::story::{MASTERS, PODS, Story, topology, wall};
 use crate::check::object::tests::{pods_with, ready_pods};
 use crate::check::replicas::Replicas;
-use crate::check::{Check, PodsConnected, containers, judge, kubelet};
+use crate::check::{Check, PodsConnected, containers, judge};
 
 const VICTIM: &str = "master1";
 const POD: &str = "sh-cgi-master1";
@@ -149,7 +149,9 @@ fn all_checks_agree_on_whether_a_pod_runs() {
     ] {
         let story = after(&verb);
         assert_eq!(
-            story.0.pod_liveness(POD, VICTIM, Some(wall(STARTED))),
+            story
+                .0
+                .pod_liveness(POD, VICTIM, Some(wall(STARTED)), &topology()),
             liveness,
             "{verb:?}"
         );
@@ -256,7 +258,11 @@ fn a_killed_pod_is_dead_until_it_has_started_again() {
         namespace: None,
     };
     let story = after(&FaultAction::KillPod { pods });
-    let liveness = |started| story.0.pod_liveness(POD, VICTIM, Some(wall(started)));
+    let liveness = |started| {
+        story
+            .0
+            .pod_liveness(POD, VICTIM, Some(wall(started)), &topology())
+    };
     assert_eq!(liveness(STARTED), Dead);
     assert_eq!(liveness(22.0), Running);
 }
@@ -367,28 +373,53 @@ fn at_most_doubts_that_a_pod_is_not_ready_if_it_is_paused_or_was_deleted_behind_
     }
 }
 
-#[test]
-fn a_killed_pod_may_be_back_if_its_kubelet_works_unseen() {
+fn kill_pod(story: Story, at: f64) -> Story {
     let pods = Selector {
         labels: "app=db".to_owned(),
         namespace: None,
     };
+    let hit = EventKind::PodsHit {
+        machine: VICTIM.into(),
+        pods: [(POD.into(), String::new())].into(),
+    };
+    story
+        .fault(at, at, FaultAction::KillPod { pods }, VICTIM)
+        .add(at, hit)
+}
+
+#[test]
+fn a_killed_pod_may_be_back_if_its_kubelet_works_unseen() {
     let service = Service::Kubelet;
     for (verb, expected) in [
         (FaultAction::Isolate, 'n'),
         (FaultAction::StopService { service }, 'y'),
         (FaultAction::FillEtcd, 'y'),
     ] {
-        let hit = EventKind::PodsHit {
-            machine: VICTIM.into(),
-            pods: [(POD.into(), String::new())].into(),
-        };
-        let kill = FaultAction::KillPod { pods: pods.clone() };
-        let story = after(&verb).fault(NOW, NOW, kill, VICTIM).add(NOW, hit);
+        let story = kill_pod(after(&verb), NOW);
         assert_eq!(answer(&ready_pods(Some(2)), &story), expected, "{verb:?}");
         let stopped_later = story.fault(NOW + 1.0, NOW + 1.0, FaultAction::Pause, VICTIM);
         if verb == FaultAction::Isolate {
             assert_eq!(answer(&ready_pods(Some(2)), &stopped_later), 'n');
+        }
+    }
+}
+
+#[test]
+fn a_killed_pod_behind_a_partition_is_only_known_to_be_dead_if_it_never_restarts() {
+    for (policy, expected) in [
+        (RestartPolicy::Always, Unconfirmed),
+        (RestartPolicy::Never, Dead),
+    ] {
+        let mut story = Story::healthy().fault(20.0, 21.0, FaultAction::Isolate, VICTIM);
+        let mut pod = story.0.pods[POD].clone();
+        pod.restart_policy = policy;
+        story.0.pods.insert(POD.into(), pod.clone());
+        let killed = kill_pod(story, 22.0);
+        pod.phase = "absent".into();
+        let deleted = killed.clone().add(23.0, EventKind::Pod(pod));
+        for Story(history) in [killed, deleted] {
+            let liveness = history.pod_liveness(POD, VICTIM, Some(wall(STARTED)), &topology());
+            assert_eq!(liveness, expected, "{policy:?}");
         }
     }
 }

@@ -5,16 +5,14 @@ use std::ops::Range;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_model::event::Ready;
-use quorate_model::event::names::{LEASES, NO_NETWORK_PLUGIN};
-use quorate_model::history::{FaultRecord, History, Periods};
-use quorate_model::slowness::slowness;
-use quorate_model::{
+
+use super::{FaultRecord, History, Periods};
+use crate::event::Ready;
+use crate::event::names::{LEASES, NO_NETWORK_PLUGIN};
+use crate::slowness::slowness;
+use crate::{
     Direction, Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
 };
-
-use super::evidence::is_older;
-use crate::fault::FaultActionExt;
 
 /// How often a kubelet reports the changes of its pods, and by default renews its lease.
 const PERIOD: Duration = Duration::from_secs(10);
@@ -31,26 +29,30 @@ fn period(topology: &Topology) -> Duration {
 }
 
 /// A kubelet has not confirmed what the API says.
-pub(super) struct KubeletSilence {
+#[derive(Debug)]
+pub struct KubeletSilence {
     /// The time of its last report that counts.
-    pub(super) since: Moment,
+    pub since: Moment,
     /// When it last showed that it works.
     alive: Moment,
-    pub(super) obstacle: Obstacle,
+    /// Whether something hinders it, or its next report is not due yet.
+    pub obstacle: Obstacle,
 }
 
 impl KubeletSilence {
-    pub(super) fn judgement(&self, reason: String) -> Judgement {
+    /// The judgement of a check that needs a report.
+    pub fn judgement(&self, reason: String) -> Judgement {
         self.doubt(reason).into()
     }
 
-    pub(super) fn doubt(&self, reason: String) -> Doubt {
+    /// The same as a doubt.
+    pub fn doubt(&self, reason: String) -> Doubt {
         Doubt::new(self.obstacle, reason).since(self.alive)
     }
 }
 
 /// Fails if a node may have changed since its kubelet last reported.
-pub(super) fn confirms_node(
+pub fn confirms_node(
     machine: &str,
     topology: &Topology,
     history: &History,
@@ -64,7 +66,7 @@ pub(super) fn confirms_node(
 /// When a kubelet renews its lease again, it is back. It reports within 10 s how its pods have
 /// changed in the meantime, so they count with the first renewal after that, or earlier if they
 /// have started since.
-pub(super) fn confirms_pod(
+pub fn confirms_pod(
     started: Option<Timestamp>,
     machine: &str,
     topology: &Topology,
@@ -82,7 +84,7 @@ pub(super) fn confirms_pod(
 }
 
 /// Fails while a kubelet cannot see its containers.
-pub(super) fn sees_containers(machine: &str, history: &History) -> Result<(), KubeletSilence> {
+pub fn sees_containers(machine: &str, history: &History) -> Result<(), KubeletSilence> {
     blind_since(machine, history).map_or(Ok(()), |since| {
         Err(KubeletSilence {
             since,
@@ -98,19 +100,14 @@ fn last_step(history: &History) -> Option<Timestamp> {
 }
 
 /// Whether a step has acted on a machine, and this time is after the last such step.
-pub(super) fn is_after_last_step(time: Option<Timestamp>, history: &History) -> bool {
+pub fn is_after_last_step(time: Option<Timestamp>, history: &History) -> bool {
     // Kubernetes reports whole seconds.
     time.zip(last_step(history))
         .is_some_and(|(time, step)| time.as_second() >= step.as_second())
 }
 
 /// Whether a kubelet has been unable to carry out a change that was made at this time of the run.
-pub(super) fn has_missed(
-    machine: &str,
-    change: Moment,
-    topology: &Topology,
-    history: &History,
-) -> bool {
+pub fn has_missed(machine: &str, change: Moment, topology: &Topology, history: &History) -> bool {
     let Some(node) = history.nodes.get(machine) else {
         return false;
     };
@@ -140,28 +137,18 @@ fn was_kept_from_reporting(
 ) -> bool {
     let was_disabled = history
         .faults_of(machine)
-        .any(|it| it.period().contains(&at) && it.verb.spec().disables.contains(&Service::Kubelet));
+        .any(|it| it.period().contains(&at) && it.verb.disables().contains(&Service::Kubelet));
     let mut nodes = topology.nodes().filter(|it| it.name.as_str() == machine);
     was_disabled || nodes.any(|it| lacks_api(it, at, topology, history))
 }
 
 /// Whether a kubelet was unable to report the state of its containers at this time of the run.
-pub(super) fn could_not_report(
-    machine: &str,
-    at: Moment,
-    topology: &Topology,
-    history: &History,
-) -> bool {
+pub fn could_not_report(machine: &str, at: Moment, topology: &Topology, history: &History) -> bool {
     was_hindered(machine, at, topology, history) || was_silent_at(machine, at, topology, history)
 }
 
 /// The same, but only if a step is known to be the reason.
-pub(super) fn was_hindered(
-    machine: &str,
-    at: Moment,
-    topology: &Topology,
-    history: &History,
-) -> bool {
+pub fn was_hindered(machine: &str, at: Moment, topology: &Topology, history: &History) -> bool {
     was_kept_from_reporting(machine, at, topology, history) || was_blind_at(machine, at, history)
 }
 
@@ -173,7 +160,7 @@ pub(super) fn may_have_worked_unseen(
     history: &History,
 ) -> bool {
     let stops_it = |fault: &&FaultRecord| {
-        let disabled = fault.verb.spec().disables;
+        let disabled = fault.verb.disables();
         // These cut the services off, but leave them running.
         !matches!(
             fault.verb,
@@ -222,17 +209,12 @@ fn was_silent_at(machine: &str, at: Moment, topology: &Topology, history: &Histo
 }
 
 /// Whether a node was cut off from all machines that are only balancers, at this time of the run.
-pub(super) fn lacks_balancers(
-    node: &Machine,
-    at: Moment,
-    topology: &Topology,
-    history: &History,
-) -> bool {
+pub fn lacks_balancers(node: &Machine, at: Moment, topology: &Topology, history: &History) -> bool {
     history.is_separated(node, topology.of_role(Role::Balancer), at)
 }
 
 /// Fails unless a kubelet has reported since this time of the run.
-pub(super) fn has_reported_since(
+pub fn has_reported_since(
     machine: &str,
     since: Moment,
     topology: &Topology,
@@ -291,7 +273,7 @@ fn has_renewed(
         alive,
         obstacle: obstacle(machine, alive, topology, history),
     };
-    if renewals.is_empty() || is_older(alive, SILENT * period(topology), history) {
+    if renewals.is_empty() || history.is_older(alive, SILENT * period(topology)) {
         return Err(unconfirmed(alive));
     }
     let Some(step) = step else {
@@ -309,7 +291,7 @@ fn has_renewed(
 fn obstacle(machine: &str, alive: Moment, topology: &Topology, history: &History) -> Obstacle {
     let mut disabled = path(machine, topology)
         .flat_map(|it| history.active_faults(it))
-        .flat_map(|it| it.verb.spec().disables);
+        .flat_map(|it| it.verb.disables());
     let is_disabled = disabled.any(|service| service == Service::Kubelet || service.is_balancer());
     // Only a watch that works can show that a renewal is missing. One that fails shows that the API
     // does not answer.
@@ -360,5 +342,5 @@ fn blind_periods(machine: &str, history: &History) -> impl Iterator<Item = Range
 }
 
 fn stops_runtime(fault: &FaultRecord) -> bool {
-    fault.verb.spec().disables == [Service::Containerd]
+    fault.verb.disables() == [Service::Containerd]
 }
