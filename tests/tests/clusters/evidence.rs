@@ -31,7 +31,8 @@ crate::case::cases! {
     Verdicts, Workers: a_rule_of_a_firewall_does_not_bypass_a_block;
     Verdicts, Workers: a_partition_of_pods_has_a_hole_if_its_peer_gains_an_address;
     Verdicts, Workers: a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime;
-    Verdicts, Workers: a_partition_of_pods_has_a_hole_if_a_newer_rule_accepts_their_packets;
+    Verdicts, Workers: a_rule_of_a_firewall_does_not_bypass_a_partition_of_pods;
+    Verdicts, Workers: a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped;
     Verdicts, Workers: a_command_that_stops_a_kubelet_cannot_hide_a_crash;
     Verdicts, Workers: the_containers_of_a_pod_share_a_slow_disk;
     Verdicts, Workers: a_process_is_killed_even_if_it_has_changed_its_title;
@@ -260,13 +261,12 @@ fn a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime(bench:
     assert_verdict(&bench, "runbook-stops-the-runtime", Failed, &["step 4"]);
 }
 
-fn a_partition_of_pods_has_a_hole_if_a_newer_rule_accepts_their_packets(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "rule-ahead-of-a-partition-of-pods",
-        Broken,
-        &["did not last"],
-    );
+fn a_rule_of_a_firewall_does_not_bypass_a_partition_of_pods(bench: Bench) {
+    assert_verdict(&bench, "rule-ahead-of-a-partition-of-pods", Passed, &[]);
+}
+
+fn a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped(bench: Bench) {
+    assert_verdict(&bench, "runtime-without-cri", Failed, &["step 2"]);
 }
 
 fn a_command_that_stops_a_kubelet_cannot_hide_a_crash(bench: Bench) {

@@ -681,12 +681,14 @@ pub enum EventKind {
         /// The uids of the pods by their names, as in [`Pod`].
         pods: BTreeMap<String, String>,
     },
-    /// A command of the user's has stopped a kubelet or its container runtime, or both work again.
+    /// A command of the user's has stopped a kubelet or its container runtime.
     KubeletBlind {
         /// The machine.
         machine: String,
-        /// When that command began. Absent if they work again.
-        blind_since: Option<Moment>,
+        /// When the first of them stopped. If systemd does not know that, when the command began.
+        since: Moment,
+        /// Since when both work again. This also ends what earlier events have left open.
+        until: Option<Moment>,
     },
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {

@@ -7,8 +7,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{FaultRecord, History, Periods};
-use crate::event::Ready;
 use crate::event::names::{LEASES, NO_NETWORK_PLUGIN};
+use crate::event::{Pod, Ready, RestartPolicy};
 use crate::slowness::slowness;
 use crate::{
     Direction, Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
@@ -20,6 +20,8 @@ const PERIOD: Duration = Duration::from_secs(10);
 const SILENT: u32 = 2;
 /// If the API shows no renewal for this many periods, the kubelet has missed one.
 const OVERDUE: f64 = 1.2;
+/// Within this time, a kubelet reports that a container has ended.
+pub const REPORT_DELAY: Duration = Duration::from_secs(4);
 
 /// The time within which a healthy kubelet renews its lease and reports its pods. The user's settings
 /// can make that longer.
@@ -152,13 +154,14 @@ pub fn was_hindered(machine: &str, at: Moment, topology: &Topology, history: &Hi
     was_kept_from_reporting(machine, at, topology, history) || was_blind_at(machine, at, history)
 }
 
-/// Whether a kubelet may have started a container since this time of the run, and cannot report that.
-pub(super) fn may_have_worked_unseen(
-    machine: &str,
-    since: Moment,
+/// Whether a kubelet may have started a killed pod again, and cannot report that.
+pub(super) fn may_have_restarted(
+    pod: &Pod,
+    kill: &FaultRecord,
     topology: &Topology,
     history: &History,
 ) -> bool {
+    let machine = kill.machine.as_str();
     let stops_it = |fault: &&FaultRecord| {
         let disabled = fault.verb.disables();
         // These cut the services off, but leave them running.
@@ -176,8 +179,14 @@ pub(super) fn may_have_worked_unseen(
     let stopped = Periods::from_iter(stopped.chain(blind_periods(machine, history)));
     let has_stayed_stopped = stopped
         .iter()
-        .any(|it| it.start <= since && history.now < it.end);
-    !has_stayed_stopped && has_missed(machine, history.now, topology, history)
+        .any(|it| it.start <= kill.begun && history.now < it.end);
+    // A command of the user's can cut it off too.
+    let is_overdue = pod.started.is_some()
+        && history.is_older(kill.confirmed, REPORT_DELAY)
+        && has_reported_since(machine, kill.begun, topology, history).is_err();
+    pod.restart_policy != RestartPolicy::Never
+        && !has_stayed_stopped
+        && (is_overdue || has_missed(machine, history.now, topology, history))
 }
 
 /// Whether a fault kept a node from the API at this time of the run.

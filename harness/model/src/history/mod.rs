@@ -568,13 +568,14 @@ impl History {
             }
             EventKind::KubeletBlind {
                 machine,
-                blind_since,
+                since,
+                until,
             } => {
                 let periods = self.blind_periods.entry(machine.clone()).or_default();
-                let change = blind_since.unwrap_or(event.at)..Moment::NEVER;
-                *periods = match blind_since {
-                    Some(_) => periods.iter().chain([change]).collect(),
-                    None => periods.without(&change.into()),
+                let begun = Periods::from_iter(periods.iter().chain([*since..Moment::NEVER]));
+                *periods = match until {
+                    Some(until) => begun.without(&(*until..Moment::NEVER).into()),
+                    None => begun,
                 };
             }
             EventKind::StaleRead(read) => self.stale_reads.push(LastSeen::new(event.at, read)),

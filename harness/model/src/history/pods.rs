@@ -7,7 +7,7 @@ use std::ops::Range;
 use jiff::Timestamp;
 
 use super::{FaultRecord, History, kubelet};
-use crate::event::{Pod, Ready, RestartPolicy};
+use crate::event::{Pod, Ready};
 use crate::machine::State;
 use crate::{FaultAction, Moment, Topology};
 
@@ -111,13 +111,15 @@ impl History {
             .pod_named(pod)
             .and_then(|it| self.last_full_start(it))
             .or(started);
-        let is_paused = self
-            .active_faults(machine)
-            .any(|it| it.pauses_pods() && it.pods.contains_key(pod) && !it.has_thawed(oldest));
         let kill = self.last_kill(pod, started);
+        // A kill ends a pause.
+        let pauses = self.active_faults(machine).filter(|it| it.pauses_pods());
+        let is_paused = pauses
+            .filter(|pause| kill.is_none_or(|it| it.begun < pause.begun))
+            .any(|it| it.pods.contains_key(pod) && !it.has_thawed(oldest));
         let stays_dead = |kill: &FaultRecord| {
-            self.never_restarts(&kill.pods[pod])
-                || !kubelet::may_have_worked_unseen(machine, kill.begun, topology, self)
+            self.last_report(pod, &kill.pods[pod])
+                .is_none_or(|it| !kubelet::may_have_restarted(it, kill, topology, self))
         };
         match self.liveness(machine, started) {
             _ if kill.is_some_and(stays_dead) => Liveness::Dead,
@@ -143,15 +145,11 @@ impl History {
         hits.max_by(|one, other| one.begun.total_cmp(&other.begun))
     }
 
-    /// Whether the pod with this UID has `restartPolicy: Never`. It may have been deleted.
-    fn never_restarts(&self, uid: &str) -> bool {
+    /// What the API last said about a pod, which may have been deleted since.
+    fn last_report(&self, name: &str, uid: &str) -> Option<&Pod> {
         let deleted = self.deletions.iter().map(|it| &it.pod);
-        let mut all = self
-            .pods
-            .values()
-            .chain(self.batch_pods.values())
-            .chain(deleted);
-        all.any(|it| it.uid == uid && it.restart_policy == RestartPolicy::Never)
+        let mut all = self.pod_named(name).into_iter().chain(deleted);
+        all.find(|it| it.pod == name && it.uid == uid)
     }
 
     /// Whether the API reported the pod with this owner and name as ready at this time of the run.

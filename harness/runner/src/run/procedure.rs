@@ -330,6 +330,8 @@ mod tests {
             ("sh -c 'exit 255' || [[ a = b ]]", Failed),
             ("true &&\n  ! sh -c 'exit 255'", Broken),
             ("sh -c 'exit 255' | grep a", Broken),
+            ("f() { sh -c 'exit 255' | grep a; }\nf", Broken),
+            ("a=$(sh -c 'exit 255' | grep a)", Broken),
             ("/dev/null | grep a", Broken),
             ("set +e\nsh -c 'exit 255' | grep a\ntrue", Passed),
             ("! sh -c 'exit 255'", Broken),

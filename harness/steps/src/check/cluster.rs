@@ -317,7 +317,8 @@ mod tests {
     fn a_survivor_must_see_its_containers() {
         let blind = EventKind::KubeletBlind {
             machine: "master2".to_owned(),
-            blind_since: Some(Moment::from_secs(72.0)),
+            since: Moment::from_secs(72.0),
+            until: None,
         };
         let check = Check::new(ClusterWorking);
         survived()

@@ -12,8 +12,6 @@ use super::invariant::Violation;
 
 /// Kubernetes rounds the times of a container down to this unit.
 const ROUNDING: Duration = Duration::from_secs(1);
-/// Within this time, a kubelet reports that a container has ended.
-const REPORT_DELAY: Duration = Duration::from_secs(4);
 /// How often a kubelet looks at its containers. Even a healthy one can miss a crash in this time.
 const RELIST_PERIOD: Duration = Duration::from_secs(1);
 
@@ -38,7 +36,7 @@ pub(super) fn are_reported(
                 })?;
         }
     }
-    if !history.is_older(ended, REPORT_DELAY) {
+    if !history.is_older(ended, kubelet::REPORT_DELAY) {
         return Err(Doubt::new(
             Obstacle::TooEarly,
             "kubelets report a crash after a moment",

@@ -65,7 +65,7 @@ pub(super) static SLOW: Key = Key {
         PODS,
         Field::required(
             "rate: 1MiB",
-            "Bytes that each pod can write per second, at most 128MiB",
+            "Bytes per second for each disk or volume, at most 128MiB",
             size::schema,
         ),
     ],
@@ -219,7 +219,7 @@ fn slow(rate: u64) -> FaultSpec {
             undo: args(&[&tools.layout.manifests, &"remove"]),
         })),
         excludes: Some(|next| matches!(next, FaultAction::SlowDisk { .. })),
-        ..FaultSpec::on_machine(SLOW.name(), "limits the control group of etcd's container")
+        ..FaultSpec::on_machine(SLOW.name(), "limits the control groups of etcd's pod")
     }
 }
 

@@ -89,7 +89,7 @@ partition() {
   if ! grep -q -e "-X $chain" "$undo"; then
     remember mangle - -X "$chain"
     mangle - -N "$chain"
-    for hook in "${hooks[@]}"; do add_rule - "$hook" -j "$chain"; remember was_reached "$hook"; done
+    for hook in "${hooks[@]}"; do add_rule - "$hook" -j "$chain"; done
   fi
   if [ "$kind" = pods ]; then assert_address_is_kept "$3,$4"; else assert_address_is_kept "$4"; fi
   networks=$(IFS=, && echo "${peers[*]}")
@@ -97,10 +97,30 @@ partition() {
   for_own_pings separate "$networks" "${discard[@]}"
   separate "$4" -j RETURN
   assert_unreachable "$3"
+  add_nft_table "$networks" "$4" "${hooks[@]}" 2> /dev/null ||
+    echo "a newer rule of a firewall could let its packets pass, because nft is missing or has failed"
 }
-# Fails if a newer rule has accepted packets before they could get to the partition.
-was_reached() { # HOOK
-  mangle - -L "$1" -v -x -n | awk -v chain="$chain" '$3 == chain { passed = 1 } !passed && $3 == "ACCEPT" { sum += $1 } END { exit sum > 0 }'
+# A firewall may put a rule that accepts packets before the chain of iptables. Only then does a packet get to this table.
+add_nft_table() { # PEERS SPARED HOOK...
+  local table=$chain-$uid rules='' hook
+  [ "$direction" = in ] || rules+="ip saddr $address ip daddr { $1 } ip daddr != { $2 } jump lose; "
+  [ "$direction" = out ] || rules+="ip daddr $address ip saddr { $1 } ip saddr != { $2 } jump lose; "
+  remember remove_nft_table "$table"
+  nft --file - << END
+table ip $table {
+  chain lose {
+    meta l4proto icmp ip length 61 drop
+    counter drop
+  }
+  $(for hook in "${@:3}"; do echo "chain $hook { type filter hook ${hook,,} priority filter; $rules }"; done)
+}
+END
+}
+remove_nft_table() { # NAME
+  local packets
+  packets=$(nft list chain ip "$1" lose 2> /dev/null | awk '$1 == "counter" { print $3 }') || return 0
+  nft delete table ip "$1" || return
+  [ -z "$packets" ] || was_active=yes dropped=$((dropped + packets))
 }
 # A peer that came after the end of the pod is no hole. It may be its successor.
 knows_peers() { # NAMESPACE UID KNOWN

@@ -86,6 +86,11 @@ pub(super) fn spec(verb: &FaultAction, on_machines: SpecFn) -> Option<FaultSpec>
             &["tc", "ping"],
             requires,
         ),
+        FaultAction::Partition { .. } => (
+            "drops the packets of the pods with rules in the table `mangle`, and in nftables tables named `quorate-pods-…`",
+            &["iptables", "ping"],
+            None,
+        ),
         _ => (
             "drops the packets of the pods with rules in the table `mangle`",
             &["iptables", "ping"],
@@ -199,7 +204,7 @@ async fn partition(
             let mut pods = on(&machines, all_pods(tools).await?);
             pods.retain(|pod| !pod.host_network);
             pods_of_machines = addresses(pods);
-            let of_machines = addresses_of_machines(tools, &machines).await;
+            let of_machines = addresses_of_machines(tools, &machines, machine).await;
             ("machines", &pods_of_machines | &of_machines)
         }
     };
@@ -231,21 +236,26 @@ fn peer_machines(tools: &FaultTools<'_>, verb: &FaultAction, from: &Peers) -> Ve
     machines
 }
 
-/// All IPv4 addresses that these machines have now, and the virtual address of the API if it can move to them.
-/// A machine that does not answer is asked again during the partition.
+/// The IPv4 addresses that lead from the machine `own` to its peers now, and the virtual address of the API if it can
+/// move to them. A machine that does not answer is asked again during the partition.
 async fn addresses_of_machines(
     tools: &FaultTools<'_>,
-    machines: &[MachineName],
+    peers: &[MachineName],
+    own: &MachineName,
 ) -> BTreeSet<String> {
-    let known = machines.iter().map(|it| tools.address(it));
+    let known = peers.iter().map(|it| tools.address(it));
     let known = known
-        .chain(tools.fleet.virtual_address_of(machines))
+        .chain(tools.fleet.virtual_address_of(peers))
         .map(IpAddr::V4);
-    let running = machines.iter().filter(|it| !tools.active.is_down(it));
+    let running = peers.iter().filter(|it| !tools.active.is_down(it));
     let current = join_all(running.map(|it| tools.current_addresses(it))).await;
+    let local = match peers.contains(own) {
+        true => Vec::new(),
+        false => tools.current_addresses(own).await.unwrap_or_default(),
+    };
     let all = known
         .chain(current.into_iter().flatten().flatten())
-        .filter(IpAddr::is_ipv4);
+        .filter(|it| it.is_ipv4() && !local.contains(it));
     all.map(|it| it.to_string()).collect()
 }
 
@@ -266,7 +276,9 @@ async fn current_peers(
             exposed.retain(|pod| !has_ended(pod));
             peers
         }
-        Some(from) => addresses_of_machines(tools, &peer_machines(tools, verb, from)).await,
+        Some(from) => {
+            addresses_of_machines(tools, &peer_machines(tools, verb, from), machine).await
+        }
     };
     let mut seen = Vec::from_iter(peers.clone());
     for uid in exposed.iter().filter_map(ResourceExt::uid) {

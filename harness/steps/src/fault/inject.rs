@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::ops::Range;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -11,7 +12,7 @@ use kube::ResourceExt;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::power::PowerCutBarrier;
-use quorate_machines::process::ProcessError;
+use quorate_machines::process::{Output, ProcessError};
 use quorate_model::Moment;
 use quorate_model::event::EventKind;
 use quorate_model::record::Recorder;
@@ -174,10 +175,18 @@ impl FaultContext<'_> {
     }
 
     /// Records it if a command of the user's, which began at this time, has stopped a kubelet or its
-    /// container runtime. The API takes up to minutes to show that.
+    /// container runtime, even for a moment. The API takes up to minutes to show that.
     pub async fn check_kubelet(&self, machine: &MachineName, begun: Moment) {
-        if self.can_kubelet_see(machine).await == Some(false) {
-            self.record_blindness(machine, Some(begun));
+        let (can_see, interruption) = tokio::join!(
+            self.can_kubelet_see(machine),
+            self.interruption(machine, begun)
+        );
+        match (can_see, interruption) {
+            (Some(true), Some(time)) => self.record_blindness(machine, time.start, Some(time.end)),
+            (Some(false), time) => {
+                self.record_blindness(machine, time.map_or(begun, |it| it.start), None);
+            }
+            _ => {}
         }
     }
 
@@ -187,7 +196,8 @@ impl FaultContext<'_> {
             tokio::time::sleep(LOOK_UP_INTERVAL).await;
             for machine in self.active.blind_kubelets() {
                 if self.can_kubelet_see(&machine).await == Some(true) {
-                    self.record_blindness(&machine, None);
+                    let now = self.recorder.now();
+                    self.record_blindness(&machine, now, Some(now));
                 }
             }
         }
@@ -195,15 +205,7 @@ impl FaultContext<'_> {
 
     /// Whether kubelet runs and its runtime answers. `None` if Quorate cannot log in to the machine.
     async fn can_kubelet_see(&self, machine: &MachineName) -> Option<bool> {
-        let ssh = self
-            .fleet
-            .ssh(machine)
-            .ok()
-            .filter(|_| !self.active.is_down(machine))?;
-        let script = ssh
-            .script(super::CHECK_RUNTIME, &["kubelet"])
-            .deadline(self.fleet.timeout(RUNTIME_TIMEOUT));
-        match script.run_async(self.cancel).await {
+        match self.ask(machine, super::CHECK_RUNTIME, "kubelet").await? {
             Ok(_) => Some(true),
             Err(ProcessError::Status { status, .. }) if status.code() == Some(1) => Some(false),
             Err(ProcessError::Deadline { .. }) => Some(false),
@@ -211,12 +213,49 @@ impl FaultContext<'_> {
         }
     }
 
-    fn record_blindness(&self, machine: &MachineName, blind_since: Option<Moment>) {
-        self.active.set_blind(machine, blind_since.is_some());
+    /// From the first to the last time that systemd has stopped or started kubelet or containerd since then.
+    async fn interruption(&self, machine: &MachineName, since: Moment) -> Option<Range<Moment>> {
+        let asked = self.recorder.now();
+        let seconds = (asked - since + RUNTIME_TIMEOUT).as_secs().to_string();
+        let script = include_str!("interruption.sh");
+        let output = self.ask(machine, script, &seconds).await?.ok()?;
+        let answered = self.recorder.now();
+        // The machine has measured the ages at some time between these two.
+        let ages = output
+            .stdout
+            .lines()
+            .flat_map(str::parse)
+            .flat_map(Duration::try_from_secs_f64);
+        ages.map(|age| asked - age..answered - age)
+            .filter(|time| time.end >= since)
+            .reduce(|first, last| first.start..last.end)
+    }
+
+    /// Runs a script that changes nothing. `None` if the machine is down.
+    async fn ask(
+        &self,
+        machine: &MachineName,
+        script: &'static str,
+        argument: &str,
+    ) -> Option<Result<Output, ProcessError>> {
+        let ssh = self
+            .fleet
+            .ssh(machine)
+            .ok()
+            .filter(|_| !self.active.is_down(machine))?;
+        let script = ssh
+            .script(script, &[argument])
+            .deadline(self.fleet.timeout(RUNTIME_TIMEOUT));
+        Some(script.run_async(self.cancel).await)
+    }
+
+    fn record_blindness(&self, machine: &MachineName, since: Moment, until: Option<Moment>) {
+        self.active.set_blind(machine, until.is_none());
         let machine = machine.to_string();
         self.recorder.record(EventKind::KubeletBlind {
             machine,
-            blind_since,
+            since,
+            until,
         });
     }
 

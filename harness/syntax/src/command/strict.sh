@@ -32,6 +32,7 @@ quorate_failed() { # PIPESTATUS...
     case $-:$status in *e*:126 | *e*:127 | *e*:255) exit "$status" ;; esac
   done
 }
+set -o errtrace
 trap 'quorate_failed "${PIPESTATUS[@]}"' ERR
 
 # `set -e` ignores the result of `! a` and `a && b`, but not that of `eval`. So each complete command gets its own.

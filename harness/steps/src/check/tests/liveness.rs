@@ -425,6 +425,21 @@ fn a_killed_pod_behind_a_partition_is_only_known_to_be_dead_if_it_never_restarts
 }
 
 #[test]
+fn a_killed_pod_may_be_back_if_its_kubelet_says_nothing_for_an_unknown_reason() {
+    let killed = kill_pod(Story::healthy().lease(19.0, VICTIM, 19.0), 20.0);
+    let reported = killed.clone().lease(25.0, VICTIM, 25.0);
+    for (story, now, expected) in [
+        (&killed, 22.0, Dead),
+        (&killed, 26.0, Unconfirmed),
+        (&reported, 26.0, Dead),
+    ] {
+        let history = story.clone().listed(now).0;
+        let liveness = history.pod_liveness(POD, VICTIM, Some(wall(STARTED)), &topology());
+        assert_eq!(liveness, expected, "{now}");
+    }
+}
+
+#[test]
 fn an_old_report_does_not_prove_that_a_pod_has_not_become_unready() {
     let ready = Judgement::False("is ready".to_owned());
     let check = pods_with("condition=Ready=False");
@@ -436,16 +451,30 @@ fn an_old_report_does_not_prove_that_a_pod_has_not_become_unready() {
     }
 }
 
+fn blind(since: f64, until: Option<f64>) -> EventKind {
+    EventKind::KubeletBlind {
+        machine: VICTIM.into(),
+        since: Moment::from_secs(since),
+        until: until.map(Moment::from_secs),
+    }
+}
+
+#[test]
+fn a_command_hides_a_crash_only_while_it_has_stopped_the_kubelet() {
+    for (deleted, is_hidden) in [(11.0, false), (13.0, true), (15.0, false)] {
+        let story = Story::healthy()
+            .pod_as(deleted, POD, Some(VICTIM), STARTED, "absent", false, true)
+            .add(16.0, blind(12.0, Some(14.0)));
+        assert_eq!(hides_a_crash(&story), is_hidden, "{deleted}");
+    }
+}
+
 #[test]
 fn a_kubelet_is_blind_until_its_runtime_answers_again() {
-    let runtime = |blind_since| EventKind::KubeletBlind {
-        machine: VICTIM.into(),
-        blind_since,
-    };
-    let silent = after(&FaultAction::FillEtcd).add(NOW, runtime(Some(Moment::from_secs(80.0))));
+    let silent = after(&FaultAction::FillEtcd).add(NOW, blind(80.0, None));
     assert_eq!(answer(&ready_pods(None), &silent), '?');
     assert_eq!(
-        answer(&ready_pods(None), &silent.add(NOW, runtime(None))),
+        answer(&ready_pods(None), &silent.add(NOW, blind(NOW, Some(NOW)))),
         'y'
     );
 }
