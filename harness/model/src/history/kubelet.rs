@@ -37,7 +37,7 @@ pub struct KubeletSilence {
     pub since: Moment,
     /// When it last showed that it works.
     alive: Moment,
-    /// Whether something hinders it, or its next report is not due yet.
+    /// Why there is no report: the kubelet cannot send one, or it is too early.
     pub obstacle: Obstacle,
 }
 

@@ -112,8 +112,8 @@ impl History {
             .and_then(|it| self.last_full_start(it))
             .or(started);
         let kill = self.last_kill(pod, started);
-        // A kill ends a pause.
         let pauses = self.active_faults(machine).filter(|it| it.pauses_pods());
+        // A kill ends a pause.
         let is_paused = pauses
             .filter(|pause| kill.is_none_or(|it| it.begun < pause.begun))
             .any(|it| it.pods.contains_key(pod) && !it.has_thawed(oldest));

@@ -4,7 +4,7 @@ set -euo pipefail
 read -r _ interface _ network _ < <(ip -o -4 address show to "$1") || exit 0 # its cable is unplugged
 {
   ip -o address show dev "$interface" scope global
-  # Linux answers ARP for the addresses of lo too, unless it is told not to.
+  # Addresses on lo are reachable too, unless arp_ignore is set.
   if ! grep -qvx 0 /proc/sys/net/ipv4/conf/{all,"$interface"}/arp_ignore; then
     ip -o -4 address show dev lo scope global to "$network"
   fi

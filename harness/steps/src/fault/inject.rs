@@ -213,7 +213,7 @@ impl FaultContext<'_> {
         }
     }
 
-    /// From the first to the last time that systemd has stopped or started kubelet or containerd since then.
+    /// When kubelet or containerd was down, from the first stop or start after `since` to the last one.
     async fn interruption(&self, machine: &MachineName, since: Moment) -> Option<Range<Moment>> {
         let asked = self.recorder.now();
         let seconds = (asked - since + RUNTIME_TIMEOUT).as_secs().to_string();
