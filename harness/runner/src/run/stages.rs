@@ -458,41 +458,47 @@ impl Session {
         self.recorder.record(EventKind::Settings { settings });
 
         let testbed = self.testbed(fleet, source);
+        secrets::watch_during(&testbed, self.attempt(&testbed, source).boxed_local()).await
+    }
+
+    /// The stages of [`Self::run_on`].
+    async fn attempt(&self, testbed: &Testbed, source: ClusterSource<'_>) -> Attempt {
+        let scenario = &self.scenario;
         let folder = source.folder(self);
-        let registry = images::serve(&self.images, &testbed, folder);
+        let registry = images::serve(&self.images, testbed, folder);
         let applications = Applications::new();
         let masters = scenario.topology.masters().map(|it| it.ip).collect();
         let volumes = Volumes::new(folder, &testbed.access, masters);
         let needs_volumes =
             testbed.fleet.is_built() && (testbed.standing.is_some() || scenario.runs_user_code());
         let ended = tokio::select! {
-            ended = on_cluster(&testbed, self, &applications, source).boxed_local() => ended,
+            ended = on_cluster(testbed, self, &applications, source).boxed_local() => ended,
             never = Box::pin(volumes.provide()), if needs_volumes => match never {},
         };
         let ended = images::blame(ended, registry.problem().or(volumes.problem()));
         // The troubles of a cluster that is replaced now would not explain the verdict of the run.
-        let rejection = source.rejection(&testbed, &ended);
+        let rejection = source.rejection(testbed, &ended);
         let reverted = if rejection.is_some() {
             Ok(())
         } else {
-            wind_down(&testbed, &ended).await
+            wind_down(testbed, &ended).await
         };
         if scenario.steps_from != StepSource::Nowhere || ended.is_err() {
-            evidence::collect(&testbed).await;
+            evidence::collect(testbed).await;
         }
-        refused::report(&testbed).await;
-        clients::clean_up(&testbed, applications).await;
-        let finished = secrets::watch_during(&testbed, finally::run(&testbed).boxed_local()).await;
+        refused::report(testbed).await;
+        clients::clean_up(testbed, applications).await;
+        let finished = finally::run(testbed).boxed_local().await;
         if let Err(error) = secrets::mask_again(&testbed.folder.path().join("logs")) {
             tracing::warn!(%error, "the output of commands may have Secrets that they have created");
         }
-        let finished = finished.and(code::clean_up(&testbed).await);
+        let finished = finished.and(code::clean_up(testbed).await);
         registry.stop().await;
         let cleaned_up = reverted
             .and(finished)
-            .and(balancer::use_first_master(&testbed));
+            .and(balancer::use_first_master(testbed));
         let is_intact =
-            cleaned_up.is_ok() && source.release(&testbed, self.options.ending, &ended).await;
+            cleaned_up.is_ok() && source.release(testbed, self.options.ending, &ended).await;
         testbed.fleet.close().await;
         let result = ended.and(cleaned_up);
         rejection.map_or(
@@ -584,7 +590,7 @@ async fn on_cluster(
         )
         .await
     });
-    let ended = secrets::watch_during(testbed, watchdog::guard(testbed, work)).await;
+    let ended = watchdog::guard(testbed, work).await;
     for application in &applications.all() {
         application.stop().await;
     }

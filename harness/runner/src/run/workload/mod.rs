@@ -27,7 +27,6 @@ use quorate_model::event::{Phase, Verdict};
 use quorate_model::{Recipe, WorkloadSource};
 use ready::Pods;
 
-use super::secrets;
 use super::testbed::Testbed;
 
 /// The pause before the cluster is asked again.
@@ -61,7 +60,7 @@ pub(super) async fn install_shared(
             await_nodes(&installer).await;
         }
         let name = format!("workload-{}", index + 1);
-        secrets::watch_during(testbed, Box::pin(installer.install(&name, rendered))).await?;
+        Box::pin(installer.install(&name, rendered)).await?;
     }
     if has_own_plugin && installed.is_empty() {
         spread_dns(&installer).await?;
