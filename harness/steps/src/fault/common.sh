@@ -51,6 +51,15 @@ for_own_pings() { "$@" -p icmp -m length --length 61; } # COMMAND...
 for_own_ipv6_pings() { "$@" -p ipv6-icmp -m length --length 81; } # COMMAND...
 without_own_pings() { sed '/ length [68]1/d'; }
 
+# Reads the output of `iptables -L HOOK -v -x -n`, and prints the rules that have accepted packets before they could get to a chain.
+accepting_before() { # CHAIN
+  awk -v chain="$1" '$3 == chain { printf "%s", rules; rules = ""; reached = 1 } !reached && $3 == "ACCEPT" && $1 > 0 { rules = rules $0 "\n" }'
+}
+# Without nft, such packets have escaped the fault.
+assert_not_bypassed() { # THOSE_RULES
+  [ -z "$1" ] || unverified "a newer rule of a firewall has accepted packets first. Install nft, which no such rule can bypass"
+}
+
 # Prints the value of an option of etcd, even if static-pod.sh has moved its manifest: etcd_option MANIFESTS OPTION
 etcd_option() {
   local manifest value

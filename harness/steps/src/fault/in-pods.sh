@@ -97,9 +97,11 @@ partition() {
   for_own_pings separate "$networks" "${discard[@]}"
   separate "$4" -j RETURN
   assert_unreachable "$3"
-  add_nft_table "$networks" "$4" "${hooks[@]}" 2> /dev/null ||
-    echo "a newer rule of a firewall could let its packets pass, because nft is missing or has failed"
+  add_nft_table "$networks" "$4" "${hooks[@]}" 2> /dev/null && return
+  for hook in "${hooks[@]}"; do remember find_bypassing_rules "$hook"; done
+  echo "a newer rule of a firewall could let its packets pass, because nft is missing or has failed"
 }
+find_bypassing_rules() { bypassing+=$(mangle - -L "$1" -v -x -n | accepting_before "$chain"); } # HOOK
 # A firewall may put a rule that accepts packets before the chain of iptables. Only then does a packet get to this table.
 add_nft_table() { # PEERS SPARED HOOK...
   local table=$chain-$uid rules='' hook
@@ -227,12 +229,13 @@ inject() {
 
 if [ "$fault" = restore ]; then
   [ -e "$undo" ] || gone "the machine no longer knows it"
-  replaced='' lapsed='' dropped='' was_active='' has_pods=''
+  replaced='' lapsed='' dropped='' was_active='' has_pods='' bypassing=''
   if grep -q -e "-X $chain" "$undo"; then count_drops -; fi
   while read -r -a command; do "${command[@]}" > /dev/null || lapsed='something else has ended it in one of the pods'; done < <(tac "$undo")
   rm "$undo"
   if [[ -n $lapsed && -n $was_active && -n $has_pods ]]; then partly_gone "$lapsed"; fi
   [ -z "$lapsed" ] || gone "$lapsed"
+  assert_not_bypassed "$bypassing"
   ended=${replaced:+; some of them or their processes had ended meanwhile}
   [ -n "$has_pods" ] || ended='; all of them had ended or restarted meanwhile'
   echo "ended the fault in the pods${dropped:+, which dropped $dropped packets}$ended"

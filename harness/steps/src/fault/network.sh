@@ -80,6 +80,10 @@ cut_ways() {
   rules | awk '$1 != "-A" { next } $2 ~ /^P/ { hooked[$NF] } /NFQUEUE/ { losing[$2] }
     END { for (chain in hooked) if (chain in losing) { sub(/.*-/, "", chain); print chain } }'
 }
+bypassing_rules() {
+  ipt in -L PREROUTING -v -x -n | accepting_before "quorate-$kind-in"
+  ipt out -L POSTROUTING -v -x -n | accepting_before "quorate-$kind-out"
+}
 
 # Multicast and broadcast would reach all machines at once. Now only the bystanders get a copy, which is not tracked.
 cut_multicast() { # BYSTANDER...
@@ -225,10 +229,11 @@ inject() {
 }
 
 restore() {
-  local before after count still_cut
+  local before after count still_cut bypassing=''
   # If iptables does not work, the rules must not seem to be gone.
   each_version both_ways -S > /dev/null
   before=$(all_rules) count=$(lost) still_cut=$(each_version cut_ways && { nft_table list | grep -e 'daddr @peers' -e dport || true; })
+  nft_table list > /dev/null || bypassing=$(each_version bypassing_rules)
   each_version remove
   nft_table delete || true
   after=$(all_rules)
@@ -240,6 +245,7 @@ restore() {
     gone "the rules of $kind were changed or removed"
   fi
   rm "$state/$kind"
+  assert_not_bypassed "$bypassing"
   echo "removed the rules of $kind, which dropped $count packets${*:+; pinged $*; answers now: $(answering "$@")}"
 }
 
