@@ -1,5 +1,5 @@
-//! The fault, the restart or the crash that a failure followed. It is named only if the events support it: a wrong one sends
-//! the reader the wrong way.
+//! Finds the context of a failure in the events: the faults or restarts that preceded it, and the
+//! containers that kept crashing. All other causes come from `quorate_diagnosis`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,8 +16,6 @@ use super::summary::Summary;
 const CRASHES: usize = 2;
 /// How far apart two clocks may date the same moment. Some count only whole seconds.
 const SLACK: Duration = Duration::from_secs(2);
-/// How long clients may take to notice a fault.
-const ONSET: Duration = Duration::from_secs(5);
 /// How long a fault explains that a service does not run, if nobody knows when the
 /// service was started.
 const AFTERMATH: Duration = Duration::from_secs(30);
@@ -95,7 +93,7 @@ impl<'a> Symptom<'a> {
                 Some(restarts) => Some(Cause::Steps(self.active_faults().unwrap_or(restarts))),
                 None => crash().or_else(|| {
                     self.active_faults()
-                        .or_else(|| self.ended_fault())
+                        .or_else(|| self.latest_fault())
                         .map(Cause::Steps)
                 }),
             },
@@ -223,55 +221,11 @@ impl<'a> Symptom<'a> {
         (!steps.is_empty()).then(|| steps.join("; "))
     }
 
-    /// The latest fault that has ended, if the trouble began with it, or else if the failure is
-    /// about its machine.
-    fn ended_fault(&self) -> Option<String> {
-        let onset = self.begun.or_else(|| self.api_down_since());
-        let began_with = |fault: &&FaultSummary| {
-            onset.is_some_and(|onset| {
-                (fault.begun - SLACK..=fault.over.unwrap_or(self.at) + ONSET).contains(&onset)
-            })
-        };
-        let is_about = |fault: &&FaultSummary| {
-            self.begun.is_none()
-                && self.machines.contains(fault.machine.as_str())
-                && !self.was_changed_after(fault)
-        };
-        let fault = self
-            .suspects()
-            .rfind(began_with)
-            .or_else(|| self.suspects().rfind(is_about))?;
-        let step = self
-            .suspects()
-            .filter(|other| other.step == fault.step && (began_with(other) || is_about(other)));
-        Some(self.describe(&step.collect::<Vec<_>>()))
-    }
-
-    /// When the API stopped answering, if it had not answered again at the time of the failure.
-    fn api_down_since(&self) -> Option<Moment> {
-        let before = self.events.iter().filter(|event| event.at <= self.at);
-        let samples = before.filter_map(|event| match event.what {
-            EventKind::ApiSample { ok, latency_ms, .. } => Some((
-                ok,
-                event.at - Duration::try_from_secs_f64(latency_ms / 1e3).unwrap_or_default(),
-            )),
-            _ => None,
-        });
-        samples
-            .rev()
-            .take_while(|(ok, _)| !ok)
-            .map(|(_, sent)| sent)
-            .reduce(Moment::min)
-    }
-
-    /// Whether a procedure may have changed the machine of a fault later. It is then just as
-    /// suspicious as the fault.
-    fn was_changed_after(&self, fault: &FaultSummary) -> bool {
-        let mut later = self
-            .events
-            .iter()
-            .filter(|event| (fault.begun..=self.at).contains(&event.at));
-        later.any(|event| matches!(&event.what, EventKind::Procedure { machines, .. } if machines.contains(&fault.machine)))
+    /// The faults of the last step that injected any before the failure began.
+    fn latest_fault(&self) -> Option<String> {
+        let step = self.suspects().next_back()?.step;
+        let faults: Vec<_> = self.suspects().filter(|fault| fault.step == step).collect();
+        Some(self.describe(&faults))
     }
 
     /// The restarts that were under way when an invariant was violated.

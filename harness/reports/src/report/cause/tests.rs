@@ -181,56 +181,21 @@ fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
 }
 
 #[test]
-fn a_fault_that_has_ended_is_the_cause_only_on_the_machine_of_the_failure() {
+fn after_names_the_latest_fault_if_none_is_active() {
     let faults = [
         (20.0, KILL_ETCD, "master2"),
         (50.0, FaultAction::Reboot, "master3"),
     ];
-    assert_eq!(
-        cause(&failed(log(&faults), MEMBER)),
-        Some("kill-service etcd on master2")
-    );
-    assert_eq!(
-        cause(&failed(
-            log(&faults),
-            "the etcd member on master1 is unhealthy"
-        )),
-        None
-    );
-    assert_eq!(
-        cause(&failed(log(&faults), "the command exited with 1")),
-        None
-    );
-    let mut changed = log(&faults);
-    changed.add(
-        55.0,
-        EventKind::Procedure {
-            machines: vec!["master2".to_owned()],
-            at_once: false,
-            since: None,
-        },
-    );
-    assert_eq!(cause(&failed(changed, MEMBER)), None);
+    assert_eq!(cause(&failed(log(&faults), MEMBER)), Some("reboot master3"));
+    assert_eq!(cause(&failed(log(&[]), MEMBER)), None);
 }
 
 #[test]
-fn a_fault_that_has_ended_is_the_cause_if_the_api_went_down_with_it() {
-    for (down, expected) in [(21, Some("reboot master3")), (70, None), (100, None)] {
-        let mut log = log(&[(20.0, FaultAction::Reboot, "master3")]);
-        for second in 10..100 {
-            log.sample(f64::from(second), second < down, 5.0);
-        }
-        assert_eq!(cause(&failed(log, API)), expected, "{down}");
-    }
-}
-
-#[test]
-fn a_fault_is_not_the_cause_of_an_outage_that_began_before_it_or_long_after_it() {
+fn after_omits_faults_that_were_injected_during_the_outage() {
     for (at, verb, expected) in [
         (80.0, FaultAction::Kill, Some("kill master1")),
         (80.0, FaultAction::Reboot, Some("reboot master1")),
         (90.0, FaultAction::Kill, None),
-        (30.0, FaultAction::Reboot, None),
     ] {
         let mut log = log(&[(at, verb, "master1")]);
         let invariant = "API outages stay below 20s".to_owned();
