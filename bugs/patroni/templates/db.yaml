@@ -24,6 +24,12 @@ metadata: { name: db }
 spec:
   ports: [{ name: postgres, port: 5432 }]
 ---
+# Patroni would create this Service itself. Declaring it here lets Quorate delete the namespace after the run.
+apiVersion: v1
+kind: Service
+metadata: { name: db-config }
+spec: { clusterIP: None }
+---
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: patroni }

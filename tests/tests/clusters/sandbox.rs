@@ -137,7 +137,7 @@ fn a_run_ignores_a_login_to_another_cluster_and_spares_the_objects_of_the_user(b
     }
     let kubectl = |command| bench.succeed(&["ssh", "master1", KUBECTL, command]);
     assert!(!kubectl("get configmaps").contains("untouched"));
-    kubectl("delete configmap/everywhere configmap/replaced namespace/shop --wait=false");
+    kubectl("delete configmap/replaced namespace/shop --wait=false");
 }
 
 fn a_workload_is_removed_in_spite_of_upgrades_jobs_and_finalizers(bench: Bench) {

@@ -87,14 +87,11 @@ pub(super) async fn attach(testbed: &Testbed, attachment: &Attachment) -> Result
             .map_err(broken)?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         // A killed run may have left its objects.
-        let kept = reuse::clear_until_done(client, reuse::ClearScope::Namespace, |error| {
+        reuse::clear_until_done(client, reuse::ClearScope::Namespace, |error| {
             span.progress(error);
         })
         .await
         .map_err(broken)?;
-        if let Some(note) = kept.first() {
-            return Err(broken(format!("an earlier run is in the way: {note}")));
-        }
         // From here on, there can be something to remove from the cluster.
         testbed
             .folder

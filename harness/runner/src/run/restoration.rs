@@ -141,11 +141,10 @@ impl<'a> Restoration<'a> {
             Ok(kept) => restored.notes.extend(kept),
             Err(error) => restored.remains.push(format!("the workload: {error}")),
         }
-        match self.remove_namespaces().await {
-            Ok(kept) => restored.notes.extend(kept),
-            Err(error) => restored
+        if let Err(error) = self.remove_namespaces().await {
+            restored
                 .remains
-                .push(format!("Quorate's namespaces: {error}")),
+                .push(format!("Quorate's namespaces: {error}"));
         }
         restored.notes.extend(undeleted_writes(&self.ledger));
         let machines = self.topology.machines.keys();
@@ -196,8 +195,8 @@ impl<'a> Restoration<'a> {
         observed.is_ok_and(|it| it.state == State::Running)
     }
 
-    /// Returns a sentence for each namespace that has to stay.
-    async fn remove_namespaces(&self) -> Result<Vec<String>, Error> {
+    /// Deletes Quorate's own namespaces, including everything in them.
+    async fn remove_namespaces(&self) -> Result<(), Error> {
         let obstacle = RefCell::new("Kubernetes has not deleted them yet".to_owned());
         let cleared = reuse::clear_until_done(self.client().await?, ClearScope::Namespace, |it| {
             _ = obstacle.replace(it);

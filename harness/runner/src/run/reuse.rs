@@ -19,7 +19,6 @@ use serde::de::DeserializeOwned;
 
 use super::code;
 use super::testbed::Testbed;
-use super::workload::{foreign, observer_pods};
 
 /// The time limit for deleting what the previous run wrote.
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(60);
@@ -35,7 +34,7 @@ const AT_ONCE: usize = 16;
 pub(super) enum ClearScope {
     /// Only the objects. Kubernetes takes five seconds to begin deleting a namespace.
     Writes,
-    /// Their namespace too, unless it holds the work of somebody else.
+    /// Their namespace too.
     Namespace,
 }
 
@@ -56,7 +55,6 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         clear_until_done(client, ClearScope::Writes, |error| span.progress(error))
             .await
-            .map(drop)
             .map_err(broken)
     };
     end(&span, within(deadline, &span, &testbed.cancel, work).await)
@@ -76,16 +74,14 @@ async fn forget_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
 
 /// Deletes what a run wrote, and tries again until that works: requests fail while etcd elects a
 /// new leader. Gives up only if the API rejects the credentials.
-///
-/// Returns a sentence for each namespace that has to stay.
 pub(super) async fn clear_until_done(
     client: Client,
     what: ClearScope,
     report: impl Fn(String),
-) -> Result<Vec<String>, Error> {
+) -> Result<(), Error> {
     loop {
         let error = match clear(&client, what).boxed_local().await {
-            Ok(kept) => return Ok(kept),
+            Ok(()) => return Ok(()),
             Err(error) => error,
         };
         if let Some(kube::Error::Api(status)) = error.downcast_ref()
@@ -106,23 +102,11 @@ pub(super) async fn clear_until_done(
 }
 
 /// Deletes the namespaces of tests, and what the observers wrote.
-async fn clear(client: &Client, what: ClearScope) -> Result<Vec<String>, Error> {
-    let mut names = code::left_namespaces(client).await?;
-    names.push(NAMESPACE.to_owned());
-    let mut kept = Vec::new();
-    for name in names {
-        if what == ClearScope::Namespace
-            && let Some(note) = foreign::occupied(client, &name).boxed_local().await?
-        {
-            kept.push(note);
-            observer_pods::delete(client, &name).await?;
-        } else if name == NAMESPACE {
-            clear_writes(client.clone(), what).await?;
-        } else {
-            code::clear(client, &name).await?;
-        }
+async fn clear(client: &Client, what: ClearScope) -> Result<(), Error> {
+    for name in code::left_namespaces(client).await? {
+        code::clear(client, &name).await?;
     }
-    Ok(kept)
+    clear_writes(client.clone(), what).await
 }
 
 async fn clear_writes(client: Client, what: ClearScope) -> Result<(), Error> {

@@ -1,37 +1,23 @@
-//! Deleting a namespace or a CustomResourceDefinition deletes all that it holds. That may
-//! include the work of the user or of a colleague.
+//! Protects other people's objects when a workload is removed.
+//!
+//! Deleting a namespace or a CustomResourceDefinition also deletes the objects in it. Quorate
+//! therefore deletes one only if it can account for each of those objects.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ListParams, ObjectMeta};
 use kube::core::{ApiResource, DynamicObject};
 use kube::discovery::{Scope, verbs};
 use kube::{Api, Client, Discovery, ResourceExt};
-use quorate_model::{DEFAULT_NAMESPACE, Object};
+use quorate_model::Object;
 use tokio::time::{Instant, sleep};
 
-use super::{PAUSE, objects};
+use super::PAUSE;
 use crate::run::store::OwnedObjects;
 
 /// How long a part of the API may fail, for example because a master has just started.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// The programs with which people create objects, as `managedFields` names them.
-const TOOLS: [&str; 10] = [
-    "kubectl",
-    "helm",
-    "k9s",
-    "headlamp",
-    "dashboard",
-    "pulumi",
-    "argocd",
-    "kustomize",
-    "terraform",
-    "hashicorp",
-];
 
 /// Tells what stems from a run.
 pub(super) struct Footprint<'a> {
@@ -58,7 +44,6 @@ impl Footprint<'_> {
 
     /// An object that would be deleted with `holder`, although it does not stem from the run.
     async fn foreign_in(&self, client: &Client, holder: &Object) -> kube::Result<Option<Object>> {
-        let mut held = Vec::new();
         for (kind, api) in contents(client, holder).await? {
             for found in api.list_metadata(&ListParams::default()).await? {
                 let namespace = found
@@ -68,85 +53,50 @@ impl Footprint<'_> {
                     api_version: kind.api_version.clone(),
                     ..Object::core(&kind.kind, &namespace, &found.name_any())
                 };
-                held.push((object, found.metadata));
-            }
-        }
-        let uids: BTreeSet<_> = held.iter().filter_map(|(_, it)| it.uid.clone()).collect();
-        for (object, metadata) in held {
-            let mut owners = metadata.owner_references.iter().flatten();
-            let follows_owner = owners.any(|it| uids.contains(&it.uid));
-            let may_go = follows_owner
-                || self.includes(&object, &metadata)
-                || holder.kind == "Namespace" && is_automatic(client, &object, &metadata).await?;
-            if !may_go {
-                return Ok(Some(object));
+                let may_be_deleted = self.includes(&object, &found.metadata)
+                    || holder.kind == "Namespace" && is_derived(&object, &found.metadata);
+                if !may_be_deleted {
+                    return Ok(Some(object));
+                }
             }
         }
         Ok(None)
     }
 
-    /// Whether an object is being deleted, or may stem from the run.
+    /// Whether an object is already being deleted, or was created by the run or by Kubernetes
+    /// before the run ended.
     fn includes(&self, object: &Object, metadata: &ObjectMeta) -> bool {
-        let is_from_then = metadata
-            .creation_timestamp
-            .iter()
-            .any(|it| it.0 <= self.ended);
-        // Quorate and Rust tests write into their own namespaces.
-        let is_own_namespace = object.namespace.starts_with("quorate-");
-        let is_from_workload = if metadata.managed_fields.is_none() {
-            // An object without content does not say who has created it.
-            is_own_namespace
-        } else {
-            (is_own_namespace || self.can_write()) && is_from_program(object, metadata)
-        };
-        metadata.deletion_timestamp.is_some()
-            || is_from_then && (self.has_created(object, metadata) || is_from_workload)
+        let created = metadata.creation_timestamp.as_ref();
+        let predates_end = created.is_some_and(|created| created.0 <= self.ended);
+        metadata.deletion_timestamp.is_some() || predates_end && self.has_created(object, metadata)
     }
 
     /// Whether it is certain that the run or Kubernetes has created an object.
     pub(super) fn has_created(&self, object: &Object, metadata: &ObjectMeta) -> bool {
         self.owned.contains(object, metadata.uid.as_ref()) || is_from_kubernetes(metadata)
     }
-
-    /// Whether the workload gives its pods permissions, or has objects for an operator.
-    fn can_write(&self) -> bool {
-        let mut objects = self.owned.objects.iter();
-        objects.any(|it| it.is_custom() || it.kind.ends_with("RoleBinding"))
-    }
 }
 
-/// The programs that have written an object.
-fn managers(metadata: &ObjectMeta) -> impl Iterator<Item = String> {
-    let fields = metadata.managed_fields.iter().flatten();
-    fields.filter_map(|it| Some(it.manager.as_ref()?.to_lowercase()))
-}
-
-/// Whether nobody but Kubernetes itself has written an object.
+/// Whether only the control plane and kubelet have written an object.
 fn is_from_kubernetes(metadata: &ObjectMeta) -> bool {
-    metadata.managed_fields.is_some()
-        && managers(metadata).all(|it| it.starts_with("kube-") || it == "kubelet")
-}
-
-/// Whether no person seems to have written an object. That is a guess, so it never covers a claim, which holds data.
-fn is_from_program(object: &Object, metadata: &ObjectMeta) -> bool {
-    object.kind != "PersistentVolumeClaim"
-        && !managers(metadata).any(|it| TOOLS.iter().any(|tool| it.starts_with(tool)))
-}
-
-/// Says that a namespace of Quorate's own stays, if somebody has put their work there.
-pub(in crate::run) async fn occupied(client: &Client, name: &str) -> kube::Result<Option<String>> {
-    let found = Api::<Namespace>::all(client.clone()).get_opt(name).await?;
-    if found.is_none_or(|it| it.metadata.deletion_timestamp.is_some()) {
-        return Ok(None);
-    }
-    // Any run may have left it, also one on another host.
-    let footprint = Footprint {
-        owned: &OwnedObjects::default(),
-        ended: Timestamp::MAX,
+    let Some(entries) = &metadata.managed_fields else {
+        return false;
     };
-    let namespace = Object::core("Namespace", DEFAULT_NAMESPACE, name);
-    let foreign = footprint.foreign_in(client, &namespace).await?;
-    Ok(foreign.map(|it| stays(&namespace, &format!("Quorate did not create {it}"))))
+    let mut managers = entries.iter().filter_map(|entry| entry.manager.as_ref());
+    managers.all(|manager| manager.starts_with("kube-") || manager == "kubelet")
+}
+
+/// Whether an object in a namespace only exists for the sake of other objects: it has an owner,
+/// holds runtime state such as a leader election, or is part of every namespace.
+fn is_derived(object: &Object, metadata: &ObjectMeta) -> bool {
+    let has_owner = metadata.owner_references.iter().flatten().next().is_some();
+    let is_runtime_state = matches!(
+        (object.kind.as_str(), object.name.as_str()),
+        ("Event" | "Lease" | "Endpoints", _)
+            | ("ServiceAccount", "default")
+            | ("ConfigMap", "kube-root-ca.crt")
+    );
+    has_owner || is_runtime_state && !object.is_custom()
 }
 
 /// Says that an object stays, and how to delete it.
@@ -194,31 +144,6 @@ async fn contents(
     Ok(contents)
 }
 
-/// Whether the cluster puts an object into a namespace by itself, so that it is nobody's work.
-async fn is_automatic(
-    client: &Client,
-    object: &Object,
-    metadata: &ObjectMeta,
-) -> kube::Result<bool> {
-    match (object.kind.as_str(), object.name.as_str()) {
-        _ if object.is_custom() => Ok(false),
-        ("Event", _) | ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt") => {
-            Ok(true)
-        }
-        _ if metadata.managed_fields.is_none() || !is_from_program(object, metadata) => Ok(false),
-        ("Lease" | "Endpoints", _) => Ok(true),
-        // Programs such as Istio put an object into every namespace.
-        _ => {
-            let twin = Object {
-                namespace: DEFAULT_NAMESPACE.to_owned(),
-                ..object.clone()
-            };
-            let twin = objects::get(client, &twin).await?;
-            Ok(twin.is_some_and(|it| managers(&it.metadata).eq(managers(metadata))))
-        }
-    }
-}
-
 /// What the clock of the cluster showed at a time of this host. It may be up to a second early.
 pub(in crate::run) async fn cluster_time(client: &Client, time: Timestamp) -> Option<Timestamp> {
     let request = http::Request::get("/version")
@@ -236,58 +161,47 @@ mod tests {
 
     use super::*;
 
-    /// Whether a run that ended at 12:00 includes an object. It has installed the Secret `ours`, and one more object.
-    fn includes(installed: &str, kind: &str, name: &str, time: &str, manager: &str) -> bool {
+    #[test]
+    fn footprint_includes_only_objects_that_the_run_or_kubernetes_created_before_the_end() {
         let footprint = Footprint {
             owned: &OwnedObjects {
-                objects: vec![
-                    Object::core("Secret", "shop", "ours"),
-                    Object::core(installed, "shop", "more"),
-                ],
+                objects: vec![Object::core("Secret", "shop", "ours")],
                 ..OwnedObjects::default()
             },
             ended: "2026-01-01T12:00:00Z".parse().unwrap(),
         };
-        let metadata = json!({
-            "creationTimestamp": format!("2026-01-01T{time}:00Z"),
-            "managedFields": [{ "manager": manager }],
-        });
-        footprint.includes(
-            &Object::core(kind, "shop", name),
-            &serde_json::from_value(metadata).unwrap(),
-        )
-    }
-
-    #[test]
-    fn only_what_the_run_or_kubernetes_created_in_its_time_stems_from_it() {
         for (name, time, manager, expected) in [
             ("ours", "11:59", "kubectl-client-side-apply", true),
             ("other", "11:59", "kube-controller-manager", true),
             ("other", "11:59", "kubectl-create", false),
-            ("other", "11:59", "my-script", false),
+            ("other", "11:59", "my-operator", false),
             ("other", "12:01", "kube-controller-manager", false),
             ("ours", "12:01", "kubectl-create", false),
         ] {
-            assert_eq!(
-                includes("Service", "Secret", name, time, manager),
-                expected,
-                "{name} {time} {manager}"
+            let metadata = json!({
+                "creationTimestamp": format!("2026-01-01T{time}:00Z"),
+                "managedFields": [{ "manager": manager }],
+            });
+            let included = footprint.includes(
+                &Object::core("Secret", "shop", name),
+                &serde_json::from_value(metadata).unwrap(),
             );
+            assert_eq!(included, expected, "{name} {time} {manager}");
         }
     }
 
     #[test]
-    fn a_workload_with_permissions_may_have_created_more() {
-        for (kind, manager, expected) in [
-            ("Secret", "Patroni", true),
-            ("Secret", "kubectl-create", false),
-            ("PersistentVolumeClaim", "my-script", false),
+    fn is_derived_accepts_dependents_and_runtime_state_but_not_data() {
+        let owner = json!({ "apiVersion": "v1", "kind": "Service", "name": "db", "uid": "1" });
+        for (kind, owners, expected) in [
+            ("Secret", json!([owner]), true),
+            ("Lease", json!([]), true),
+            ("Secret", json!([]), false),
+            ("PersistentVolumeClaim", json!([]), false),
         ] {
-            assert_eq!(
-                includes("RoleBinding", kind, "other", "11:59", manager),
-                expected,
-                "{kind} {manager}"
-            );
+            let metadata = serde_json::from_value(json!({ "ownerReferences": owners })).unwrap();
+            let object = Object::core(kind, "shop", "db");
+            assert_eq!(is_derived(&object, &metadata), expected, "{kind} {owners}");
         }
     }
 }
