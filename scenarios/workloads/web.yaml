@@ -21,7 +21,6 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
             nodeSelectorTerms:
             - matchExpressions:
-              - {key: node-role.kubernetes.io/master, operator: DoesNotExist}
               - {key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}
       topologySpreadConstraints:
       - maxSkew: 1

@@ -26,13 +26,6 @@ retry curl --silent --fail --insecure --output /dev/null "https://$ADDRESS:6443/
 retry kubeadm join phase control-plane-join mark-control-plane --control-plane
 retry kubectl patch node "$HOSTNAME" --type merge --patch '{"spec": {"taints": null}}'
 
-if [ "$HOSTNAME" = master2 ]; then
-  # When the second master joins, the controllers of Kubernetes 1.20 can stop noticing new objects. Taking the lease away from the
-  # controller manager restarts it.
-  retry kubectl --namespace kube-system patch lease kube-controller-manager \
-    --type merge --patch '{"spec": {"holderIdentity": "nobody"}}'
-fi
-
 kubectl wait --for condition=Ready --timeout 5m node "$HOSTNAME"
 retry kubectl wait --for condition=Ready pod --selector name=sh-cgi --field-selector "spec.nodeName=$HOSTNAME"
 kubectl get nodes,pods -o wide

@@ -463,8 +463,6 @@ async fn obstacle(
                 "it is about a cluster of its own, with Calico".to_owned(),
             ));
         }
-        // Kubernetes may be too old for Calico.
-        Some(_) if prepare(file, options).0.is_none() => {}
         Some(calico) if args.may_download => {
             let _ = writeln!(output::stderr(), "getting Calico {}", calico.version);
             let is_there =

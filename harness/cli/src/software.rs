@@ -10,8 +10,7 @@ use quorate_model::{KubernetesVersion, NetworkPlugin};
 pub(super) struct SoftwareArgs {
     /// Use this Kubernetes version, such as 1.34.3, or 1.34 for its newest patch release
     ///
-    /// Default: the version in the topology, or else 1.37, or 1.34 or 1.20.2 if it cannot be
-    /// downloaded.
+    /// Default: the version in the topology, or else 1.37, or 1.34 if it cannot be downloaded.
     #[arg(
         long,
         env = "QUORATE_KUBERNETES_VERSION",

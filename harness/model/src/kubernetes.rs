@@ -14,14 +14,8 @@ pub struct Release {
     pub minor: u64,
     /// The version of [kubeadm's configuration files](https://kubernetes.io/docs/reference/config-api/).
     pub kubeadm_api: &'static str,
-    /// What kubeadm and kubelet expect before the path of the runtime's socket.
-    pub socket_scheme: &'static str,
-    /// The flags with which kubelet uses a runtime other than Docker.
-    pub runtime_flags: &'static str,
     /// Whether kubelet refuses cgroup v1 unless `failCgroupV1` is false.
     pub refuses_cgroup_v1: bool,
-    /// Whether it has server-side apply, which Calico's manifest needs.
-    pub calico: bool,
     /// The oldest etcd that works.
     pub etcd: &'static str,
     /// The oldest containerd that works.
@@ -32,30 +26,18 @@ pub struct Release {
 
 /// The supported releases, oldest first. Each says what changed since the one before. To support a
 /// new one, add it here and run `ci/versions`.
-pub static RELEASES: [Release; 10] = [V20, V30, V31, V32, V33, V34, V35, V36, V37, V38];
+pub static RELEASES: [Release; 9] = [V30, V31, V32, V33, V34, V35, V36, V37, V38];
 
 /// The newest release that was tested successfully: see docs/reference/support.md.
 pub(crate) const PROVEN: u64 = 37;
 
-const V20: Release = Release {
-    minor: 20,
-    kubeadm_api: "v1beta2",
-    socket_scheme: "",
-    runtime_flags: "--container-runtime=remote ",
-    refuses_cgroup_v1: false,
-    calico: false,
-    etcd: "3.4.0",
-    containerd: "1.6.0",
-    conda_forge: false,
-};
 const V30: Release = Release {
     minor: 30,
     kubeadm_api: "v1beta3",
-    socket_scheme: "unix://",
-    runtime_flags: "",
-    calico: true,
+    refuses_cgroup_v1: false,
+    etcd: "3.4.0",
+    containerd: "1.6.0",
     conda_forge: true,
-    ..V20
 };
 const V31: Release = Release {
     minor: 31,
@@ -114,8 +96,8 @@ impl Release {
 
     /// The problem with a version that Quorate does not support.
     pub fn unsupported(version: impl fmt::Display) -> Problem {
-        let [oldest, next, .., newest] = &RELEASES;
-        let fix = format!("use Kubernetes {next} to {newest}, or {oldest}");
+        let [oldest, .., newest] = &RELEASES;
+        let fix = format!("use Kubernetes {oldest} to {newest}");
         Problem {
             what: format!("Quorate does not support Kubernetes {version}"),
             fix,
@@ -226,11 +208,11 @@ mod tests {
     #[test]
     fn a_minor_version_accepts_its_patch_releases() {
         for (wanted, offered, accepted) in [
-            ("1.20", "1.20.2", true),
-            ("v1.20", "1.20.15", true),
+            ("1.30", "1.30.2", true),
+            ("v1.30", "1.30.15", true),
             ("1.34", "1.33.4", false),
-            ("v1.20.2", "1.20.2", true),
-            ("1.20.2", "1.20.20", false),
+            ("v1.30.2", "1.30.2", true),
+            ("1.30.2", "1.30.20", false),
             ("1.32", "1.32.0-rc.1", false),
             ("1.32.0-rc.1", "1.32.0-rc.1", true),
         ] {
@@ -252,19 +234,19 @@ mod tests {
             "1",
             "latest",
             "1.x",
-            "1.20.2.1",
-            "1.20.-2",
-            "1.20.2-",
-            "1.20.2-../..",
+            "1.30.2.1",
+            "1.30.-2",
+            "1.30.2-",
+            "1.30.2-../..",
             "1.2/../..",
-            "1.20-rc.1",
+            "1.30-rc.1",
         ] {
             assert!(refusal(text).what.contains("is not a version"), "{text:?}");
         }
-        for text in ["1.14.10", "1.25", "1.99", "2.1", "0.20.2"] {
+        for text in ["1.14.10", "1.29", "1.99", "2.1", "0.20.2"] {
             assert_eq!(refusal(text), Release::unsupported(text));
         }
-        assert_eq!(refusal("1.25").fix, "use Kubernetes 1.30 to 1.38, or 1.20");
+        assert_eq!(refusal("1.25").fix, "use Kubernetes 1.30 to 1.38");
     }
 
     #[test]

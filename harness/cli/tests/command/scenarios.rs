@@ -186,10 +186,6 @@ fn the_suite_ignores_files_of_the_user_and_says_what_it_skips() {
             &[][..],
             "skipped original-recipe: Calico cannot be downloaded\nerror: several scenarios need a folder",
         ),
-        (
-            &["--kubernetes-version", "1.20.2"],
-            "for Calico\nerror: several scenarios need a folder",
-        ),
         (&["--source", "calico=folder:none"], "no source has Calico"),
     ] {
         // `--baseline` stops the command after it has read all scenarios.

@@ -27,6 +27,9 @@ pub(super) fn ignored(provisioner: &Provisioner) -> String {
     ignored.join(",")
 }
 
+/// The socket of containerd as kubeadm and kubelet expect it.
+pub(super) const CRI_SOCKET: &str = "unix:///run/containerd/containerd.sock";
+
 /// The folder for the user's patches. Upgrades look for them there too.
 pub(crate) const PATCHES: &str = "/etc/kubernetes/patches";
 
@@ -52,14 +55,6 @@ fn complete(provisioner: &Provisioner, own: &str, role: Role) -> Result<String> 
         }
     }
     documents::text(documents, provisioner.release())
-}
-
-/// The socket of containerd as kubeadm and kubelet expect it.
-fn cri_socket(provisioner: &Provisioner) -> String {
-    format!(
-        "{}/run/containerd/containerd.sock",
-        provisioner.release().socket_scheme
-    )
 }
 
 /// The configuration of `kubeadm init`.
@@ -99,15 +94,6 @@ pub(super) fn etcd_kubelet(provisioner: &Provisioner, driver: &str) -> Result<St
     complete(provisioner, &own, Role::Etcd)
 }
 
-/// The runtime flags of a kubelet that kubeadm does not configure.
-pub(super) fn runtime_flags(provisioner: &Provisioner) -> String {
-    let flags = provisioner.release().runtime_flags;
-    format!(
-        "{flags}--container-runtime-endpoint={}",
-        cri_socket(provisioner)
-    )
-}
-
 /// How long kubeadm waits for a control plane by default.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(240);
 
@@ -141,7 +127,7 @@ fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
         version => provisioner.image.software.kubernetes.programs.version.to_string(),
         etcd_tag => provisioner.image.software.etcd.version.to_string(),
         coredns_tag => provisioner.image.software.coredns.as_ref().map(|coredns| coredns.version.to_string()),
-        cri_socket => cri_socket(provisioner),
+        cri_socket => CRI_SOCKET,
         node => machine.name.as_str(),
         address => machine.ip.to_string(),
         balancer => provisioner.api_address().to_string(),
@@ -175,14 +161,13 @@ mod tests {
 
     #[test]
     fn the_files_for_external_etcd_stay_the_same() {
-        for version in ["1.20.2", "1.30.0", "1.36.2"] {
+        for version in ["1.30.0", "1.36.2"] {
             let provisioner = crate::testing::provisioner("external-etcd", version);
             let master = provisioner.topology.masters().next().unwrap();
             let member = provisioner.topology.members().next().unwrap();
             let parts = [
                 etcd(&provisioner, member).unwrap(),
                 etcd_kubelet(&provisioner, "cgroupfs").unwrap(),
-                runtime_flags(&provisioner),
                 init(&provisioner, master, "cgroupfs").unwrap(),
             ];
             insta::assert_snapshot!(format!("external-etcd-{version}"), parts.join("======\n"));
@@ -191,7 +176,7 @@ mod tests {
 
     #[test]
     fn kubeadm_waits_longer_on_a_slow_host() {
-        for (version, api) in [("1.20.2", "v1beta2"), ("1.31.0", "v1beta4")] {
+        for (version, api) in [("1.30.0", "v1beta3"), ("1.31.0", "v1beta4")] {
             let values = context! { api, version, timeout => timeout(DEFAULT_TIMEOUT * 8), node => "master1", control_plane => true };
             let files = [
                 include_str!("kubeadm-init.yaml"),
@@ -227,7 +212,7 @@ mod tests {
 
     #[test]
     fn the_files_for_kubeadm_stay_the_same() {
-        for version in ["1.20.2", "1.30.0", "1.36.2"] {
+        for version in ["1.30.0", "1.36.2"] {
             let provisioner = crate::testing::provisioner("stacked-3", version);
             let masters: Vec<_> = provisioner.topology.masters().collect();
             insta::assert_snapshot!(

@@ -8,10 +8,7 @@ start() {
   # kubeadm keeps an existing configuration.
   kubectl create configmap coredns --namespace kube-system --from-file Corefile="$corefile" ||
     kubectl get configmap coredns --namespace kube-system || return
-  kubeadm init phase addon coredns --config /etc/kubernetes/kubeadm.yaml &&
-    # kubeadm 1.20 comes with a CoreDNS that does not need this yet.
-    kubectl patch clusterrole system:coredns --type json --patch '[{"op": "add", "path": "/rules/-", "value":
-      {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]}}]'
+  kubeadm init phase addon coredns --config /etc/kubernetes/kubeadm.yaml
 }
 
 # Requests fail while an etcd member is added.

@@ -74,7 +74,7 @@ async fn start_member(provisioner: &Provisioner, machine: &Machine, driver: &str
             .await?;
         let unit = render(
             include_str!("etcd-kubelet.conf"),
-            context! { flags => config::runtime_flags(provisioner) },
+            context! { cri_socket => config::CRI_SOCKET },
         )?;
         provisioner
             .upload(

@@ -15,7 +15,6 @@ use super::config;
 use crate::provisioner::{Provisioner, Result};
 
 const DEADLINE: Duration = Duration::from_secs(300);
-const RESTART: Duration = Duration::from_secs(60);
 
 /// Joins all nodes but the first.
 pub(crate) async fn join(provisioner: &Provisioner, ca_hash: &str) -> Result {
@@ -67,30 +66,6 @@ async fn run(provisioner: &Provisioner, machine: &Machine, part: &str) -> Result
             include_str!("join.sh"),
             &args,
         )
-        .await
-        .map(drop)
-}
-
-/// Makes another controller manager take over from the first one. Before Kubernetes 1.22, the first
-/// one can miss new Services once the second etcd member has been added:
-/// docs/explanation/findings.md has the details.
-pub(crate) async fn restart_controller_manager(provisioner: &Provisioner) -> Result {
-    let topology = &provisioner.topology;
-    if provisioner.release().minor >= 22
-        || topology.masters().count() == 1
-        || topology.external_etcd()
-    {
-        return Ok(());
-    }
-    let first = provisioner.first_master();
-    let work = |_| async {
-        let script = include_str!("restart-controller-manager.sh");
-        provisioner
-            .script(first, "restart-controller-manager", script, &[])
-            .await
-    };
-    provisioner
-        .step("restart the controller manager", Some(first), RESTART, work)
         .await
         .map(drop)
 }

@@ -34,12 +34,7 @@ impl Provisioner {
         shortcuts::take(self).await;
         let join = async {
             join::join(self, &ca_hash).await?;
-            try_join3(
-                join::restart_controller_manager(self),
-                balancer::extend(self),
-                dns::start(self),
-            )
-            .await
+            try_join(balancer::extend(self), dns::start(self)).await
         };
         try_join(network::connect(self), join).await?;
         labels::apply(self).await?;

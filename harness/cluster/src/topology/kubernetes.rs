@@ -20,7 +20,7 @@ pub(super) static KUBERNETES: Table = Table {
         Field::optional(
             "version: 1.34.3",
             "Kubernetes version: `1.34.3`, or `1.34` for any patch release. Default: `kubernetesVersion` of `kubeadm`. \
-             Otherwise 1.37, or 1.34 or 1.20.2 if it cannot be downloaded",
+             Otherwise 1.37, or 1.34 if it cannot be downloaded",
             version_schema,
         ),
         Field::optional(
@@ -30,8 +30,8 @@ pub(super) static KUBERNETES: Table = Table {
         ),
         Field::optional(
             "network-plugin: bridge",
-            "Network plugin: `bridge`, `calico`, `calico:VERSION`, `calico:VERSION@sha256:SUM`, or `workload` if the workload installs yours. Calico does \
-             not work with Kubernetes 1.20. Default: bridge",
+            "Network plugin: `bridge`, `calico`, `calico:VERSION`, `calico:VERSION@sha256:SUM`, or `workload` if the workload installs yours. \
+             Default: bridge",
             network_plugin::schema,
         ),
         Field::optional(
@@ -65,17 +65,6 @@ pub(super) fn decode(
             .read("network-plugin", problems, network_plugin::decode)
             .unwrap_or(NetworkPlugin::Bridge),
     };
-    if let Some(version) = &version
-        && !version.release.calico
-        && matches!(network_plugin, NetworkPlugin::Calico(_))
-    {
-        let problem = format!("Kubernetes {version} is too old for Calico");
-        match fields.get("network-plugin").or(fields.get("version")) {
-            Some(node) => problems.error(&node.place, problem),
-            None => problems.option_error(problem),
-        }
-        .fix("use a newer one, or the network plugin `bridge`");
-    }
     let nodes = machines
         .iter()
         .filter(|it| matches!(it.role, Role::Master | Role::Worker));
@@ -110,7 +99,7 @@ pub(super) fn decode(
     })
 }
 
-/// Without quotes, 1.20 is a number in YAML.
+/// Without quotes, 1.30 is a number in YAML.
 pub fn version_schema() -> Json {
     json!({ "type": ["string", "number"] })
 }

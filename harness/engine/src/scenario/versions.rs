@@ -96,8 +96,8 @@ mod tests {
                 "cannot upgrade Kubernetes from 1.34.3 to 1.34.1",
             ),
             (
-                ["", "", "", "1.20", ""],
-                "Quorate does not support Kubernetes 1.21",
+                ["", "", "", "1.38", ""],
+                "Quorate does not support Kubernetes 1.39",
             ),
         ] {
             let key = |key: &str, at: usize| {

@@ -1,5 +1,5 @@
 network: 172.27.11.0
-kubernetes: 1.20.2
+kubernetes: 1.34.3
 load-balancer: readyz
 domain: Example.COM
 machines:

@@ -204,23 +204,17 @@ fn write_config(folder: &Path, sources: &[String]) -> Result<Apt> {
     for part in ["lists/partial", "archives/partial"] {
         create_folder(&folder.join(part))?;
     }
-    let with_types = |types: &str| {
-        // A host often has one source for binary packages and one for source packages. They become
-        // one.
-        let sources: IndexSet<String> = sources
-            .iter()
-            .map(|source| with_field(source, "Types", types))
-            .collect();
-        sources.into_iter().collect::<Vec<_>>().join("\n")
-    };
-    let both = folder.join("host.sources");
+    // A host often has one source for binary packages and one for source packages. They become one.
+    let sources: IndexSet<String> = sources
+        .iter()
+        .map(|source| with_field(source, "Types", "deb"))
+        .collect();
     let binary = folder.join("tree.sources");
     let config = folder.join("apt.conf");
-    write(&both, &with_types("deb deb-src"))?;
-    write(&binary, &with_types("deb"))?;
+    write(&binary, &Vec::from_iter(sources).join("\n"))?;
     let quoted = |path: &Path| path.display().to_string();
     let text = include_str!("apt.conf")
-        .replace("@SOURCES@", &quoted(&both))
+        .replace("@SOURCES@", &quoted(&binary))
         .replace("@FOLDER@", &quoted(folder));
     write(&config, &text)?;
     Ok(Apt {
@@ -315,13 +309,9 @@ nonsense
             .filter_map(|source| for_suite(source, "bookworm", None))
             .collect();
         let apt = write_config(folder.path(), &sources).unwrap();
-        let sources = std::fs::read_to_string(folder.path().join("host.sources")).unwrap();
-        assert_eq!(sources.matches("Types: deb deb-src\n").count(), 2);
-        assert!(
-            !std::fs::read_to_string(&apt.sources)
-                .unwrap()
-                .contains("deb-src")
-        );
+        let sources = std::fs::read_to_string(&apt.sources).unwrap();
+        assert_eq!(sources.matches("Types: deb\n").count(), 2);
+        assert!(!sources.contains("deb-src"));
     }
 
     #[test]

@@ -13,7 +13,6 @@ use super::context::Context;
 use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::images::archive;
-use super::kubernetes::Kubernetes;
 use super::release::{Programs, RemoteRelease};
 use super::source::{Component, SoftwareSource, upstream_url, user_folder};
 use super::{cache, download, parse_version};
@@ -51,21 +50,6 @@ pub struct CalicoImage {
     pub imported: String,
     /// The archive, in the format of `docker save`.
     pub archive: PathBuf,
-}
-
-/// Fails if this version of Kubernetes is too old for Calico, whose manifest needs server-side
-/// apply.
-pub(super) fn require_support(kubernetes: &Kubernetes) -> Result<()> {
-    if !kubernetes.release().calico {
-        return Err(ArtifactError::new(
-            format!(
-                "Kubernetes {} is too old for Calico",
-                kubernetes.programs.version
-            ),
-            "choose a newer one, for example `--kubernetes-version 1.34`, or use `network-plugin: bridge`",
-        ));
-    }
-    Ok(())
 }
 
 impl Component for CalicoRelease {

@@ -1,6 +1,6 @@
 //! The default Kubernetes, for users who choose neither a version nor a source: the newest proven
-//! release of the first source that can be used. These are the project's own site, conda-forge and
-//! Debian.
+//! release of the first source that can be used. These are the project's own site and
+//! conda-forge.
 
 use quorate_model::record::Recorder;
 use quorate_model::{KubernetesVersion, Release};
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::cache::Cache;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use super::kubernetes::{Kubernetes, UPSTREAM, debian, release};
+use super::kubernetes::{Kubernetes, UPSTREAM, release};
 use super::programs::{ETCD, RequiredVersion};
 use super::source::{SoftwareSource, obtain, upstream_url};
 use super::{cache, conda, download};
@@ -25,7 +25,7 @@ pub struct DefaultKubernetes {
     #[serde(serialize_with = "display")]
     #[schemars(with = "String")]
     pub version: KubernetesVersion,
-    /// `upstream`, `conda-forge` or `debian`.
+    /// `upstream` or `conda-forge`.
     #[serde(serialize_with = "display")]
     #[schemars(with = "String")]
     pub source: SoftwareSource,
@@ -70,7 +70,7 @@ impl std::fmt::Display for DefaultKubernetes {
     }
 }
 
-/// Where the default can come from, apart from Debian.
+/// Where the default can come from.
 struct DefaultSources<'a> {
     /// The download site of Kubernetes.
     kubernetes: &'a str,
@@ -93,18 +93,16 @@ impl DefaultSources<'_> {
                 reason: format!("the default version, from {}", self.kubernetes),
             }),
             Err(ArtifactError::Unavailable(error)) => {
-                Ok(self.without_upstream(&format!("{newest} cannot be downloaded ({error})")))
+                self.without_upstream(&format!("{newest} cannot be downloaded ({error})"))
             }
-            Err(ArtifactError::Temporary(error)) => {
-                let other = self.without_upstream("");
-                Err(ArtifactError::new(
-                    format!("cannot look for Kubernetes {newest}: {error}"),
-                    format!(
-                        "try again. If this host must not reach that site, set QUORATE_SOURCE=kubernetes={} to use {}",
-                        other.source, other.version
-                    ),
-                ))
-            }
+            Err(ArtifactError::Temporary(error)) => Err(ArtifactError::new(
+                format!("cannot look for Kubernetes {newest}: {error}"),
+                format!(
+                    "try again. If this host must not reach that site, set \
+                     QUORATE_SOURCE=kubernetes=conda-forge to get {} with micromamba",
+                    newest_on_conda()
+                ),
+            )),
             Err(error) => Err(error),
         }
     }
@@ -143,28 +141,29 @@ impl DefaultSources<'_> {
         Ok(None)
     }
 
-    /// What to use if the newest release cannot be downloaded.
-    fn without_upstream(&self, why: &str) -> DefaultKubernetes {
-        let on_conda = newest_on_conda();
-        if self.has_conda {
-            return DefaultKubernetes {
-                version: KubernetesVersion {
-                    release: on_conda,
-                    exact: None,
-                },
-                source: SoftwareSource::CondaForge,
-                reason: format!("the newest one on conda-forge, because {why}"),
-            };
+    /// Falls back to conda-forge. Fails if this host has no client for it.
+    fn without_upstream(&self, why: &str) -> Result<DefaultKubernetes> {
+        let release = newest_on_conda();
+        if !self.has_conda {
+            return Err(ArtifactError::new(
+                format!("no supported Kubernetes release is available: {why}"),
+                format!(
+                    "allow access to {} and {}, or install micromamba \
+                     (https://mamba.readthedocs.io) to get {release} from conda-forge. To use your \
+                     own mirror or binaries, set QUORATE_SOURCE to kubernetes=mirror:URL or \
+                     kubernetes=folder:PATH",
+                    self.kubernetes, self.etcd
+                ),
+            ));
         }
-        DefaultKubernetes {
-            version: debian::VERSION.into(),
-            source: SoftwareSource::Debian,
-            reason: format!(
-                "built from Debian's source package, because {why}. This takes several minutes \
-                 the first time. With micromamba, mamba, conda or pixi on this host, you get \
-                 {on_conda} in seconds"
-            ),
-        }
+        Ok(DefaultKubernetes {
+            version: KubernetesVersion {
+                release,
+                exact: None,
+            },
+            source: SoftwareSource::CondaForge,
+            reason: format!("the newest one on conda-forge, because {why}"),
+        })
     }
 
     /// The newest patch release on the download site. Fails if the etcd that it needs cannot be

@@ -52,7 +52,6 @@ pub use self::upgrade::Upgrade;
 /// The default sources for a certain version of Kubernetes.
 const KUBERNETES_SOURCES: &[SoftwareSource] = &[
     SoftwareSource::Cache,
-    SoftwareSource::Debian,
     SoftwareSource::Upstream,
     SoftwareSource::CondaForge,
 ];
@@ -157,9 +156,6 @@ impl SoftwareRequest {
     /// Gets Kubernetes and everything that belongs to it.
     async fn obtain(&self, context: &Context) -> Result<Software> {
         let kubernetes = self.kubernetes(context).await?;
-        if self.calico.is_some() {
-            calico::require_support(&kubernetes)?;
-        }
         let packaged = &[
             SoftwareSource::Debian,
             SoftwareSource::Cache,

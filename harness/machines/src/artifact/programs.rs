@@ -158,7 +158,7 @@ impl RequiredVersion {
             &CRICTL,
             kubernetes,
             Some(Version::new(1, minor, 0)),
-            "1.20.0",
+            "1.30.0",
         )
     }
 

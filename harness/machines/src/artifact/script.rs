@@ -1,4 +1,4 @@
-//! Runs the build scripts: as root if they need it, and in a namespace, so that nothing they
+//! Runs the build scripts: as root, and in a namespace, so that nothing they
 //! started outlives them.
 
 use std::path::Path;
@@ -49,32 +49,6 @@ const NAMESPACE: [&str; 5] = [
     "--kill-child=KILL",
     "--mount-proc",
 ];
-
-/// A command for a script that needs no privileges. If this host does not let users create
-/// namespaces, children of the script may outlive it.
-pub(super) async fn as_user(script: &Path, apt: &Path, cancel: &CancellationToken) -> Command {
-    let own: &[&str] = if rustix::process::geteuid().is_root() {
-        &[]
-    } else {
-        &["--user", "--map-current-user"]
-    };
-    let test = Command::new("unshare")
-        .args(own)
-        .args(NAMESPACE)
-        .arg("true");
-    let command = match test.run_async(cancel).await {
-        Ok(_) => Command::new("unshare")
-            .args(own)
-            .args(NAMESPACE)
-            .args(["bash", "--"])
-            .arg(script),
-        Err(_) => Command::new("bash").arg("--").arg(script),
-    };
-    command
-        .env("APT_CONFIG", apt)
-        .env("LC_ALL", "C.UTF-8")
-        .label(name(script))
-}
 
 /// A command for a script that needs root. It does not inherit the environment, so `env`
 /// sets `APT_CONFIG`.

@@ -11,8 +11,7 @@
 //!   hash of the URL. The others have folders of their own, such as `CACHE/etcd`.
 //! - `conda-forge` is installed with a conda client and kept as
 //!   `CACHE/kubernetes/conda-forge-v1.34.3`.
-//! - `debian` is built to `CACHE/kubernetes/debian-HASH-v1.20.2`, with the hash of the build
-//!   script. Debian's etcd and containerd need no build: they are in every node image.
+//! - `debian` stands for Debian's etcd and containerd, which are in every node image.
 //!
 //! The code is in `kubernetes/mod.rs`, `programs.rs` and `calico.rs`, in [`Component::get`].
 
@@ -326,10 +325,10 @@ pub(super) mod tests {
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");
         let new = temp.path().join("new");
-        fake_programs(&old, "1.20.2");
+        fake_programs(&old, "1.30.2");
         fake_programs(&new, "1.31.2");
         fake_programs(
-            &cache.folder("kubernetes").join("debian-x-v1.31.2"),
+            &cache.folder("kubernetes").join("mirror-x-v1.31.2"),
             "1.31.2",
         );
         let sources = [
@@ -339,7 +338,7 @@ pub(super) mod tests {
         ];
         for (wanted, folder) in [
             (None, &old),
-            (wanted("1.20"), &old),
+            (wanted("1.30"), &old),
             (wanted("1.31.2"), &new),
         ] {
             let found = obtain_from(&sources, &wanted, &cache).await.unwrap();
@@ -352,7 +351,7 @@ pub(super) mod tests {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");
-        fake_programs(&old, "1.20.2");
+        fake_programs(&old, "1.30.2");
         let sources = [
             SoftwareSource::Folder(old),
             SoftwareSource::Folder("/nonexistent".into()),

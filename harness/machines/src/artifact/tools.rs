@@ -27,7 +27,6 @@ const fn tool(name: &'static str, package: &'static str, purpose: &'static str) 
 
 const BUILD: &str = "build the image of the machines";
 const BUILD_VM: &str = "build virtual machines";
-const BUILD_KUBERNETES: &str = "build Kubernetes if it cannot be downloaded";
 const BUILD_PLUGIN: &str = "build Vagrant's plugin for libvirt";
 const CONTAINERS: &str = "run machines as containers";
 const VMS: &str = "run virtual machines";
@@ -70,23 +69,13 @@ pub(super) const BUNDLE: &[Tool] = &[
 ];
 /// For the images of pods, other than those in the node image.
 pub(crate) const SKOPEO: Tool = tool("skopeo", "skopeo", "get the images of pods");
-/// For Kubernetes from Debian's source package.
-pub(crate) const DEBIAN: &[Tool] = &[
-    tool("dpkg", "dpkg", BUILD_KUBERNETES),
-    tool("flock", "util-linux", BUILD_KUBERNETES),
-    tool("apt-get", "apt", BUILD_KUBERNETES),
-];
 
 pub(crate) const DOCKER: Tool = tool("docker", "docker.io", CONTAINERS);
 /// Only needed if no daemon answers.
 pub(crate) const DOCKER_DAEMON: Tool = tool("dockerd", "docker.io", CONTAINERS);
 pub(crate) const NFT: Tool = tool("nft", "nftables", "fence the machines in");
-/// For the kernel settings that containers change.
-pub(crate) const SYSCTL: Tool = tool(
-    "sysctl",
-    "procps",
-    "restore the kernel settings of this host",
-);
+/// For the kernel settings that Quorate changes for containers.
+pub(crate) const SYSCTL: Tool = tool("sysctl", "procps", "raise and restore the inotify limit");
 
 /// For the provider libvirt.
 pub(crate) const LIBVIRT: &[Tool] = &[
@@ -139,7 +128,7 @@ pub(super) fn require(what: &str, tools: &[Tool]) -> Result<()> {
 /// What is [`missing`] for a build with an empty cache. `more` are tools that not every build
 /// needs.
 pub(crate) fn all_missing(more: &[Tool], has: impl Fn(&Tool) -> bool) -> Option<(String, String)> {
-    missing(&[TREE, IMAGE, DEBIAN, more].concat(), has)
+    missing(&[TREE, IMAGE, more].concat(), has)
 }
 
 /// The packages of the missing tools, and how to install them.

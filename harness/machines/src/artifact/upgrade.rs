@@ -30,14 +30,12 @@ impl Upgrade {
             exact: None,
         });
         self.from.clone().or(before).ok_or_else(|| {
-            let oldest = RELEASES.iter().find(|release| release.before().is_some()).unwrap_or(&RELEASES[0]);
+            let oldest = &RELEASES[1];
             ArtifactError::new(
                 format!(
                     "Quorate cannot upgrade to Kubernetes {new}, because it does not support the release before it"
                 ),
-                format!(
-                    "use `--to {oldest}` or a newer one. This host needs a connection to the internet, or micromamba"
-                ),
+                format!("upgrade to {oldest} or a newer release"),
             )
         })
     }

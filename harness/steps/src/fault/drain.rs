@@ -173,8 +173,7 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<String> {
     }
     let name = pod.name_any();
     let eviction = json!({
-        // Unlike `v1`, all supported releases accept this version for evictions.
-        "apiVersion": "policy/v1beta1",
+        "apiVersion": "policy/v1",
         "kind": "Eviction",
         "metadata": { "name": name },
         "deleteOptions": { "preconditions": only(pod) },

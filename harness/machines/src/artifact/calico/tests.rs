@@ -6,7 +6,6 @@ use sha2::{Digest, Sha256};
 use super::*;
 use crate::artifact::cache::{Cache, create_folder};
 use crate::artifact::download::testing::Site;
-use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{obtain_from, refusal};
 
 const VERSION: &str = "3.32.1";
@@ -258,12 +257,6 @@ async fn an_unpacked_release_is_used_where_it_is() {
         refusal(source, &other, &cache).await,
         "has quay.io/calico/cni:v3.32.1, not v3.31.0"
     );
-}
-
-#[test]
-fn a_kubernetes_that_is_too_old_is_refused() {
-    assert!(require_support(&kubernetes("1.30.0", &[])).is_ok());
-    insta::assert_snapshot!(require_support(&kubernetes("1.20.2", &[])).unwrap_err());
 }
 
 #[test]

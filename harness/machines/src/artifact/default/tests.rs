@@ -68,8 +68,22 @@ async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) 
         etcd: &etcd,
         has_conda,
     };
-    let decided = sources.decide(&context(&cache)).await.unwrap();
-    format!("{} {}", decided.source, decided.version)
+    match sources.decide(&context(&cache)).await {
+        Ok(decided) => format!("{} {}", decided.source, decided.version),
+        Err(error) => error.to_string(),
+    }
+}
+
+#[tokio::test]
+async fn decide_explains_how_to_get_kubernetes_if_no_source_has_it() {
+    let error = decide(false, false, false, &[]).await;
+    for part in [
+        "no supported Kubernetes release",
+        "install micromamba",
+        "kubernetes=mirror:URL",
+    ] {
+        assert!(error.contains(part), "{error}");
+    }
 }
 
 #[tokio::test]
@@ -78,7 +92,6 @@ async fn the_default_is_the_newest_proven_release_of_the_first_source_that_can_b
         (true, true, true, &[][..], "upstream 1.37.4"),
         (false, true, true, &[], "conda-forge 1.34"),
         (true, false, true, &[], "conda-forge 1.34"),
-        (false, false, false, &[], "debian 1.20.2"),
         // An earlier download stays the default, with or without a network.
         (
             false,
@@ -101,19 +114,19 @@ async fn the_default_is_the_newest_proven_release_of_the_first_source_that_can_b
             &["conda-forge 1.34.3"],
             "conda-forge 1.34.3",
         ),
-        (false, false, false, &["upstream 1.37.2"], "debian 1.20.2"),
+        (false, false, true, &["upstream 1.37.2"], "conda-forge 1.34"),
         // Other releases and other sites do not become the default.
         (
             false,
             false,
-            false,
+            true,
             &[
                 "mirror-b 1.37.2",
                 "upstream 1.35.1",
                 "conda-forge 1.31.4",
                 "etcd 3.6.8",
             ],
-            "debian 1.20.2",
+            "conda-forge 1.34",
         ),
     ] {
         assert_eq!(
@@ -140,19 +153,14 @@ async fn a_temporary_error_never_changes_the_version() {
 }
 
 #[test]
-fn help_and_documentation_name_the_default_versions() {
+fn help_texts_name_the_default_versions() {
     let newest = Release::newest(|_| true);
     let conda = Release::newest(|release| release.conda_forge);
-    let short = format!("{newest}, or {conda} or 1.20.2 if it cannot be downloaded");
-    let long = format!(
-        "{newest}. If that cannot be downloaded, you get {conda}, and as a last resort 1.20.2."
-    );
-    for (file, expected) in [
-        ("../cli/src/software.rs", &short),
-        ("../cli/src/init/topology.yaml", &short),
-        ("../cluster/src/topology/kubernetes.rs", &short),
-        ("../../README.md", &long),
-        ("../../docs/how-to/choose-a-kubernetes-version.md", &long),
+    let expected = format!("{newest}, or {conda} if it cannot be downloaded");
+    for file in [
+        "../cli/src/software.rs",
+        "../cli/src/init/topology.yaml",
+        "../cluster/src/topology/kubernetes.rs",
     ] {
         let text =
             std::fs::read_to_string(std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(file))
@@ -164,7 +172,7 @@ fn help_and_documentation_name_the_default_versions() {
             .collect::<Vec<_>>()
             .join(" ");
         assert!(
-            text.contains(expected),
+            text.contains(&expected),
             "{file} does not contain `{expected}`"
         );
     }

@@ -1,6 +1,5 @@
 //! Kubernetes: a folder with its programs, and the version and images that they report.
 
-pub(super) mod debian;
 pub(super) mod release;
 
 use std::path::{Path, PathBuf};
@@ -78,7 +77,10 @@ impl Component for Wanted {
                 release::download(upstream_url(UPSTREAM), self, context).await?
             }
             SoftwareSource::CondaForge => from_conda(self, context).await?,
-            SoftwareSource::Debian => debian::build(self, context).await?,
+            SoftwareSource::Debian => {
+                let reason = "has no supported release of Kubernetes";
+                return Err(ArtifactError::Unavailable(reason.to_owned()));
+            }
         };
         Kubernetes::in_cache(&folder, &context.cancel).await
     }
@@ -303,9 +305,9 @@ pub(super) mod tests {
         let folder = tempfile::tempdir().unwrap();
         let bin = folder.path().join("bin");
         let cancel = CancellationToken::new();
-        fake_programs(&bin, "1.20.2");
+        fake_programs(&bin, "1.32.2");
         let first = Kubernetes::in_cache(&bin, &cancel).await.unwrap();
-        assert_eq!(first.programs.version.to_string(), "1.20.2");
+        assert_eq!(first.programs.version.to_string(), "1.32.2");
         let images = [
             "r.k8s.io/pause:3.2",
             "r.k8s.io/coredns:1.7.0",
@@ -314,13 +316,13 @@ pub(super) mod tests {
         ];
         assert_eq!(first.images, images);
         assert_eq!(first.programs.sha256.len(), PROGRAMS.len());
-        fake_programs(&bin, "1.20.15");
+        fake_programs(&bin, "1.32.15");
         assert_eq!(Kubernetes::in_cache(&bin, &cancel).await.unwrap(), first);
         let cache = Cache::at(folder.path());
         let changed = obtain_from(&[SoftwareSource::Folder(bin)], &None, &cache)
             .await
             .unwrap();
-        assert_eq!(changed.programs.version.to_string(), "1.20.15");
+        assert_eq!(changed.programs.version.to_string(), "1.32.15");
     }
 
     #[tokio::test]
@@ -333,7 +335,7 @@ pub(super) mod tests {
             refusal(source.clone(), &None, &cache).await,
             "is not a folder"
         );
-        fake_programs(&path, "1.20.2");
+        fake_programs(&path, "1.32.2");
         std::fs::remove_file(path.join("kubelet")).unwrap();
         assert_eq!(
             refusal(source.clone(), &None, &cache).await,

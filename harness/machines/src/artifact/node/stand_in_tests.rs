@@ -20,8 +20,8 @@ fn errors(call: &str) -> String {
 
 #[test]
 fn the_calls_of_kubeadm_and_of_our_scripts_and_docs_are_accepted() {
-    // kubeadm 1.20 and 1.30. Later releases do not call crictl.
-    for endpoints in ["-r /run/c.sock", "-r unix:///c.sock -i unix:///c.sock"] {
+    // kubeadm 1.30. Later releases do not call crictl.
+    for endpoints in ["-r unix:///c.sock", "-r unix:///c.sock -i unix:///c.sock"] {
         for call in [
             "info",
             "pods -q",

@@ -82,7 +82,7 @@ impl Plan {
                 })
                 .map(|user| user.name.clone()),
         };
-        let common = [tools::MACHINES, tools::TREE, tools::IMAGE, tools::DEBIAN];
+        let common = [tools::MACHINES, tools::TREE, tools::IMAGE];
         for tools in common.into_iter().chain([&[tools::SKOPEO][..]]) {
             plan.need(host, tools);
         }

@@ -64,12 +64,12 @@ impl Workloads {
         };
         let parts: Vec<&RenderedPart> = workloads.parts().collect();
         preflight::refuse_conflicts(&parts)?;
-        if let Some((recipe, kubernetes)) = recipe.zip(kubernetes) {
+        if let Some(recipe) = recipe.filter(|_| kubernetes.is_some()) {
             preflight::refuse_unmet_claims(&parts)?;
             preflight::refuse_large_requests(&parts, &scenario.topology)?;
-            // Calico brings kinds of its own, and Kubernetes 1.20 has older ones.
+            // Calico brings kinds of its own.
             let has_calico = matches!(recipe.kubernetes.network_plugin, NetworkPlugin::Calico(_));
-            if !has_calico && kubernetes.version.minor > 20 {
+            if !has_calico {
                 preflight::refuse_undefined_kinds(&parts)?;
             }
         }

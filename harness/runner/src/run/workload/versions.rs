@@ -323,7 +323,7 @@ async fn kinds(client: &Client) -> kube::Result<Vec<ApiResource>> {
 async fn list(client: &Client, kind: &ApiResource) -> kube::Result<Vec<DynamicObject>> {
     let api = Api::all_with(client.clone(), kind);
     match api.list(&ListParams::default()).await {
-        // Kubernetes 1.20 has no `policy/v1`.
+        // The definition of a custom kind may just have been deleted.
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
         listed => Ok(listed?.items),
     }

@@ -1,5 +1,0 @@
-network: 172.27.11.0/24
-kubernetes: { version: 1.20, network-plugin: calico:3.32.1 }
-machines:
-  balancer: { role: balancer, ip: 172.27.11.200, memory: 256MiB, cpus: 1 }
-  master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 }
