@@ -12,7 +12,7 @@ steps:
         grep -q QEMU /sys/class/dmi/id/sys_vendor
         if date -s tomorrow; then exit 1; fi
         if echo b > /proc/sysrq-trigger; then exit 1; fi
-        sysctl -w vm.swappiness=7
+        if echo 7 > /proc/sys/vm/swappiness; then exit 1; fi
         iptables --version
         iptables-save | grep -c KUBE-SVC
   - block: { on: master1, ports: [6443] }

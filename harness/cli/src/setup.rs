@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use quorate_cluster::topology::LoadOptions;
 use quorate_engine::scenario;
+use quorate_machines::machine::approval::Approval;
 use quorate_machines::machine::doctor::examine;
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::setup;
@@ -17,7 +18,8 @@ use crate::{Exit, fetch, generate};
 
 /// Install what this host needs to build clusters
 ///
-/// Lists what is missing, asks, and then installs it with `sudo` and starts Docker. On systems other
+/// Lists what is missing and what runs will change on this host, and asks for your approval. Then
+/// installs the packages with `sudo` and starts Docker. On systems other
 /// than Debian and Ubuntu, it only lists the packages. You do not need this to test a cluster that
 /// you already have.
 #[derive(Debug, clap::Args)]
@@ -83,12 +85,22 @@ async fn install(args: Args) -> Exit {
         });
     }
     let plan = Plan::new(&Host::here(), args.provider, User::current().as_ref()).await?;
+    let approval = Approval::of_user();
+    let run_changes = approval.pending(args.provider.name());
+    if !plan.is_empty() {
+        write!(output::stderr(), "This will change your system:\n{plan}")?;
+    }
+    if let Some(changes) = &run_changes {
+        write!(output::stderr(), "{changes}")?;
+    }
+    if !args.yes && (!plan.is_empty() || run_changes.is_some()) {
+        ask()?;
+    }
+    if run_changes.is_some() {
+        approval.grant()?;
+    }
     if plan.is_empty() {
         return confirm(args.provider).await;
-    }
-    write!(output::stderr(), "This will change your system:\n{plan}")?;
-    if !args.yes {
-        ask()?;
     }
     plan.carry_out().await?;
     // A new process, because only that can have a group that the user has just joined.

@@ -165,7 +165,7 @@ async fn remove_files(name: &str, paths: &[PathBuf], cancel: &CancellationToken)
         };
         match removed {
             Ok(()) => {}
-            // The Debian tree belongs to root.
+            // The working directory of an interrupted build belongs to root.
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                 let remove = Command::as_root("rm")
                     .args(["-r", "--one-file-system", "--"])
@@ -232,7 +232,7 @@ mod tests {
         ] {
             old(&cache.folder(NODE).join(name));
         }
-        std::fs::create_dir_all(cache.folder("kubernetes").join("debian-x-v1.20.2/sub")).unwrap();
+        std::fs::create_dir_all(cache.folder("kubernetes").join("mirror-x-v1.34.3/sub")).unwrap();
         old(&cache.folder("etcd").join("mirror-x-v3.6.8.part"));
         mark(
             &cache,
@@ -247,7 +247,7 @@ mod tests {
             left(&cache.folder(NODE)),
             ["bundle-b.tar.gz", "bundle-b.tar.gz.sha256", "t.lock"]
         );
-        assert_eq!(left(&cache.folder("kubernetes")), ["debian-x-v1.20.2"]);
+        assert_eq!(left(&cache.folder("kubernetes")), ["mirror-x-v1.34.3"]);
         assert_eq!(
             left(&cache.folder(USED)),
             ["bundle-b", "quorate-node-fresh"]

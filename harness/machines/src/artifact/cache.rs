@@ -55,7 +55,7 @@ impl Cache {
     }
 
     /// The cache in a folder, which may not exist yet.
-    pub(super) fn in_folder(root: &Path) -> Result<Self> {
+    pub(crate) fn in_folder(root: &Path) -> Result<Self> {
         Ok(Self {
             root: std::path::absolute(root).map_err(ArtifactError::file("find", root))?,
         })
@@ -256,7 +256,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let folder = temp.path();
         for name in [
-            "debian-a-v1.20.2",
+            "conda-forge-v1.30.3",
             "mirror-b-v1.31.10",
             "mirror-b-v1.31.9",
             "mirror-b-v1.32.0.part",
@@ -271,7 +271,7 @@ mod tests {
                 .map(|(version, _)| version.to_string())
                 .collect()
         };
-        assert_eq!(found(""), ["1.20.2", "1.31.9", "1.31.10"]);
+        assert_eq!(found(""), ["1.30.3", "1.31.9", "1.31.10"]);
         assert_eq!(found("mirror-b"), ["1.31.9", "1.31.10"]);
     }
 

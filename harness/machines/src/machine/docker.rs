@@ -3,10 +3,10 @@
 mod cable;
 pub(super) mod fence;
 pub(super) mod findings;
+mod host_settings;
 mod kernel;
 mod network;
 mod power_cut;
-mod sysctl;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -103,15 +103,13 @@ impl Provider for Docker {
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError> {
         super::network::check(site.network).await?;
-        let warning = kernel::load_bridge_filter().await;
-        let _lock = sysctl::lock(cancel)
+        let _lock = host_settings::lock(cancel)
             .await
             .map_err(cannot("lock the kernel settings of this host"))?;
         Network::Private.create(site, site.network).await?;
         let (subnet, _reservation) = super::network::reserve_for_logins().await?;
         Network::Login.create(site, subnet).await?;
-        sysctl::save()?;
-        Ok(sysctl::raise_inotify().await.or(warning))
+        host_settings::apply().await
     }
 
     async fn prepare_again(
@@ -120,13 +118,11 @@ impl Provider for Docker {
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
         fence::load(site).await?;
-        // The user has seen their warnings the first time.
-        kernel::load_bridge_filter().await;
-        let _lock = sysctl::lock(cancel)
+        let _lock = host_settings::lock(cancel)
             .await
             .map_err(cannot("lock the kernel settings of this host"))?;
-        sysctl::save()?;
-        sysctl::raise_inotify().await;
+        // The user has seen its warning the first time.
+        host_settings::apply().await?;
         Ok(())
     }
 
@@ -203,17 +199,17 @@ impl Provider for Docker {
         containers.remove(prefix).await?;
         remove_unstarted_helpers().await;
         // Otherwise, `quorate runs --machines` could ask for a restore that is about to happen.
-        let lock = sysctl::lock(&CancellationToken::new()).await;
+        let lock = host_settings::lock(&CancellationToken::new()).await;
         networks.remove(prefix).await?;
         // Removal still succeeds: the machines are gone, and `quorate runs --machines` lists the settings.
-        if let Err(error) = async { sysctl::restore_if_unused(lock?).await }.await {
+        if let Err(error) = async { host_settings::restore_if_unused(lock?).await }.await {
             tracing::warn!(%error, "kernel settings of this host were not restored");
         }
         Ok(())
     }
 
     async fn unrestored(&self) -> Option<String> {
-        sysctl::advice().await
+        host_settings::advice().await
     }
 }
 

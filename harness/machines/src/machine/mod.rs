@@ -5,6 +5,7 @@
 //! [`Provider`], or somebody else has created them, and Quorate only switches them: see
 //! [`AttachedMachines`].
 
+pub mod approval;
 pub mod attached;
 pub mod capability;
 pub mod clock;

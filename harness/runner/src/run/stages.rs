@@ -1,6 +1,7 @@
 //! The stages of a run: getting a cluster, running the scenario on it, and reverting all faults.
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::io::IsTerminal;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -10,6 +11,7 @@ use quorate_engine::{Engine, Monitor};
 use quorate_machines::access::Access;
 use quorate_machines::artifact;
 use quorate_machines::artifact::{NodeImage, Programs};
+use quorate_machines::machine::approval::Approval;
 use quorate_machines::machine::attached::AttachedMachines;
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::provider::Provider;
@@ -321,6 +323,14 @@ impl Session {
             self.recorder
                 .record(EventKind::Provider(event::Provider { name, reason }));
             self.refuse_unsupported(Some(provider.as_ref())).await?;
+            // A persistent cluster has already made its changes.
+            if standing.and_then(Standing::record).is_none() {
+                let is_interactive = std::io::stdin().is_terminal();
+                let checked = Approval::of_user().check(provider.name(), is_interactive);
+                if let Some(changes) = checked.map_err(broken)? {
+                    self.recorder.notice(changes);
+                }
+            }
             Ok(provider)
         };
         end(&span, choose.await)

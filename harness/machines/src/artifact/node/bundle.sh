@@ -10,11 +10,19 @@ set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
 
-work=$1 tree=$2 kubernetes=$3 containerd=$4 etcd=$5 coredns=$6 crictl=$7 tools=$8 out=$9
+work=$1 tree_archive=$2 kubernetes=$3 containerd=$4 etcd=$5 coredns=$6 crictl=$7 tools=$8 out=$9
 shift 9
 parts=$work/bundle
+tree=$work/tree
 
 say() { printf '@say %s\n' "$*"; }
+
+unpack_tree() {
+  say 'unpacking the Debian tree'
+  rm -rf "$tree"
+  mkdir "$tree"
+  tar -x --numeric-owner --xattrs --xattrs-include='*' -f "$tree_archive" -C "$tree"
+}
 
 take_lock() {
   mkdir -p "$work"
@@ -82,7 +90,9 @@ archive() {
   rm -rf "$work"
 }
 
+trap 'bash "$tools/hand-over.sh" "$work"' EXIT
 take_lock
+unpack_tree
 packages
 index
 configuration

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the node image: image.sh WORK TREE KUBERNETES CONTAINERD ETCD COREDNS CRICTL TOOLS PROVIDER OUT NAME...
 #
-# TREE        the Debian tree of tree.sh
+# TREE        the archive of tree.sh
 # KUBERNETES  the folder with the programs of Kubernetes
 # CONTAINERD  the folder with the programs of containerd, or empty for Debian's containerd
 # ETCD        the folder with the programs of etcd, or empty for Debian's etcd
@@ -17,16 +17,23 @@ set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
 
-work=$1 tree=$2 kubernetes=$3 containerd=$4 etcd=$5 coredns=$6 crictl=$7 tools=$8 provider=$9 out=${10}
+work=$1 tree_archive=$2 kubernetes=$3 containerd=$4 etcd=$5 coredns=$6 crictl=$7 tools=$8 provider=$9 out=${10}
 shift 10
 extra=$work/extra
 state=var/lib/containerd
 layers=usr/lib/quorate/layers
+tree=$work/tree
 
 say() { printf '@say %s\n' "$*"; }
 
 exists() {
   if [ "$provider" = docker ]; then docker image inspect "$out" > /dev/null 2>&1; else [ -e "$out" ]; fi
+}
+
+unpack_tree() {
+  say 'unpacking the Debian tree'
+  mkdir "$tree"
+  tar -x --numeric-owner --xattrs --xattrs-include='*' -f "$tree_archive" -C "$tree"
 }
 
 take_lock() {
@@ -113,7 +120,9 @@ import() {
   umount "$work/merged"
 }
 
+trap 'bash "$tools/hand-over.sh" "$work"' EXIT
 take_lock
+unpack_tree
 bash "$tools/programs.sh" "$extra" "$kubernetes" "$containerd" "$etcd" "$crictl" "$tools" "$@"
 bash "$tools/images.sh" "$tree" "$kubernetes" "$etcd" "$coredns" "$tools" "$work/archives" "$@"
 preload

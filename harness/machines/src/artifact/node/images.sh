@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the container images of a cluster from programs: images.sh TREE KUBERNETES ETCD COREDNS TOOLS OUT NAME...
 #
-# TREE        the Debian tree of tree.sh, with etcd, iptables and busybox
+# TREE        the unpacked Debian tree of tree.sh, with etcd, iptables and busybox
 # KUBERNETES  the folder with the programs of Kubernetes
 # ETCD        the folder with etcd and etcdctl, or empty for Debian's etcd
 # COREDNS     the folder with coredns, or empty if there is no image for it

@@ -21,8 +21,8 @@ use super::script::as_root;
 use super::{Software, apt, script, tools};
 use crate::process::{Command, ProcessError};
 
-/// The space that the Debian tree and its packages need, rounded up.
-const TREE_SPACE: u64 = 3 << 29;
+/// The space that the Debian tree, its packages and its archive need, rounded up.
+const TREE_SPACE: u64 = 2 << 30;
 /// The space that the node image needs in the cache, and again in the docker engine.
 const IMAGE_SPACE: u64 = 1 << 30;
 /// The space that the box needs: the files, their disk, and the archive.
@@ -39,6 +39,7 @@ const KEY: usize = 16;
 /// The files that the Debian tree is built from.
 const TREE_FILES: &[(&str, &str)] = &[
     ("tree.sh", include_str!("tree.sh")),
+    ("hand-over.sh", include_str!("hand-over.sh")),
     ("configure.sh", include_str!("configure.sh")),
     ("packages.txt", include_str!("packages.txt")),
     ("files.txt", include_str!("files.txt")),
@@ -233,7 +234,8 @@ impl ImageFormat {
         };
         let what = format!("build the {}", self.title());
         tools::require(&what, &[tools::IMAGE, tools].concat())?;
-        context.cache.require_space(&what, space)?;
+        let unpacked_tree = std::fs::metadata(tree).map_or(0, |archive| archive.len());
+        context.cache.require_space(&what, space + unpacked_tree)?;
         if self == Self::Image
             && let Some(root) = docker_root(&context.cancel).await?
         {
@@ -290,13 +292,14 @@ pub(crate) async fn image_id(
     }
 }
 
-/// Builds the Debian tree that images are made from, unless it is in the cache.
+/// Builds the Debian tree that images are made from, unless it is in the cache. Returns the path
+/// of its tar archive.
 pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, ArtifactError> {
     let folder = context.cache.folder(NODE);
     let name = tree_name();
-    let out = folder.join(&name);
+    let out = folder.join(format!("{name}.tar"));
     let work = folder.join(format!("{name}.work"));
-    if out.is_dir() {
+    if out.is_file() {
         return Ok(out);
     }
     let what = "build the Debian tree of the node image";
@@ -384,7 +387,7 @@ mod tests {
     use crate::artifact::kubernetes::tests::kubernetes;
 
     fn software(change: impl FnOnce(&mut Software)) -> Software {
-        let kubernetes = kubernetes("1.20.2", &["r/pause:3.2"]);
+        let kubernetes = kubernetes("1.34.3", &["r/pause:3.2"]);
         let etcd = Programs {
             version: Version::new(3, 5, 16),
             source: "test".into(),

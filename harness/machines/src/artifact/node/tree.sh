@@ -3,8 +3,8 @@
 #
 # SOURCES is a file with apt sources. If it is empty, the packages come from Debian's own site.
 #
-# OUT appears only when it is complete. Run this as root in its own mount and process namespace, so that nothing stays mounted or
-# running when it is killed.
+# OUT is a tar archive, so that the cache needs no files that belong to root. It appears only when it is complete.
+# Run this as root in its own mount and process namespace, so that nothing stays mounted or running when it is killed.
 set -euo pipefail
 export LC_ALL=C.UTF-8
 umask 022
@@ -56,12 +56,15 @@ configure() {
   chroot "$root" /usr/bin/env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 bash -s < "$tools/configure.sh"
 }
 
+trap 'bash "$tools/hand-over.sh" "$work"' EXIT
 take_lock
-[ -d "$out" ] && exit 0
+[ -f "$out" ] && exit 0
 rm -rf "$work"
 mkdir -p "$work"
 install_packages
 configure
-sync --file-system "$root"
-mv -T "$root" "$out"
+say 'packing the tree'
+tar -c --numeric-owner --xattrs --xattrs-include='*' -f "$work/tree.tar" -C "$root" .
+sync "$work/tree.tar"
+mv "$work/tree.tar" "$out"
 rm -rf "$work"

@@ -6,10 +6,9 @@ use quorate_model::problem::Problem;
 
 use crate::machine::capability::Capability;
 use crate::machine::host::Host;
-use crate::process::Command;
 
 /// Exists once br_netfilter is loaded.
-const BRIDGE_FILTER: &str = "/proc/sys/net/bridge";
+pub(super) const BRIDGE_FILTER: &str = "/proc/sys/net/bridge";
 
 /// Why containers on a host lack a capability, if they do.
 pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem> {
@@ -56,25 +55,9 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
     Some(Problem::new(reason, alternative))
 }
 
-/// Whether the kernel can filter the packets on a bridge, at least after [`load_bridge_filter`].
+/// Whether the kernel can filter the packets on a bridge, at least after loading br_netfilter.
 pub(super) fn has_bridge_filter(host: &Host) -> bool {
     host.has_file(BRIDGE_FILTER) || has_module(host, "br_netfilter")
-}
-
-/// Loads br_netfilter. Docker did that until version 27.3, and containers cannot. Returns a warning
-/// if it fails.
-pub(super) async fn load_bridge_filter() -> Option<String> {
-    if Host::here().has_file(BRIDGE_FILTER) {
-        return None;
-    }
-    let load = Command::as_root("bash")
-        .args(["-c", include_str!("bridge-filter.sh")])
-        .env("QUORATE_CAPABILITY", "SYS_MODULE")
-        .label("modprobe br_netfilter");
-    let error = load.output().await.err()?;
-    Some(format!(
-        "network plugins such as Flannel will not work: {error}"
-    ))
 }
 
 /// Tries a queueing discipline in a temporary network namespace. Returns the error if it fails.

@@ -20,14 +20,30 @@ die() {
 
 apt_get() { apt-get --yes --quiet=2 -o DPkg::Lock::Timeout=300 -o Dpkg::Use-Pty=0 "$@"; }
 
+# apt would silently finish these along with Quorate's packages.
+refuse_unfinished_packages() {
+  local unfinished
+  unfinished=$(dpkg-query --show --showformat '${db:Status-Status} ${Package}\n' | sed -nE 's/^(half-[a-z]+|unpacked) //p')
+  [[ -z $unfinished ]] || die "an earlier installation of these packages is unfinished: ${unfinished//$'\n'/ }" \
+    'finish it with `sudo dpkg --configure --pending`, or with `sudo apt-get --fix-broken install`'
+}
+
+starts_at_boot() { systemctl is-enabled --quiet "$1" 2> /dev/null; }
+
 install_packages() {
-  if [[ -n $(dpkg --audit 2>&1) ]]; then
-    echo 'finishing an installation that was interrupted'
-    dpkg --configure --pending --force-confold || true
-  fi
+  local unit disabled=()
+  for unit in docker.service containerd.service; do
+    starts_at_boot "$unit" || disabled+=("$unit")
+  done
   # The package lists may be missing, or so old that the files are gone. A source that fails may not be one that is needed.
   apt_get install --no-install-recommends --no-remove --download-only "$@" 2> /dev/null || apt_get update || true
+  # Check only now: apt has waited for any installation that was still running.
+  refuse_unfinished_packages
   apt_get install --no-install-recommends --no-remove "$@"
+  # Debian enables the services that it installs. docker.socket stays enabled, and starts them on first use.
+  for unit in "${disabled[@]}"; do
+    if starts_at_boot "$unit"; then systemctl disable --quiet "$unit"; fi
+  done
   # Since Debian 13, the client has its own package.
   if [[ " $* " == *' docker.io '* ]] && ! command -v docker > /dev/null; then install_packages docker-cli; fi
 }

@@ -195,7 +195,7 @@ pub(super) fn danger_to_host<'a>(
         let Placed { value, place } = manifest.privileged.first()?;
         Some(format!(
             "{}: the container `{value}` is privileged, and these machines share the kernel of this host. \
-             Quorate restores sysctls afterwards, but nothing else, such as BPF programs. Virtual machines are safer",
+             Quorate does not undo its changes, such as sysctls or BPF programs. Virtual machines are safer",
             part.locate(place)
         ))
     })

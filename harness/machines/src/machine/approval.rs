@@ -1,0 +1,102 @@
+//! The user's approval of the changes that runs on containers make to the host.
+//!
+//! `quorate setup` asks once. The approval is a copy of the approved list in the cache, so a
+//! release with a different list asks again.
+
+use std::path::PathBuf;
+
+use quorate_model::paths;
+use quorate_model::problem::Problem;
+
+use crate::artifact::ArtifactError;
+use crate::artifact::cache::Cache;
+
+/// One indented line for each change. `docs/reference/host-changes.md` has the details.
+const CHANGES: &str = include_str!("host-changes.txt");
+
+/// The record of whether this user has approved the host changes.
+#[derive(Debug)]
+pub struct Approval {
+    cache: PathBuf,
+}
+
+impl Approval {
+    /// The approval of the current user.
+    pub fn of_user() -> Self {
+        Self {
+            cache: paths::cache(),
+        }
+    }
+
+    fn file(&self) -> PathBuf {
+        self.cache.join("approved-host-changes.txt")
+    }
+
+    /// The changes that runs with this provider make and that still need approval, as a heading
+    /// and a list. Ends with a newline.
+    pub fn pending(&self, provider: &str) -> Option<String> {
+        let is_approved = std::fs::read_to_string(self.file()).is_ok_and(|list| list == CHANGES);
+        (provider == "docker" && !is_approved)
+            .then(|| format!("Runs on containers make these changes to this host:\n{CHANGES}"))
+    }
+
+    /// Records the approval. Fails if the cache is not writable.
+    pub fn grant(&self) -> Result<(), Box<dyn std::error::Error>> {
+        Cache::in_folder(&self.cache)?.create()?;
+        let file = self.file();
+        Ok(std::fs::write(&file, CHANGES).map_err(ArtifactError::file("write", &file))?)
+    }
+
+    /// Checks the approval before a run. Without it, an interactive run is refused. An unattended
+    /// run has nobody to ask, so it may continue, and gets a notice with the list.
+    pub fn check(&self, provider: &str, is_interactive: bool) -> Result<Option<String>, Problem> {
+        let Some(changes) = self.pending(provider) else {
+            return Ok(None);
+        };
+        let changes = changes.trim_end();
+        if is_interactive {
+            return Err(Problem::new(
+                format!("host changes need your approval. {changes}"),
+                "run `quorate setup --provider docker` once to approve them",
+            ));
+        }
+        Ok(Some(changes.to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unapproved() -> (tempfile::TempDir, Approval) {
+        let temp = tempfile::tempdir().unwrap();
+        let cache = temp.path().join("cache");
+        (temp, Approval { cache })
+    }
+
+    #[test]
+    fn check_refuses_interactive_runs_until_approved() {
+        let (_temp, approval) = unapproved();
+        let problem = approval.check("docker", true).unwrap_err();
+        assert!(problem.what.contains(CHANGES.trim_end()), "{problem}");
+        approval.grant().unwrap();
+        assert_eq!(approval.check("docker", true), Ok(None));
+        assert_eq!(approval.check("docker", false), Ok(None));
+    }
+
+    #[test]
+    fn check_lists_the_changes_for_unattended_runs() {
+        let (_temp, approval) = unapproved();
+        let notice = approval.check("docker", false).unwrap().unwrap();
+        assert!(notice.contains(CHANGES.trim_end()), "{notice}");
+        assert_eq!(approval.check("virtualbox", true), Ok(None));
+    }
+
+    #[test]
+    fn approval_of_a_different_list_does_not_count() {
+        let (_temp, approval) = unapproved();
+        approval.grant().unwrap();
+        std::fs::write(approval.file(), "  create  containers\n").unwrap();
+        assert!(approval.pending("docker").is_some());
+    }
+}

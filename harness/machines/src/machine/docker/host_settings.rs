@@ -1,0 +1,259 @@
+//! The kernel settings that Quorate changes on the host while containers run.
+//!
+//! A run records each change before making it. When the last cluster is removed, the recorded
+//! changes are undone, unless someone else has changed the same setting in the meantime. Machines
+//! cannot change the host's settings themselves: see `protect_sysctls` in `node-init`.
+
+use std::fs::File;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+
+use quorate_model::paths;
+use quorate_model::problem::Error;
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+
+use super::kernel::BRIDGE_FILTER;
+use super::objects;
+use crate::artifact::{ArtifactError, cache};
+use crate::machine::host::Host;
+use crate::machine::{MachineError, site};
+use crate::process::Command;
+
+/// The number of inotify instances that a user can have. All machines share this limit. Each needs
+/// about twelve instances, and kubelet does not start without them. The kernel's default is 128.
+const INOTIFY: &str = "fs.inotify.max_user_instances";
+/// Enough for 80 machines.
+const INOTIFY_LIMIT: u64 = 1024;
+/// The kinds of traffic that br_netfilter can filter. `bridge-filter.sh` turns all of them off.
+const BRIDGE_TABLES: [&str; 3] = ["arptables", "ip6tables", "iptables"];
+
+/// The changes that Quorate has made.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Changes {
+    /// The previous inotify limit, if Quorate raised it.
+    inotify_before: Option<u64>,
+    /// Whether Quorate loaded br_netfilter.
+    loaded_bridge_filter: bool,
+}
+
+impl Changes {
+    /// Drops the changes that have been undone, or overridden by someone else.
+    fn still_in_effect(self, host: &Host) -> Self {
+        let is_unfiltered = |table: &&str| {
+            let value = host.read(&format!("{BRIDGE_FILTER}/bridge-nf-call-{table}"));
+            value.is_some_and(|value| value.trim() == "0")
+        };
+        Self {
+            inotify_before: self
+                .inotify_before
+                .filter(|_| inotify_limit(host) == Some(INOTIFY_LIMIT)),
+            loaded_bridge_filter: self.loaded_bridge_filter
+                && BRIDGE_TABLES.iter().all(is_unfiltered),
+        }
+    }
+
+    /// The shell commands that undo the changes.
+    fn undo_commands(self) -> Vec<String> {
+        let mut commands = Vec::new();
+        if let Some(limit) = self.inotify_before {
+            commands.push(format!("sysctl -w {INOTIFY}={limit}"));
+        }
+        if self.loaded_bridge_filter {
+            // `modprobe -r` would also unload the bridge module, and with it every bridge.
+            commands.push("rmmod br_netfilter".to_owned());
+        }
+        commands
+    }
+
+    /// Reads the recorded changes that are still in effect.
+    fn load() -> std::io::Result<Self> {
+        let recorded: Self = match std::fs::read(path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Self::default(),
+            text => serde_json::from_slice(&text?)?,
+        };
+        Ok(recorded.still_in_effect(&Host::here()))
+    }
+
+    fn store(self) -> std::io::Result<()> {
+        if self == Self::default() {
+            return match std::fs::remove_file(path()) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+                removed => removed,
+            };
+        }
+        // The file stays intact if this process is killed.
+        let new = path().with_extension("new");
+        std::fs::write(&new, serde_json::to_vec(&self)?)?;
+        std::fs::rename(new, path())
+    }
+}
+
+/// The file with the recorded changes. It is outside the state directory, because the last cluster
+/// on the host may belong to a run with a different one.
+fn path() -> PathBuf {
+    let own = || {
+        std::env::var_os("XDG_RUNTIME_DIR")
+            // After `su`, it is still that of the other user.
+            .filter(|path| rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok())
+            .map_or_else(paths::cache, PathBuf::from)
+    };
+    let folder = if rustix::process::geteuid().is_root() {
+        PathBuf::from("/run")
+    } else {
+        own()
+    };
+    folder.join("quorate-host-changes.json")
+}
+
+/// Keeps other processes from changing and restoring settings until the file is dropped. A run
+/// creates its network meanwhile: as long as any run has one, nothing is restored.
+pub(super) async fn lock(cancel: &CancellationToken) -> Result<File, ArtifactError> {
+    cache::lock(&path().with_extension("lock"), cancel, || {}).await
+}
+
+/// Raises the inotify limit and loads br_netfilter, where necessary. The caller must hold the
+/// [`lock`]. Returns a warning if a change fails, and an error if it cannot be recorded.
+pub(super) async fn apply() -> Result<Option<String>, MachineError> {
+    let host = Host::here();
+    let low_limit = inotify_limit(&host).filter(|limit| *limit < INOTIFY_LIMIT);
+    let lacks_bridge_filter = !host.has_file(BRIDGE_FILTER);
+    let recorded = Changes::load().and_then(|earlier| {
+        let changes = Changes {
+            inotify_before: low_limit.or(earlier.inotify_before),
+            loaded_bridge_filter: lacks_bridge_filter || earlier.loaded_bridge_filter,
+        };
+        changes.store()
+    });
+    recorded.map_err(|error| {
+        MachineError::new(
+            format!(
+                "cannot record host changes in {}: {error}",
+                path().display()
+            ),
+            "make the file writable, or delete it if it is damaged",
+        )
+    })?;
+
+    let mut warning = None;
+    if lacks_bridge_filter && let Err(error) = load_bridge_filter().output().await {
+        warning = Some(format!(
+            "network plugins such as Flannel will not work: {error}"
+        ));
+    }
+    let setting = format!("{INOTIFY}={INOTIFY_LIMIT}");
+    let raise = Command::as_root("sysctl").args(["-qw", &setting]);
+    if let Some(limit) = low_limit
+        && raise.output().await.is_err()
+    {
+        warning = Some(format!(
+            "this host allows only {limit} inotify instances, and Quorate could not raise the \
+             limit. If kubelet does not start, run `sudo sysctl -w {setting}`"
+        ));
+    }
+    Ok(warning)
+}
+
+/// Docker loaded br_netfilter until version 27.3, and containers cannot load modules.
+fn load_bridge_filter() -> Command {
+    with_modules(include_str!("bridge-filter.sh")).label("modprobe br_netfilter")
+}
+
+/// A shell script that runs as root and may load and unload kernel modules.
+fn with_modules(script: &str) -> Command {
+    Command::as_root("bash")
+        .args(["-c", script])
+        .env("QUORATE_CAPABILITY", "SYS_MODULE")
+}
+
+/// Whether changes are recorded although no run has machines or is creating any.
+async fn is_restore_due() -> bool {
+    let [_, networks] = objects();
+    // If Docker does not answer, its containers may still run.
+    path().exists() && matches!(networks.names(&site::prefix("")).await.as_deref(), Ok([]))
+}
+
+/// Undoes the changes if no machine of any run is left. [`advice`] lists those that remain.
+pub(super) async fn restore_if_unused(_lock: File) -> Result<(), Error> {
+    if !is_restore_due().await {
+        return Ok(());
+    }
+    for command in Changes::load()?.undo_commands() {
+        // The kernel tools are not on the PATH of an ordinary user.
+        let script = format!("PATH=$PATH:/usr/sbin:/sbin {command}");
+        if let Err(error) = with_modules(&script).output().await {
+            tracing::debug!(%error, command, "cannot undo a host change");
+        }
+    }
+    // Loading again drops what has just been undone.
+    Changes::load()?.store()?;
+    Ok(())
+}
+
+/// Tells the user how to undo the changes that Quorate could not undo, if there are any.
+pub(super) async fn advice() -> Option<String> {
+    if !path().exists() {
+        return None;
+    }
+    let _lock = lock(&CancellationToken::new()).await;
+    let commands = Changes::load().ok()?.undo_commands();
+    (!commands.is_empty() && is_restore_due().await).then(|| {
+        format!(
+            "Quorate could not restore kernel settings of this host. Restore them: sudo {}",
+            commands.join("; sudo ")
+        )
+    })
+}
+
+fn inotify_limit(host: &Host) -> Option<u64> {
+    let value = host.read(&format!("/proc/sys/{}", INOTIFY.replace('.', "/")))?;
+    value.trim().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BOTH: Changes = Changes {
+        inotify_before: Some(128),
+        loaded_bridge_filter: true,
+    };
+
+    /// The undo commands on a host with this inotify limit and `bridge-nf-call-iptables` value.
+    fn undo_commands(changes: Changes, inotify: &str, iptables: &str) -> Vec<String> {
+        let root = tempfile::tempdir().unwrap();
+        let host = Host::at(root.path(), "");
+        for (name, value) in [
+            ("fs/inotify/max_user_instances", inotify),
+            ("net/bridge/bridge-nf-call-arptables", "0"),
+            ("net/bridge/bridge-nf-call-ip6tables", "0"),
+            ("net/bridge/bridge-nf-call-iptables", iptables),
+        ] {
+            let file = host.file(&format!("/proc/sys/{name}"));
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, format!("{value}\n")).unwrap();
+        }
+        changes.still_in_effect(&host).undo_commands()
+    }
+
+    #[test]
+    fn restore_undoes_settings_that_still_have_quorates_value() {
+        assert_eq!(
+            undo_commands(BOTH, "1024", "0"),
+            [
+                "sysctl -w fs.inotify.max_user_instances=128",
+                "rmmod br_netfilter"
+            ]
+        );
+    }
+
+    #[test]
+    fn restore_keeps_settings_that_someone_else_has_changed_since() {
+        assert!(undo_commands(BOTH, "8192", "1").is_empty());
+    }
+
+    #[test]
+    fn restore_keeps_settings_that_quorate_did_not_change() {
+        assert!(undo_commands(Changes::default(), "1024", "0").is_empty());
+    }
+}
