@@ -1,5 +1,7 @@
 //! Tests the commands `compare`, `clean` and `report` with stored runs.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
@@ -18,7 +20,9 @@ impl State {
     /// Adds a run. `bring_up` is how many seconds the cluster took to start.
     fn run(&self, id: &str, scenario: &str, bring_up: f64, verdict: &str) {
         let folder = self.0.path().join("runs").join(id);
-        std::fs::create_dir_all(&folder).unwrap();
+        // Quorate refuses group-writable runs, which umask 002 would create.
+        let mut private = DirBuilder::new();
+        private.recursive(true).mode(0o700).create(&folder).unwrap();
         let day = &id[6..8];
         let lines = [
             (

@@ -1,6 +1,8 @@
 //! Runs commands on a machine over ssh. OpenSSH keeps one connection open and shares it between all
 //! commands.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -81,7 +83,9 @@ impl Ssh {
                 known_hosts.display()
             );
         }
-        std::fs::write(&self.config, own + config)
+        std::fs::write(&self.config, own + config)?;
+        // OpenSSH refuses to include a group-writable file, which umask 002 would create.
+        std::fs::set_permissions(&self.config, Permissions::from_mode(0o600))
     }
 
     fn ssh(&self) -> Command {
