@@ -130,7 +130,7 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
         // The check `cluster: working` ignores pods on lost machines, so only other pods can make it fail.
         let is_meant = case.has_symptom()
             && case.names(owner)
-            && (case.says(&ABOUT_PODS) || cannot_start && case.says(&["lost a ready pod"]));
+            && (case.says(&ABOUT_PODS) || cannot_start && case.says(&["ready pod"]));
         let obstacle = obstacle.filter(|_| is_meant)?;
         return Some(obstacle.explains(format!("{name} does not get all its pods back")));
     }

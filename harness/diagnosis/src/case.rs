@@ -15,7 +15,7 @@ const ABOUT_DATA: [&str; 6] = [
     " missed",
 ];
 /// An outage does not explain failures with these words either.
-const OTHER_SYMPTOMS: [&str; 3] = ["run `", "at most ", "crash"];
+const OTHER_SYMPTOMS: [&str; 2] = ["run `", "crash"];
 
 /// Whether an expectation is about the correctness of data. A slow or missing machine does not excuse such a failure.
 pub fn is_about_data(expected: &str) -> bool {
@@ -122,8 +122,7 @@ impl<'a> Case<'a> {
     }
 
     pub(crate) fn has_booted(&self, machine: &str) -> bool {
-        let disturbance = self.history.disturbed.get(machine);
-        disturbance.is_some_and(|it| it.booted.is_some())
+        self.history.booted.contains_key(machine)
     }
 
     pub(crate) fn has_fault(&self, machine: &str) -> bool {

@@ -22,7 +22,7 @@ pub(crate) fn etcd_on_its_own(case: &Case<'_>) -> Vec<Finding> {
     let members = &case.history.etcd;
     // A procedure may shrink etcd on purpose.
     let has_only_booted = |name: &str| {
-        let booted = case.history.disturbed.get(name).and_then(|it| it.booted);
+        let booted = case.history.booted.get(name).copied();
         booted > case.history.last_procedure
     };
     let alone = members.iter().filter(|(name, it)| {

@@ -405,8 +405,7 @@ async fn serving_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
 fn serves(engine: &Engine<'_>, pod: &RunningPod) -> bool {
     let name = qualified_name(&pod.namespace, &pod.name);
     let history = engine.monitor.history();
-    let liveness =
-        history.pod_liveness(&name, &pod.machine, pod.started, &engine.scenario.topology);
+    let liveness = history.pod_liveness(&name, &pod.machine, pod.started);
     liveness == Liveness::Running && pod.has_all_containers
 }
 

@@ -264,14 +264,7 @@ impl<'a> Engine<'a> {
             self.close(ended).await
         };
         let judged = async {
-            let later = self.scenario.planned_steps().iter().filter_map(Step::check);
-            let mut tested = checks.clone();
-            for check in later.filter(|it| it.spec().needs_past) {
-                if !tested.contains(&check) {
-                    tested.push(check);
-                }
-            }
-            let closing = Box::pin(self.test_during(&tested, watched)).await;
+            let closing = Box::pin(self.test_during(&checks, watched)).await;
             if self.has_unexpected_failure(&closing.ended) {
                 self.stop_at(&closing.ended).await;
             }

@@ -171,14 +171,12 @@ impl Question<'_> {
                 (None, result) => Some(result == "true"),
             }
         }));
-        let certain = each.iter().filter(|it| **it == Some(true)).count();
-        match check["at-most"].as_u64() {
-            Some(most) if certain as u64 > most => Some(false),
-            // After a fault, a pod that was deleted may still run.
-            Some(_) => (earlier.count() == 0 && !each.contains(&None)).then_some(true),
-            None if each.is_empty() => Some(check["has"] == "delete"),
-            None if each.contains(&Some(false)) => Some(false),
-            None => (certain == each.len()).then_some(true),
+        if each.is_empty() {
+            Some(check["has"] == "delete")
+        } else if each.contains(&Some(false)) {
+            Some(false)
+        } else {
+            (!each.contains(&None)).then_some(true)
         }
     }
 
@@ -204,15 +202,13 @@ impl Question<'_> {
         let stalls = self.log.stalls().widened(self.log.clock.slack());
         let answers = tests
             .iter()
-            .filter(|it| it["result"] != "unknown" || it["found"]["objects"].is_array())
+            .filter(|it| it["result"] != "unknown")
             .map(|test| {
                 let time = Period::new(float(&test["began"]), at(test));
-                // A kubelet may confirm the objects of a test later.
-                let is_known = test["result"] != "unknown";
                 Answer {
                     at: time.end,
-                    value: value(test).filter(|_| is_known),
-                    is_binding: is_known && time.start >= self.time.start && !stalls.touch(time),
+                    value: value(test),
+                    is_binding: time.start >= self.time.start && !stalls.touch(time),
                 }
             });
         Some(answers.collect())

@@ -490,11 +490,19 @@ impl Limit<'_> {
         Some(Measurement { value, evidence })
     }
 
-    /// Whether a pod was deleted with running containers during a fault. Its kubelet may have had more to say.
+    /// Whether a pod was deleted by force, or a machine lost power during another fault.
     fn may_have_lost_a_report(&self) -> bool {
-        let faults = self.faults.times(|_| true);
-        let mut pods = self.log.all("pod").iter();
-        pods.any(|it| it["phase"] == "absent" && !it["started"].is_null() && faults.contain(at(it)))
+        let faults = &self.faults.all;
+        let mut power_cuts = faults.iter().filter(|cut| POWER_CUTS.contains(&cut.verb));
+        let is_stacked = power_cuts.any(|cut| {
+            let mut earlier = faults
+                .iter()
+                .filter(|fault| fault.time.start < cut.time.start);
+            earlier.any(|fault| fault.time.end >= cut.time.start)
+        });
+        is_stacked
+            || !self.log.all("forced-deletion").is_empty()
+            || !self.log.all("runtime").is_empty()
     }
 
     /// The lenient reading is content with any sign of the API, and the strict one needs all nodes.

@@ -20,7 +20,6 @@ crate::case::cases! {
     Verdicts, OneMaster: a_run_step_can_create_a_workload_but_does_not_excuse_a_typo;
     Lifecycle, OwnSmall: the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step;
     Verdicts, Workers: a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down;
-    Verdicts, Workers: at_most_counts_a_pod_that_was_deleted_before_its_step;
     Verdicts, Workers: a_fault_does_not_last_if_its_pod_gets_a_new_network;
     Verdicts, Workers: a_pod_stays_paused_if_only_its_sidecar_restarts;
     Verdicts, Workers: the_same_labels_can_mean_another_pod_in_a_later_fault;
@@ -37,7 +36,6 @@ crate::case::cases! {
     Verdicts, Workers: a_command_that_stops_a_kubelet_cannot_hide_a_crash;
     Verdicts, Workers: the_containers_of_a_pod_share_a_slow_disk;
     Verdicts, Workers: a_process_is_killed_even_if_it_has_changed_its_title;
-    Verdicts, Workers: a_pod_that_has_stopped_just_before_a_fault_does_not_count;
     Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
     Verdicts, Workers: a_paused_client_has_no_outage;
     Verdicts, Workers: a_pod_must_report_again_after_a_fault_on_another_node;
@@ -47,19 +45,13 @@ crate::case::cases! {
     Verdicts, Workers: an_object_stays_when_its_kind_changes_its_version;
     Verdicts, Workers: a_first_crash_counts_before_its_restart_is_reported;
     Verdicts, Workers: the_pings_that_prove_a_partition_are_no_effect_of_another;
-    Verdicts, Workers: a_job_that_is_deleted_behind_a_partition_may_have_crashed;
     Verdicts, Workers: a_hold_sees_the_write_that_hangs_when_it_begins;
     Verdicts, Workers: a_pod_stays_paused_until_its_native_sidecar_restarts;
-    Verdicts, Workers: at_most_does_not_count_a_pod_that_its_kubelet_has_stopped;
     Verdicts, Workers: a_pod_that_scaling_has_removed_is_not_missed;
     Verdicts, Workers: the_proof_of_a_slow_link_does_not_fill_it;
     Verdicts, Workers: a_replica_set_must_replace_its_pod;
-    Verdicts, Workers: at_most_doubts_a_pod_that_was_starting_behind_a_partition;
-    Verdicts, Workers: at_most_counts_the_labels_of_a_deleted_pod_that_still_runs;
     Verdicts, Workers: a_fault_of_the_users_cannot_hide_a_crash;
     Verdicts, Workers: a_hold_waits_for_the_timeout_of_a_write;
-    Verdicts, Workers: even_a_short_partition_can_hide_a_crash;
-    Verdicts, Workers: a_terminating_pod_does_not_stand_in_for_a_missing_one;
     Verdicts, Workers: a_container_that_its_runtime_has_lost_has_crashed;
     Verdicts, Workers: a_lost_node_hides_no_missing_pod_of_a_daemonset;
     Verdicts, Workers: pods_and_units_can_be_killed_twice_without_the_balancer;
@@ -95,7 +87,7 @@ fn quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof(bench: B
 fn a_pod_that_is_not_replaced_is_missed_and_its_quota_is_named(bench: Bench) {
     let run = bench.run(&fixture("evidence/pod-not-replaced.yaml"), &[]);
     run.assert(Failed)
-        .assert_reason(&["step 4", "shop/web has lost a pod"]);
+        .assert_reason(&["step 4", "shop/web has 1 of 2 ready pods"]);
     run.assert_cause("exceeded quota: pods");
 }
 
@@ -198,15 +190,6 @@ fn a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down(bench: Bench) {
     );
 }
 
-fn at_most_counts_a_pod_that_was_deleted_before_its_step(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "job-runs-twice",
-        Failed,
-        &["deleted, but still on worker1"],
-    );
-}
-
 fn the_same_labels_can_mean_another_pod_in_a_later_fault(bench: Bench) {
     assert_verdict(&bench, "second-primary", Passed, &[]);
 }
@@ -280,8 +263,8 @@ fn a_command_that_stops_a_kubelet_cannot_hide_a_crash(bench: Bench) {
     assert_verdict(
         &bench,
         "runbook-hides-a-crash",
-        Failed,
-        &["could not report"],
+        Broken,
+        &["was deleted by force"],
     );
 }
 
@@ -291,10 +274,6 @@ fn the_containers_of_a_pod_share_a_slow_disk(bench: Bench) {
 
 fn a_process_is_killed_even_if_it_has_changed_its_title(bench: Bench) {
     assert_verdict(&bench, "process-with-a-title", Passed, &[]);
-}
-
-fn a_pod_that_has_stopped_just_before_a_fault_does_not_count(bench: Bench) {
-    assert_verdict(&bench, "pod-had-stopped-before-the-fault", Passed, &[]);
 }
 
 fn a_node_that_is_being_drained_need_not_keep_its_pods(bench: Bench) {
@@ -310,25 +289,12 @@ fn the_pings_that_prove_a_partition_are_no_effect_of_another(bench: Bench) {
     );
 }
 
-fn a_job_that_is_deleted_behind_a_partition_may_have_crashed(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "crash-of-a-job-is-hidden",
-        Failed,
-        &["whether it had crashed"],
-    );
-}
-
 fn a_hold_sees_the_write_that_hangs_when_it_begins(bench: Bench) {
     assert_verdict(&bench, "hold-skips-the-hanging-write", Failed, &["step 4"]);
 }
 
 fn a_pod_stays_paused_until_its_native_sidecar_restarts(bench: Bench) {
     assert_verdict(&bench, "native-sidecar-stays-frozen", Failed, &["step 3"]);
-}
-
-fn at_most_does_not_count_a_pod_that_its_kubelet_has_stopped(bench: Bench) {
-    assert_verdict(&bench, "ended-pod-counts-behind-partition", Passed, &[]);
 }
 
 fn a_pod_that_scaling_has_removed_is_not_missed(bench: Bench) {
@@ -344,25 +310,7 @@ fn a_replica_set_must_replace_its_pod(bench: Bench) {
         &bench,
         "only-pod-is-never-replaced",
         Failed,
-        &["solo has lost a pod"],
-    );
-}
-
-fn at_most_doubts_a_pod_that_was_starting_behind_a_partition(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "standby-starts-behind-partition",
-        Failed,
-        &["cron-standby"],
-    );
-}
-
-fn at_most_counts_the_labels_of_a_deleted_pod_that_still_runs(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "deleted-primary-by-label",
-        Failed,
-        &["deleted, but still on worker1"],
+        &["solo has 0 of 1 ready pods"],
     );
 }
 
@@ -384,24 +332,6 @@ fn a_hold_waits_for_the_timeout_of_a_write(bench: Bench) {
     );
 }
 
-fn even_a_short_partition_can_hide_a_crash(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "crash-behind-a-short-partition",
-        Failed,
-        &["could not report"],
-    );
-}
-
-fn a_terminating_pod_does_not_stand_in_for_a_missing_one(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "terminating-pod-fills-the-gap",
-        Failed,
-        &["has not been replaced"],
-    );
-}
-
 fn a_container_that_its_runtime_has_lost_has_crashed(bench: Bench) {
     assert_verdict(&bench, "lost-container", Failed, &["exited with 137"]);
 }
@@ -415,7 +345,7 @@ fn a_lost_node_hides_no_missing_pod_of_a_daemonset(bench: Bench) {
         &bench,
         "daemonset-beside-a-lost-node",
         Failed,
-        &["step 6", "agent has lost a pod"],
+        &["step 6", "agent has 0 of 1 ready pods"],
     );
 }
 

@@ -45,7 +45,7 @@ fn the_users_own_checks_pass_until_an_open_connection_hangs(bench: Bench) {
     assert_fails(
         &bench,
         "own-checks/all.yaml",
-        &["step 22", "the open connection hangs"],
+        &["step 20", "the open connection hangs"],
     );
 }
 

@@ -179,17 +179,6 @@ impl Scenario {
         in_steps.chain(in_invariants)
     }
 
-    /// Whether a check of the steps, the invariants or the health check is about an object outside the
-    /// `default` namespace, such as the pods of the DNS.
-    pub(crate) fn needs_all_namespaces(&self) -> bool {
-        let checks = self.checks().map(|(_, check)| check);
-        self.has_unknown_steps()
-            || self.needs_dns()
-            || checks
-                .chain(&quorate_steps::check::network_checks(&self.topology))
-                .any(Check::needs_all_namespaces)
-    }
-
     /// The workloads of its topology and its own.
     pub fn workloads(&self) -> impl Iterator<Item = &Workload> {
         let shared = self.topology.recipe().map(|recipe| &recipe.workload);
@@ -279,14 +268,12 @@ impl Scenario {
         ObserverTargets {
             topology: &self.topology,
             apps: self.limited_apps().collect(),
-            all_namespaces: self.needs_all_namespaces(),
             leases: self.has_unknown_steps()
                 || self
                     .checks()
                     .any(|(_, check)| check.spec().watches.contains(&OTHER_LEASES)),
             restarts: self.has_procedure(),
             exits: self.invariants().contains(&Invariant::NoneCrashed),
-            scales: self.runs_user_code() || self.topology.attachment().is_some(),
             writes: self.load.writes,
         }
     }

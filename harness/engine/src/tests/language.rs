@@ -183,28 +183,3 @@ fn correct_invariants_get_no_warning() {
         problems(text)
     );
 }
-
-#[test]
-fn all_namespaces_are_watched_only_for_an_object_outside_the_default_one() {
-    for (check, expected) in [
-        ("deployment: web, pods: 4", false),
-        ("deployment: kube-system/coredns, pods: 2", true),
-        (
-            "daemonset: kube-system/kube-proxy, pods: one-per-node",
-            true,
-        ),
-        ("pods: connected, of: kube-system/kube-proxy", true),
-    ] {
-        let scenario =
-            scenario(&format!("always: [{{ {check} }}]\nsteps: [{{ hold: 1s }}]")).unwrap();
-        assert_eq!(
-            scenario.always[0]
-                .invariant
-                .check()
-                .unwrap()
-                .needs_all_namespaces(),
-            expected,
-            "{check}"
-        );
-    }
-}

@@ -113,6 +113,28 @@ fn a_dead_node_does_not_count_as_ready_while_the_api_says_so() {
 }
 
 #[test]
+fn cluster_working_needs_the_declared_replicas_of_machines_without_a_fault() {
+    let text = "steps: [{ kill: worker1 }, { expect: { cluster: working, within: 2m } }]";
+    assert_verdict(text, &[], Passed, "");
+    assert_verdict(
+        text,
+        &[(5.0..900.0, ReplicaMissing)],
+        Failed,
+        "deployment/web has 1 of 2 ready pods",
+    );
+}
+
+#[test]
+fn none_crashed_is_inconclusive_if_a_node_loses_power_during_another_fault() {
+    let text = |except| {
+        let steps = "[{ stop-service: { service: kubelet, on: worker1 } }, { hold: 5s }, { kill: worker1 }]";
+        format!("always: [{{ containers: {{ none-crashed: true }}{except} }}]\nsteps: {steps}")
+    };
+    assert_verdict(&text(""), &[], Broken, "can hide a crash");
+    assert_verdict(&text(", except: { during: local-fault }"), &[], Passed, "");
+}
+
+#[test]
 fn commands_that_follow_each_other_do_not_make_a_healthy_cluster_fail() {
     let steps = "{ run: { command: sleep 4, within: 1m } }, ".repeat(15);
     assert_verdict(

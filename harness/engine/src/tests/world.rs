@@ -56,6 +56,8 @@ pub(super) enum Trouble {
     ClientsStuck,
     /// The container `app` on this node exits once.
     Exits(&'static str),
+    /// Each controller declares one replica more than it has.
+    ReplicaMissing,
     /// An application has stored a write that it has refused.
     RefusedPresent,
     /// An application has stored a write twice.
@@ -674,6 +676,9 @@ impl<'a> Script<'a> {
             names::COMPONENT_LEASES,
             names::OTHER_LEASES,
             names::DAEMON_SETS,
+            names::DEPLOYMENTS,
+            names::STATEFUL_SETS,
+            names::REPLICA_SETS,
             names::PODS,
             names::CONTAINERS,
         ];
@@ -798,6 +803,15 @@ impl<'a> Script<'a> {
             desired: 0,
             ready: 0,
         }];
+        let controllers = [
+            ("sh-cgi".to_owned(), topology.masters().count()),
+            (Replicated::Deployment.owner("web"), self.workers().count()),
+            (Replicated::StatefulSet.owner("db"), self.workers().count()),
+        ];
+        pods.extend(controllers.map(|(owner, replicas)| EventKind::Scale {
+            owner,
+            replicas: replicas + usize::from(self.has(Trouble::ReplicaMissing)),
+        }));
         pods.extend(
             topology
                 .masters()

@@ -514,6 +514,15 @@ impl fmt::Display for Exit {
     }
 }
 
+/// A pod that was removed from the API before its kubelet had reported the end of its containers.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ForcedDeletion {
+    /// The name of the pod, as in [`Pod::pod`].
+    pub pod: String,
+    /// The machine of its node.
+    pub node: String,
+}
+
 /// What happened. Machines and nodes have the names of the topology.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(
@@ -681,14 +690,13 @@ pub enum EventKind {
         /// The uids of the pods by their names, as in [`Pod`].
         pods: BTreeMap<String, String>,
     },
-    /// A command of the user's has stopped a kubelet or its container runtime.
-    KubeletBlind {
-        /// The machine.
+    /// The container runtime of a node has stopped responding after a command of the user's, or
+    /// responds again.
+    Runtime {
+        /// The name of the machine.
         machine: String,
-        /// When the first of them stopped. If systemd does not know that, when the command began.
-        since: Moment,
-        /// Since when both work again. This also ends what earlier events have left open.
-        until: Option<Moment>,
+        /// Whether the runtime responds now.
+        responds: bool,
     },
     /// A procedure of the user's has ended. It may have changed these machines.
     Procedure {
@@ -757,6 +765,8 @@ pub enum EventKind {
     },
     /// A container has ended, and kubelet starts it again.
     Exit(Exit),
+    /// A running pod was deleted without a grace period.
+    ForcedDeletion(ForcedDeletion),
     /// Any other Lease has a new holder.
     Lease {
         /// The name of the Lease: `NAME`, or `NAMESPACE/NAME` outside of `default`.
@@ -773,11 +783,11 @@ pub enum EventKind {
     },
     /// A pod appeared or changed.
     Pod(Pod),
-    /// A Deployment, a StatefulSet or a ReplicaSet without a Deployment appeared, was scaled, or was deleted.
+    /// A Deployment, StatefulSet, DaemonSet or standalone ReplicaSet appeared, was scaled, or was deleted.
     Scale {
         /// Its name, as in [`Pod::owner`].
         owner: String,
-        /// How many pods it wants.
+        /// How many pods it declares. Zero if it is being deleted, or the user has excluded it.
         replicas: usize,
     },
     /// A DaemonSet changed.

@@ -20,8 +20,8 @@ pub const STATEFUL_SETS: &str = "statefulsets";
 pub const REPLICA_SETS: &str = "replicasets";
 /// The watch of pods.
 pub const PODS: &str = "pods";
-/// The reason of a node that is NotReady only because of its network plugin.
-pub const NO_NETWORK_PLUGIN: &str = "NetworkPluginNotReady";
+/// The annotation that excludes a controller from `cluster: working`, if its value is `true`.
+pub const IGNORE_REPLICAS: &str = "quorate/ignore-replicas";
 /// The client that reads from the API.
 pub const API: &str = "the API";
 /// The client that writes to the API.

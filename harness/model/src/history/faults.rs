@@ -6,7 +6,7 @@ use std::ops::Range;
 use jiff::Timestamp;
 
 use super::{History, Periods};
-use crate::event::{Event, EventKind, Pod};
+use crate::event::{Event, EventKind};
 use crate::{FaultAction, Machine, Moment, State, Topology};
 
 /// A fault that a step injected.
@@ -47,33 +47,14 @@ pub struct Injection {
     pub halts: bool,
 }
 
-impl Injection {
-    /// Whether it gives a fault to machines or pods, rather than reverting one.
-    pub fn adds_fault(&self) -> bool {
-        !self.machines.is_empty() || !self.pods_on.is_empty()
-    }
-}
-
 impl FaultRecord {
     /// The time from the start of its injection to the end of its revert.
     pub fn period(&self) -> Range<Moment> {
         self.begun..self.restored.or(self.over).unwrap_or(Moment::NEVER)
     }
 
-    /// Whether it acts on this pod, or on its whole machine.
-    pub fn acts_on(&self, pod: &Pod) -> bool {
-        pod.node.as_ref() == Some(&self.machine)
-            && (!self.verb.hits_only_pods() || self.pods.contains_key(&pod.pod))
-    }
-
     pub(super) fn pauses_pods(&self) -> bool {
         matches!(&self.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
-    }
-
-    /// Whether it is a pause that has ended for a pod whose oldest container started at this time.
-    /// kubelet restarts paused containers if they have liveness probes.
-    pub fn has_thawed(&self, oldest: Option<Timestamp>) -> bool {
-        self.pauses_pods() && oldest > Some(self.confirmed_wall)
     }
 
     /// Whether it is on one machine, and keeps that from connecting to another one.

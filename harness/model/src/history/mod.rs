@@ -6,14 +6,13 @@ mod api;
 mod faults;
 pub mod kubelet;
 pub mod log;
-mod objects;
 mod periods;
 mod pods;
 mod primaries;
 mod step_clock;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,20 +20,18 @@ pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, pe
 pub use faults::{FaultRecord, Injection};
 use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
-pub use objects::{ObjectReading, ObjectReadings};
 pub use periods::Periods;
-pub use pods::{Liveness, OwnerChange, PodDeletion, Refusal};
+pub use pods::{Liveness, PodDeletion, Refusal};
 pub use primaries::SplitBrain;
-use serde::Deserialize;
 pub use step_clock::StepClock;
 
 use crate::event::{
-    Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StaleRead, StreamState,
-    Test, WritesAudit,
+    Etcd, EtcdHash, Event, EventKind, Exit, ForcedDeletion, Pod, Ready, Readyz, Silence, StaleRead,
+    StreamState, Test, WritesAudit,
 };
 use crate::slowness::slowness;
 use crate::snapshot::Snapshot;
-use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, Moment, Peers, State};
+use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, Moment, State};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -54,16 +51,14 @@ pub struct History {
     pub nodes: BTreeMap<String, NodeStatus>,
     /// The existing pods that should keep running, by name.
     pub pods: BTreeMap<String, Pod>,
-    /// Those that are meant to end.
-    batch_pods: BTreeMap<String, Pod>,
-    /// For the uid of each pod: the latest start of a container, and when that was first reported.
-    latest_starts: BTreeMap<String, (Timestamp, Moment)>,
-    /// The pods of both kinds that were deleted.
+    /// Every report about each pod, including pods that are meant to end. By name, oldest first.
+    pod_reports: BTreeMap<String, Vec<(Moment, Pod)>>,
+    /// The pods that were deleted, including those that were meant to end.
     pub deletions: Vec<PodDeletion>,
-    /// The changes of each owner of `pods`, oldest first.
-    pub owners: BTreeMap<String, Vec<(Moment, OwnerChange)>>,
-    /// What each `object` check has read, by its words.
-    pub objects: BTreeMap<String, ObjectReadings>,
+    /// The running pods that were deleted without a grace period.
+    pub forced_deletions: Vec<LastSeen<ForcedDeletion>>,
+    /// How many pods each controller declares, by its name as in [`Pod::owner`].
+    pub replicas: BTreeMap<String, usize>,
     /// The acknowledged first writes of new clients, by application.
     first_writes: BTreeMap<String, Vec<Request>>,
     /// The state before the first fault.
@@ -114,10 +109,13 @@ pub struct History {
     pub stream: WatchDeliveries,
     /// The latest test for each check that needs one.
     pub tests: BTreeMap<String, LastSeen<Test>>,
-    /// The last step that acted on each machine, by the machine's name.
-    pub disturbed: BTreeMap<String, Disturbance>,
-    /// When a command of the user's had stopped the kubelet of each machine, or its container runtime.
-    pub blind_periods: BTreeMap<String, Periods>,
+    /// When the last fault was verified, the last revert began, or the last command of the user's
+    /// ended, by the host's clock. Older reports of kubelets do not count.
+    pub last_step: Option<Timestamp>,
+    /// When each machine last booted during the run, by the host's clock.
+    pub booted: BTreeMap<String, Timestamp>,
+    /// When the container runtime of each machine was seen not to respond, oldest first.
+    runtime_outages: BTreeMap<String, Vec<Range<Moment>>>,
     /// The machine that holds the lease of each control plane component, by component.
     pub leaders: BTreeMap<String, String>,
     /// Earlier and current values of `leaders`, each with the host's time from which it was valid,
@@ -222,8 +220,6 @@ pub struct NodeStatus {
     pub turns: Vec<(Moment, Ready)>,
     /// Every renewal of its lease by its kubelet, by the clocks of the run and the host, oldest first.
     pub renewals: Vec<(Moment, Timestamp)>,
-    /// When the API reported each of them. One that was stuck on its way arrives much later.
-    pub reports: Vec<Moment>,
 }
 
 /// Machines that a step has chosen.
@@ -293,16 +289,6 @@ pub struct LastFault {
     pub begun: Timestamp,
     /// Who held the lease of each control plane component when it began.
     pub leaders: BTreeMap<String, String>,
-}
-
-/// What a step last did to a machine.
-#[derive(Debug, Clone, Default)]
-pub struct Disturbance {
-    /// When the injection ended or the revert began, by the host's clock. Older observations of
-    /// the machine do not count.
-    pub wall: Timestamp,
-    /// When the machine last booted during the run, by the host's clock.
-    pub booted: Option<Timestamp>,
 }
 
 /// The state of a watch.
@@ -442,6 +428,12 @@ impl History {
             .filter(move |fault| fault.machine == machine && fault.over.is_none())
     }
 
+    /// When the container runtime of a machine was seen not to respond, oldest first. An ongoing
+    /// outage ends at [`Moment::NEVER`].
+    pub fn runtime_outages(&self, machine: &str) -> &[Range<Moment>] {
+        self.runtime_outages.get(machine).map_or(&[], Vec::as_slice)
+    }
+
     /// Adds an event.
     pub fn apply(&mut self, event: &Event) {
         self.now = self.now.max(event.at);
@@ -456,8 +448,11 @@ impl History {
             EventKind::NodeLease { node, renewed } => self.lease(event, node, *renewed),
             EventKind::Pod(pod) => self.pod(event.at, pod),
             EventKind::Scale { owner, replicas } => {
-                let changes = self.owners.entry(owner.clone()).or_default();
-                changes.push((event.at, OwnerChange::Replicas(*replicas)));
+                self.replicas.insert(owner.clone(), *replicas);
+            }
+            EventKind::ForcedDeletion(deletion) => {
+                self.forced_deletions
+                    .push(LastSeen::new(event.at, deletion));
             }
             EventKind::Exit(exit) => self.exit(event, exit),
             EventKind::DaemonSet {
@@ -566,18 +561,7 @@ impl History {
                     fault.pods.clone_from(pods);
                 }
             }
-            EventKind::KubeletBlind {
-                machine,
-                since,
-                until,
-            } => {
-                let periods = self.blind_periods.entry(machine.clone()).or_default();
-                let begun = Periods::from_iter(periods.iter().chain([*since..Moment::NEVER]));
-                *periods = match until {
-                    Some(until) => begun.without(&(*until..Moment::NEVER).into()),
-                    None => begun,
-                };
-            }
+            EventKind::Runtime { machine, responds } => self.runtime(event.at, machine, *responds),
             EventKind::StaleRead(read) => self.stale_reads.push(LastSeen::new(event.at, read)),
             EventKind::WritesAudit(audit) => {
                 self.audits
@@ -594,11 +578,9 @@ impl History {
                 }
                 faults::machine_is(&mut self.faults, machine, *state, event.began());
             }
-            EventKind::Procedure { machines, .. } => {
+            EventKind::Procedure { .. } => {
                 self.last_procedure = Some(event.wall);
-                for machine in machines {
-                    self.disturbed.entry(machine.clone()).or_default().wall = event.wall;
-                }
+                self.last_step = Some(event.wall);
             }
             EventKind::Fault { machine, .. } => {
                 faults::apply(&mut self.faults, event);
@@ -628,11 +610,14 @@ impl History {
         let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
         LastSeen::after(self.tests.get(&test.check), at, test, is_evidence)
             .replace(&test.check, &mut self.tests);
-        if let Ok(list) = Vec::deserialize(&test.found["objects"]) {
-            self.objects
-                .entry(test.check.clone())
-                .or_default()
-                .add(at, list);
+    }
+
+    fn runtime(&mut self, at: Moment, machine: &str, responds: bool) {
+        let outages = self.runtime_outages.entry(machine.to_owned()).or_default();
+        match outages.last_mut().filter(|last| last.end == Moment::NEVER) {
+            Some(ongoing) if responds => ongoing.end = at,
+            None if !responds => outages.push(at..Moment::NEVER),
+            _ => {}
         }
     }
 
@@ -725,7 +710,6 @@ impl History {
         // API servers can report an old renewal again.
         if node.renewals.last().is_none_or(|(_, last)| *last < renewed) {
             node.renewals.push((event.at - ago, renewed));
-            node.reports.push(event.at);
         }
     }
 
@@ -735,35 +719,22 @@ impl History {
             verb,
             machine,
             begun,
-            reverted,
             ..
         } = &event.what
         else {
             return;
         };
-        let before = self.disturbed.get(machine).and_then(|before| before.booted);
         let booted = match verb {
             FaultAction::Start | FaultAction::Crash => Some(*begun),
             // Start times of pods are in whole seconds. A pod that started just before the reboot
             // must not count as restarted.
             FaultAction::Reboot => begun.checked_add(SHUTDOWN).ok(),
-            _ => before,
+            _ => None,
         };
-        let wall = if verb.reverts() { *begun } else { event.wall };
-        self.disturbed
-            .insert(machine.clone(), Disturbance { wall, booted });
-        // A partition acts on both of its sides.
-        for verb in reverted.iter().chain([verb]) {
-            if let FaultAction::Partition {
-                from: Peers::Machines(peers),
-                ..
-            } = verb
-            {
-                for peer in peers {
-                    self.disturbed.entry(peer.to_string()).or_default().wall = wall;
-                }
-            }
-        }
+        self.booted
+            .extend(booted.map(|booted| (machine.clone(), booted)));
+        let acted = if verb.reverts() { *begun } else { event.wall };
+        self.last_step = self.last_step.max(Some(acted));
         // A step that acts on several machines injects one fault.
         let same = self
             .last_fault

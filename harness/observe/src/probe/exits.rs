@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use quorate_model::event::names::CONTAINERS;
-use quorate_model::event::{EventKind, Exit};
+use quorate_model::event::{EventKind, Exit, ForcedDeletion, RestartPolicy};
 
 use super::ObserverContext;
-use super::watch::{containers, key, machine, watch};
+use super::watch::{self, containers, key, machine, restart_policy, watch};
 
 /// The exit code that kubelet reports for a container that its runtime has lost.
 const LOST: i32 = 137;
@@ -32,7 +32,7 @@ impl SeenContainers {
         let node = pod.spec.as_ref().and_then(|it| it.node_name.as_deref());
         let Some(node) = node.filter(|_| !deleted) else {
             self.0.remove(&key(pod));
-            return Vec::new();
+            return Vec::from_iter(forced_deletion(pod));
         };
         let seen = self.0.entry(key(pod)).or_default();
         let mut exits = Vec::new();
@@ -73,6 +73,24 @@ impl SeenContainers {
         }
         exits
     }
+}
+
+/// Reports a deleted pod whose kubelet had no chance to report a last crash.
+fn forced_deletion(pod: &Pod) -> Option<EventKind> {
+    let node = pod.spec.as_ref()?.node_name.as_deref()?;
+    let is_forced = pod.metadata.deletion_grace_period_seconds == Some(0);
+    let is_running = watch::starts(pod).next().is_some();
+    // kubelet always deletes the mirror of a static pod by force.
+    let is_mirror = pod
+        .annotations()
+        .contains_key("kubernetes.io/config.mirror");
+    let can_crash = restart_policy(pod) != RestartPolicy::Never;
+    (is_forced && is_running && can_crash && !is_mirror).then(|| {
+        EventKind::ForcedDeletion(ForcedDeletion {
+            pod: key(pod),
+            node: machine(node),
+        })
+    })
 }
 
 /// Whether a status shows that a container has ended, but no longer has its details.
@@ -239,6 +257,24 @@ mod tests {
                 json!({ "phase": "Running", "containerStatuses": [{ "lastState": last, "state": state }] })
             });
             assert_eq!(codes(statuses), expected, "{later:?}");
+        }
+    }
+
+    #[test]
+    fn forced_deletion_reports_only_running_pods_without_a_grace_period() {
+        let running = serde_json::json!({ "running": { "startedAt": "2026-01-01T00:00:00Z" } });
+        let ended = serde_json::json!({ "terminated": { "exitCode": 0 } });
+        for (grace, state, expected) in [
+            (0, &running, true),
+            (30, &running, false),
+            (0, &ended, false),
+        ] {
+            let pod = serde_json::from_value(serde_json::json!({
+                "metadata": { "name": "web", "deletionGracePeriodSeconds": grace },
+                "spec": { "nodeName": "worker1" },
+                "status": { "containerStatuses": [{ "state": state }] },
+            }));
+            assert_eq!(forced_deletion(&pod.unwrap()).is_some(), expected);
         }
     }
 }

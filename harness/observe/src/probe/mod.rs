@@ -160,16 +160,12 @@ pub struct ObserverTargets<'a> {
     pub topology: &'a Topology,
     /// The applications to send requests to.
     pub apps: BTreeSet<&'a App>,
-    /// Whether to watch DaemonSets outside the `default` namespace.
-    pub all_namespaces: bool,
     /// Whether to watch the Leases of applications.
     pub leases: bool,
     /// Whether to watch for restarts of the control plane.
     pub restarts: bool,
     /// Whether to watch for containers that end.
     pub exits: bool,
-    /// Whether to watch how many pods Deployments, StatefulSets and ReplicaSets want.
-    pub scales: bool,
     /// How many writes per second keep the cluster busy.
     pub writes: Option<u32>,
 }
@@ -193,13 +189,10 @@ impl Observers {
         };
         let mut tasks = JoinSet::new();
         let balancer = access.through_balancer().await?;
-        watch::start(&mut tasks, &balancer, subjects.all_namespaces, &context);
+        watch::start(&mut tasks, &balancer, &context);
         tasks.spawn(pressure::record(context.clone()));
         if subjects.leases {
             tasks.spawn(watch::other_leases(balancer.clone(), context.clone()));
-        }
-        if subjects.scales {
-            tasks.spawn(watch::scales(balancer.clone(), context.clone()));
         }
         if subjects.exits {
             tasks.spawn(exits::record(balancer.clone(), context.clone()));

@@ -7,12 +7,11 @@ use futures::StreamExt;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ContainerStatus, Node, Pod};
-use kube::core::NamespaceResourceScope;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
 use quorate_model::event::names::{
-    COMPONENT_LEASES, DAEMON_SETS, DEPLOYMENTS, LEASES, NO_NETWORK_PLUGIN, NODES, OTHER_LEASES,
-    PODS, REPLICA_SETS, STATEFUL_SETS, STATIC_POD,
+    COMPONENT_LEASES, DAEMON_SETS, DEPLOYMENTS, IGNORE_REPLICAS, LEASES, NODES, OTHER_LEASES, PODS,
+    REPLICA_SETS, STATEFUL_SETS, STATIC_POD,
 };
 use quorate_model::event::{EventKind, Ready, RestartPolicy};
 use quorate_model::record::Recorder;
@@ -33,14 +32,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// A watch that has delivered nothing for this long may be dead, so it starts again.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Starts a watch for each kind of object. DaemonSets are only watched in the `default`
-/// namespace, unless checks need all.
-pub(super) fn start(
-    tasks: &mut JoinSet<()>,
-    client: &Client,
-    all_namespaces: bool,
-    context: &ObserverContext,
-) {
+/// Starts a watch for each kind of object.
+pub(super) fn start(tasks: &mut JoinSet<()>, client: &Client, context: &ObserverContext) {
     let leases = |namespace| Api::namespaced(client.clone(), namespace);
     tasks.spawn(watch(
         NODES,
@@ -62,15 +55,16 @@ pub(super) fn start(
     ));
     tasks.spawn(watch(
         DAEMON_SETS,
-        api(client, all_namespaces),
+        Api::all(client.clone()),
         daemon_set,
         context.clone(),
     ));
     tasks.spawn(watch(PODS, Api::all(client.clone()), pod, context.clone()));
+    tasks.spawn(scales(client.clone(), context.clone()));
 }
 
 /// Watches how many pods all Deployments, StatefulSets and ReplicaSets want, until cancelled.
-pub(super) async fn scales(client: Client, context: ObserverContext) {
+async fn scales(client: Client, context: ObserverContext) {
     let deployments = Api::<Deployment>::all(client.clone());
     let stateful_sets = Api::<StatefulSet>::all(client.clone());
     tokio::join!(
@@ -83,17 +77,6 @@ pub(super) async fn scales(client: Client, context: ObserverContext) {
 /// Watches the Leases in all namespaces until cancelled.
 pub(super) async fn other_leases(client: Client, context: ObserverContext) {
     watch(OTHER_LEASES, Api::all(client), other_lease, context).await;
-}
-
-fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
-    client: &Client,
-    all_namespaces: bool,
-) -> Api<K> {
-    if all_namespaces {
-        Api::all(client.clone())
-    } else {
-        Api::namespaced(client.clone(), "default")
-    }
 }
 
 /// Converts an object to events. The second argument is true if the object was deleted.
@@ -245,7 +228,7 @@ fn node(node: &Node, deleted: bool) -> Option<EventKind> {
             // kubelet gives one reason for all its troubles. If it has several, the message is a list.
             let message = condition.message.as_deref().unwrap_or_default();
             if message.starts_with("container runtime network not ready") {
-                (ready, NO_NETWORK_PLUGIN.to_owned())
+                (ready, "NetworkPluginNotReady".to_owned())
             } else {
                 (ready, condition.reason.clone().unwrap_or_default())
             }
@@ -318,16 +301,22 @@ fn other_lease(lease: &Lease, deleted: bool) -> Option<EventKind> {
     })
 }
 
-fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> Option<EventKind> {
-    let status = daemon_set.status.as_ref();
-    let desired = status.map_or(0, |status| status.desired_number_scheduled);
-    let ready = status.map_or(0, |status| status.number_ready);
-    Some(EventKind::DaemonSet {
-        name: qualified(daemon_set, &daemon_set.name_any()),
-        exists: !deleted,
-        desired,
-        ready,
-    })
+fn daemon_set(daemon_set: &DaemonSet, deleted: bool) -> [EventKind; 2] {
+    let status = daemon_set.status.clone().unwrap_or_default();
+    // A NotReady node is no longer a desired one, but its pod stays and counts as misscheduled.
+    let pods = status.desired_number_scheduled + status.number_misscheduled;
+    [
+        EventKind::DaemonSet {
+            name: key(daemon_set),
+            exists: !deleted,
+            desired: status.desired_number_scheduled,
+            ready: status.number_ready,
+        },
+        EventKind::Scale {
+            owner: key(daemon_set),
+            replicas: declared(daemon_set, deleted, pods.unsigned_abs() as usize),
+        },
+    ]
 }
 
 fn scale<K: Resource<DynamicType = ()> + Serialize>(
@@ -336,11 +325,22 @@ fn scale<K: Resource<DynamicType = ()> + Serialize>(
 ) -> Option<EventKind> {
     // `spec` is optional only in some versions of the API.
     let replicas = serde_json::json!(object)["spec"]["replicas"].as_u64()?;
-    let is_going = deleted || object.meta().deletion_timestamp.is_some();
     Some(EventKind::Scale {
         owner: format!("{}/{}", K::kind(&()).to_lowercase(), key(object)),
-        replicas: if is_going { 0 } else { replicas as usize },
+        replicas: declared(object, deleted, replicas as usize),
     })
+}
+
+/// Returns `replicas`, or zero if the controller is being deleted or the user has excluded it.
+fn declared(controller: &impl Resource, deleted: bool, replicas: usize) -> usize {
+    let is_deleted = deleted || controller.meta().deletion_timestamp.is_some();
+    let annotation = controller.annotations().get(IGNORE_REPLICAS);
+    let is_excluded = annotation.is_some_and(|value| value == "true");
+    if is_deleted || is_excluded {
+        0
+    } else {
+        replicas
+    }
 }
 
 /// The ReplicaSets of a Deployment are left out, because their pods count as the Deployment's.
@@ -376,7 +376,7 @@ pub fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
 }
 
 /// When each of the pod's running containers started.
-pub(super) fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
+pub fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
     let running = containers(pod).filter_map(|it| it.state.as_ref()?.running.as_ref());
     running.filter_map(|it| Some(it.started_at.as_ref()?.0))
 }
@@ -493,6 +493,19 @@ mod tests {
                 "spec": { "restartPolicy": "Never", "containers": containers },
             }));
             assert_eq!(application(&described.unwrap()).as_deref(), expected);
+        }
+    }
+
+    #[test]
+    fn a_daemon_set_declares_its_pods_on_lost_nodes_unless_it_is_excluded() {
+        for (excluded, replicas) in [("false", 3), ("true", 0)] {
+            let described = serde_json::from_value(serde_json::json!({
+                "metadata": { "name": "agent", "annotations": { IGNORE_REPLICAS: excluded } },
+                "status": { "desiredNumberScheduled": 2, "numberMisscheduled": 1 },
+            }));
+            let [_, scale] = daemon_set(&described.unwrap(), false);
+            let owner = "agent".to_owned();
+            assert_eq!(scale, EventKind::Scale { owner, replicas });
         }
     }
 

@@ -45,7 +45,7 @@ pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<(
         never = report_stopped_members(testbed) => match never {},
         never = faults.renew_leases() => match never {},
         never = faults.keep_looking_up() => match never {},
-        never = faults.watch_blind_kubelets() => match never {},
+        never = faults.await_runtimes() => match never {},
     };
     // The cluster is neither to blame nor to praise if somebody else has just switched off a
     // machine.

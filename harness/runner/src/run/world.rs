@@ -148,7 +148,6 @@ impl World for RealWorld<'_> {
     ) -> Result<()> {
         self.testbed.condition.set(ClusterCondition::Changed);
         let before = self.observers.acknowledged();
-        let begun = self.testbed.recorder.now();
         procedure::run(
             self.testbed,
             &format!("step-{}", step + 1),
@@ -162,7 +161,7 @@ impl World for RealWorld<'_> {
         let nodes = self.testbed.scenario.topology.nodes().map(|it| &it.name);
         // A command on this host can reach all of them.
         let reached = nodes.filter(|it| on.is_none_or(|on| on.contains(it)));
-        join_all(reached.map(|it| faults.check_kubelet(it, begun))).await;
+        join_all(reached.map(|node| faults.check_runtime(node))).await;
         match procedure.snapshot {
             Some(Snapshot::Saved) => self.saved.set(acknowledged),
             Some(Snapshot::Restored) => {

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use quorate_model::event::Ready;
-use quorate_model::event::names::{LEASES, NODES, PODS};
+use quorate_model::event::names::{
+    DAEMON_SETS, DEPLOYMENTS, LEASES, NODES, PODS, REPLICA_SETS, STATEFUL_SETS,
+};
 use quorate_model::history::{History, between, kubelet};
 use quorate_model::{
     Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
@@ -56,7 +58,15 @@ impl Definition for ClusterWorking {
             needs: Some(Service::Haproxy),
             is_tested: true,
             is_outdated_by_faults: true,
-            watches: &[NODES, LEASES, PODS],
+            watches: &[
+                NODES,
+                LEASES,
+                PODS,
+                DEPLOYMENTS,
+                STATEFUL_SETS,
+                REPLICA_SETS,
+                DAEMON_SETS,
+            ],
             ..CheckSpec::new(WORDS)
         }
     }
@@ -107,10 +117,7 @@ impl Definition for ClusterWorking {
             return (machines, json!({}));
         }
         let lost = topology.nodes().filter(|it| is_lost(it, topology, history));
-        let in_doubt = applications::may_lack_pods(topology, history);
-        Trial::new(context, survivors, lost.collect(), in_doubt)
-            .run()
-            .await
+        Trial::new(context, survivors, lost.collect()).run().await
     }
 }
 
@@ -136,10 +143,15 @@ fn survivors<'a>(topology: &'a Topology, history: &History) -> Vec<&'a Machine> 
 /// Whether a node has a verified fault at this time of the run. A partition belongs to the side that it
 /// cuts off from etcd or from the balancers. If there is no such side, it belongs to the machines that the
 /// step names.
-fn has_fault(node: &Machine, at: Moment, topology: &Topology, history: &History) -> bool {
+pub(super) fn has_fault(
+    node: &Machine,
+    at: Moment,
+    topology: &Topology,
+    history: &History,
+) -> bool {
     let is_cut_off = |it: &Machine| {
         history.cut_off(it.name.as_str(), topology).overlaps(at, at)
-            || kubelet::lacks_balancers(it, at, topology, history)
+            || history.is_separated(it, topology.of_role(Role::Balancer), at)
     };
     let name = node.name.as_str();
     let has_own_partition = history
@@ -163,7 +175,7 @@ fn is_lost(node: &Machine, topology: &Topology, history: &History) -> bool {
         .chain(topology.of_role(Role::Balancer));
     let name = node.name.as_str();
     let settled = history.last_change() + LATE_REPORT;
-    let still_reports = kubelet::has_reported_since(name, settled, topology, history).is_ok();
+    let still_reports = kubelet::last_renewal(name, history) >= settled;
     history.lost(name).is_ongoing()
         || history.is_separated(node, rest, history.now) && !still_reports
 }
@@ -175,7 +187,7 @@ fn machines_work(topology: &Topology, history: &History) -> Judgement {
     ])
 }
 
-/// The survivors are Ready and have reported since the last fault, and the cluster has noticed each
+/// The survivors are Ready and have reported since the last step, and the cluster has noticed each
 /// node that it has lost.
 fn nodes_work(topology: &Topology, history: &History) -> Judgement {
     let survivors = survivors(topology, history);
@@ -186,26 +198,9 @@ fn nodes_work(topology: &Topology, history: &History) -> Judgement {
             None => Judgement::False("every node has a fault".to_owned()),
         };
     }
-    let ready = survivors.iter().map(|it| it.name.as_str()).map(|name| {
-        let reported = kubelet::has_reported_since(name, history.last_change(), topology, history);
-        match (
-            has_state(name, NodeState::Ready, topology, history),
-            reported,
-        ) {
-            (Judgement::True, Err(silent)) => {
-                silent.judgement(format!("{name} has not reported since the last fault"))
-            }
-            (Judgement::True, Ok(())) => kubelet::sees_containers(name, history).map_or_else(
-                |blind| {
-                    blind.judgement(format!(
-                        "the kubelet of {name} cannot report on its containers"
-                    ))
-                },
-                |()| Judgement::True,
-            ),
-            (state, _) => state,
-        }
-    });
+    let ready = survivors
+        .iter()
+        .map(|node| has_state(node.name.as_str(), NodeState::Ready, topology, history));
     let noticed = topology
         .nodes()
         .filter(|it| is_lost(it, topology, history))
@@ -245,8 +240,8 @@ fn api_servers_work(topology: &Topology, history: &History) -> Judgement {
 }
 
 impl constructors::Check {
-    /// The cluster does its job on all machines that have no fault: their nodes and pods stay ready,
-    /// the API answers every request, and they all reach a new pod by the name of its Service.
+    /// The cluster does its job on all machines that have no fault: their nodes are Ready, controllers
+    /// have their replicas, the API answers every request, and each node reaches a new pod by the name of its Service.
     ///
     /// YAML: `cluster: working`
     pub fn cluster_working() -> Self {
@@ -315,15 +310,12 @@ mod tests {
 
     #[test]
     fn a_survivor_must_see_its_containers() {
-        let blind = EventKind::KubeletBlind {
-            machine: "master2".to_owned(),
-            since: Moment::from_secs(72.0),
-            until: None,
-        };
         let check = Check::new(ClusterWorking);
-        survived()
-            .add(73.0, blind)
-            .unknown(&check, 21.0, "master2 cannot report");
+        survived().runtime(73.0, "master2", false).unknown(
+            &check,
+            21.0,
+            "from master2 since 73.0 s",
+        );
     }
 
     #[test]

@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-use quorate_model::event::{RestartPolicy, Window, names};
-use quorate_model::history::{ContainerExit, History, Periods, PodDeletion, kubelet};
+use quorate_model::event::{Window, names};
+use quorate_model::history::{ContainerExit, History, Periods, kubelet};
 use quorate_model::{Doubt, Moment, Obstacle, Topology};
 
+use super::cluster::has_fault;
 use super::evidence;
 use super::except::Exception;
 use super::invariant::Violation;
 
 /// Kubernetes rounds the times of a container down to this unit.
 const ROUNDING: Duration = Duration::from_secs(1);
-/// How often a kubelet looks at its containers. Even a healthy one can miss a crash in this time.
-const RELIST_PERIOD: Duration = Duration::from_secs(1);
+/// A kubelet reports the end of a container within this time.
+const REPORT_DELAY: Duration = Duration::from_secs(4);
 
 /// Fails while a crash before the steps `ended` may not have been reported.
 pub(super) fn are_reported(
@@ -25,18 +26,13 @@ pub(super) fn are_reported(
     evidence::watched(names::CONTAINERS, history, ended)?;
     for node in topology.nodes().map(|it| it.name.as_str()) {
         if !left_out(node, except, topology, history).is_ongoing() {
-            let confirmed = kubelet::confirms_node(node, topology, history);
-            confirmed
-                .and(kubelet::sees_containers(node, history))
-                .map_err(|it| {
-                    it.doubt(format!(
-                        "nobody has heard from {node} since {}",
-                        history.clock.show(it.since)
-                    ))
-                })?;
+            kubelet::confirms_node(node, topology, history).map_err(|silence| {
+                let since = history.clock.show(silence.since);
+                silence.doubt(format!("nobody has heard from {node} since {since}"))
+            })?;
         }
     }
-    if !history.is_older(ended, kubelet::REPORT_DELAY) {
+    if !history.is_older(ended, REPORT_DELAY) {
         return Err(Doubt::new(
             Obstacle::TooEarly,
             "kubelets report a crash after a moment",
@@ -45,53 +41,42 @@ pub(super) fn are_reported(
     Ok(())
 }
 
-/// Fails if a kubelet could not report for a while, and never will: the pod is gone, or the machine has gone off.
+/// Fails if the scenario may have destroyed the record of a crash before a kubelet could report it:
+/// by deleting a pod without a grace period, or by powering off a node that already had a fault.
 pub(super) fn none_is_hidden(
     except: &[Exception],
     topology: &Topology,
     history: &History,
     window: Window,
 ) -> Result<(), Doubt> {
-    // Whether a kubelet was hindered just before the left-out time that contains `at`, and has not
-    // caught up since. `None` if `at` is not left out.
-    let had_backlog = |node: &str, at: Moment| {
-        let left_out = left_out(node, except, topology, history);
-        let start = left_out.iter().find(|it| it.contains(&at))?.start;
-        let was_hindered = |at| kubelet::was_hindered(node, at, topology, history);
-        let mut reports = history
-            .nodes
-            .get(node)
-            .into_iter()
-            .flat_map(|it| &it.reports);
-        let has_caught_up = reports.any(|it| (start..at).contains(it) && !was_hindered(*it));
-        let before = [start - RELIST_PERIOD, start.just_before()];
-        Some(start > window.from && before.into_iter().all(was_hindered) && !has_caught_up)
+    let counts = |node: &str, at: Moment| {
+        at >= window.from && !left_out(node, except, topology, history).overlaps(at, at)
     };
-    let hidden = |reason| Err(Doubt::new(Obstacle::Cluster, reason));
-    for PodDeletion { at, pod, .. } in history.deletions.iter().filter(|it| it.at >= window.from) {
-        // Before a kubelet deletes a pod, it reports that its containers have ended.
-        let may_have_crashed = pod.started.is_some() && pod.restart_policy != RestartPolicy::Never;
-        let Some(node) = pod.node.as_deref().filter(|_| may_have_crashed) else {
-            continue;
-        };
-        if had_backlog(node, *at)
-            .unwrap_or_else(|| kubelet::could_not_report(node, *at, topology, history))
-        {
-            return hidden(format!(
-                "{} was deleted while the kubelet of {node} could not report, so nobody knows whether it had crashed",
-                pod.pod
-            ));
+    let inconclusive = |cause: String| {
+        let reason = format!("{cause}, which can hide a crash; exclude that time with `except`");
+        Err(Doubt::new(Obstacle::Quorate, reason))
+    };
+    for deletion in &history.forced_deletions {
+        if counts(&deletion.node, deletion.at) {
+            return inconclusive(format!("{} was deleted by force", deletion.pod));
         }
     }
-    for node in topology.nodes().map(|it| it.name.as_str()) {
-        let mut power_cuts = history.faults_of(node).filter(|it| it.verb.powers_off());
-        if power_cuts.any(|it| had_backlog(node, it.begun) == Some(true)) {
-            return hidden(format!(
-                "{node} went off while its kubelet could not report, so nobody knows whether a container had crashed"
-            ));
+    for power_cut in history.injected().filter(|fault| fault.verb.powers_off()) {
+        let (node, before) = (power_cut.machine.as_str(), power_cut.begun.just_before());
+        if counts(node, before) && was_impaired(node, before, topology, history) {
+            return inconclusive(format!("{node} was powered off during another fault"));
         }
     }
     Ok(())
+}
+
+/// Whether a node had a fault, was cut off, or lacked its container runtime at this time.
+fn was_impaired(name: &str, at: Moment, topology: &Topology, history: &History) -> bool {
+    let Some(node) = topology.nodes().find(|node| node.name.as_str() == name) else {
+        return false;
+    };
+    let mut outages = history.runtime_outages(name).iter();
+    has_fault(node, at, topology, history) || outages.any(|outage| outage.contains(&at))
 }
 
 /// When no crash on a node would count.

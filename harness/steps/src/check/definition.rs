@@ -70,8 +70,7 @@ pub struct CheckSpec<'a> {
     pub needs: Option<Service>,
     /// What else it needs to make sense.
     pub requires: Option<Requirement<'a>>,
-    /// The kind and the name of the workload that it is about. If the name has a namespace, the
-    /// watches cover all namespaces.
+    /// The kind and the name of the workload that it is about.
     pub workload: Option<(&'static str, &'a str)>,
     /// The watches that it relies on. Its result is unknown until each has listed all objects
     /// since the step began.
@@ -82,8 +81,6 @@ pub struct CheckSpec<'a> {
     pub is_tested: bool,
     /// Whether that test must begin again after each fault.
     pub is_outdated_by_faults: bool,
-    /// Whether that test must begin with the first step, because what it finds then may count later.
-    pub needs_past: bool,
     /// Whether its evidence is writes to an application, which may hang until their timeout.
     pub awaits_writes: bool,
     /// The clients that must be started for it.
@@ -153,7 +150,9 @@ pub(super) fn latest_test(
         since,
     )
     .map(|test| match test.judgement.clone() {
-        Judgement::Unknown(doubt) => doubt.since(test.last_evidence).into(),
+        Judgement::Unknown(doubt) if doubt.since.is_none() => {
+            doubt.since(test.last_evidence).into()
+        }
         answer => answer,
     })
 }

@@ -1,33 +1,26 @@
 //! Whether objects of any kind have a condition or a value, exist, or are gone.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt;
 use kube::core::DynamicObject;
-use quorate_model::history::{
-    History, Liveness, ObjectReading, ObjectReadings, PodDeletion, kubelet,
-};
-use quorate_model::{
-    DEFAULT_NAMESPACE, Doubt, Judgement, Moment, Obstacle, Topology, qualified_name,
-};
+use kube::{Client, ResourceExt};
+use quorate_model::history::{History, Liveness, kubelet};
+use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, Topology};
 use quorate_observe::probe;
 use quorate_observe::probe::object::{Kind, ObjectSelector};
-use quorate_syntax::table::{Field, number, number_schema, text_schema};
+use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, name, selector};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};
+use super::definition::{CheckSpec, Definition, TestContext, Tested};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use super::wanted::WaitCondition;
 use crate::constructors;
-
-const MOST_OBJECTS: u32 = 10_000;
 
 pub(super) static KEY: Key = Key {
     fields: &[
@@ -46,11 +39,6 @@ pub(super) static KEY: Key = Key {
             "Namespace of the object. Default: `default`",
             name::label_schema,
         ),
-        Field::optional(
-            "at-most: 1",
-            "With labels: no more than this many of the objects have it. Default: all must have it",
-            || number_schema(0, MOST_OBJECTS),
-        ),
     ],
     decode,
 };
@@ -67,24 +55,12 @@ fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let namespace = given.read("namespace", problems, |node, problems| {
         name::decode_label(node, "a namespace", problems)
     });
-    let at_most = given.read("at-most", problems, |n, p| number(n, 0, MOST_OBJECTS, p));
     let (kind, which) = object?;
-    if let Some(node) = given.get("at-most")
-        && (matches!(which, ObjectSelector::Named(_)) || wanted == Some(WaitCondition::Delete))
-    {
-        problems
-            .error(
-                &node.place,
-                "`at-most` counts objects with labels that exist",
-            )
-            .fix("write for example `{ object: pods app=job, has: \"jsonpath={.status.phase}=Running\", at-most: 1 }`");
-    }
     Some(Check::new(ObjectHas {
         kind,
         which,
         namespace: namespace.unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()),
         wanted: wanted?,
-        at_most,
         discovered: Mutex::default(),
     }))
 }
@@ -108,15 +84,13 @@ fn parse(text: &str) -> Option<(String, ObjectSelector)> {
     kind.split('.').all(name::is_label).then_some((kind, which))
 }
 
-/// An object, or all with some labels, have what is wanted.
+/// The `object` check: one named object, or all objects that match a selector, meet a condition.
 #[derive(Debug)]
 struct ObjectHas {
     kind: String,
     which: ObjectSelector,
     namespace: String,
     wanted: WaitCondition,
-    /// How many may have it, unless all must.
-    at_most: Option<u32>,
     /// Discovery takes dozens of requests, so it is repeated only if the API stops serving the kind.
     discovered: Mutex<Option<Kind>>,
 }
@@ -124,50 +98,22 @@ struct ObjectHas {
 #[async_trait(?Send)]
 impl Definition for ObjectHas {
     fn spec(&self) -> CheckSpec<'_> {
-        let count = self
-            .at_most
-            .map(|it| format!("at most {it} of the "))
-            .unwrap_or_default();
         CheckSpec {
             is_tested: true,
-            needs_past: self.at_most.is_some(),
-            ..CheckSpec::new(format!("{count}{} {}", self.subject(), self.wanted))
+            ..CheckSpec::new(format!("{} {}", self.subject(), self.wanted))
         }
     }
 
-    fn judge(
-        &self,
-        topology: &Topology,
-        history: &History,
-        since: Moment,
-    ) -> Result<Judgement, Doubt> {
-        let words = self.spec().words;
-        let tested = latest_test(&words, history, since)?;
-        let has_read = history
-            .tests
-            .get(&words)
-            .is_some_and(|it| !it.found.is_null());
-        Ok(match history.objects.get(&words).filter(|_| has_read) {
-            Some(readings) => self.conclude(readings, topology, history),
-            None => tested,
-        })
-    }
-
     async fn test(&self, context: &TestContext<'_>) -> Tested {
-        let history = &context.history;
-        let list = match self.look(context).await {
-            Ok(list) => list,
-            Err(doubt) => return (doubt.into(), Json::Null),
-        };
-        let found = json!({ "objects": list });
-        // This judgement is only for the reader of the log.
-        let mut readings = history
-            .objects
-            .get(&self.spec().words)
-            .cloned()
-            .unwrap_or_default();
-        readings.add(history.now, list);
-        (self.conclude(&readings, context.topology, history), found)
+        match self.fetch(context.observers.balancer()).await {
+            Ok((kind, objects)) => self.evaluate(
+                &kind.resource.kind,
+                &objects,
+                context.topology,
+                &context.history,
+            ),
+            Err(doubt) => (doubt.into(), Json::Null),
+        }
     }
 }
 
@@ -190,294 +136,113 @@ impl ObjectHas {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn look(&self, context: &TestContext<'_>) -> Result<Vec<ObjectReading>, Doubt> {
-        let client = context.observers.balancer();
+    /// Reads the matching objects from the API.
+    async fn fetch(&self, client: &Client) -> Result<(Kind, Vec<DynamicObject>), Doubt> {
         let known = self.discovered().clone();
         let mut kind = match known {
             Some(kind) => kind,
             None => Kind::discover(client, &self.kind).await?,
         };
         let read = async |kind: &Kind| kind.read(client, &self.namespace, &self.which).await;
-        let objects = match read(&kind).await? {
-            Some(objects) => objects,
-            None => match Kind::rediscover(client, &self.kind).await? {
-                Some(moved) => {
-                    kind = moved;
-                    read(&kind).await?.ok_or_else(|| {
-                        let reason = format!(
-                            "the API lists the kind `{}`, but does not serve it",
-                            self.kind
-                        );
-                        Doubt::new(Obstacle::Cluster, reason)
-                    })?
-                }
-                None => Vec::new(),
-            },
-        };
+        let mut objects = read(&kind).await?;
+        // The API has stopped serving this version. The kind has either moved or been deleted.
+        if objects.is_none()
+            && let Some(moved) = Kind::rediscover(client, &self.kind).await?
+        {
+            kind = moved;
+            objects = read(&kind).await?;
+            if objects.is_none() {
+                let name = &self.kind;
+                let reason = format!("the API lists the kind `{name}`, but does not serve it");
+                return Err(Doubt::new(Obstacle::Cluster, reason));
+            }
+        }
         *self.discovered() = Some(kind.clone());
+        let objects = objects.unwrap_or_default();
         if objects.is_empty() {
             kind.require_namespace(client, &self.namespace).await?;
         }
-        Ok(objects
-            .iter()
-            .map(|it| self.reading(it, &kind.resource.kind))
-            .collect())
+        Ok((kind, objects))
     }
 
-    fn reading(&self, object: &DynamicObject, kind: &str) -> ObjectReading {
-        let name = format!("{}/{}", self.kind, object.name_any());
-        let mut json = json!(object);
-        let pod = Pod::deserialize(&json).ok().filter(|_| kind == "Pod");
-        if pod.is_some() && self.at_most.is_some() {
-            // Its status is not outdated: a pod keeps running until kubelet learns of a change.
-            json["metadata"]["generation"].take();
-        }
-        ObjectReading {
-            has: self.wanted.judge(&name, &json, kind == "Secret"),
-            name,
-            uid: object.uid().unwrap_or_default(),
-            started: pod.as_ref().and_then(last_started),
-            reported: pod.as_ref().and_then(last_reported),
-            machine: pod
-                .and_then(|it| it.spec?.node_name)
-                .as_deref()
-                .map(probe::machine),
-        }
-    }
-
-    fn conclude(
+    /// Evaluates the check for objects of `kind`, such as `Pod`. Also returns what the API said about
+    /// each object, for the event log.
+    fn evaluate(
         &self,
-        readings: &ObjectReadings,
+        kind: &str,
+        objects: &[DynamicObject],
         topology: &Topology,
         history: &History,
-    ) -> Judgement {
-        let ObjectReadings {
-            listed,
-            gone,
-            has_matched,
-            ..
-        } = readings;
-        let Some(most) = self.at_most else {
-            if listed.is_empty() && self.wanted != WaitCondition::Delete {
-                return Judgement::False(format!("the API has no {}", self.subject()));
-            }
-            return Judgement::all(
-                listed
-                    .iter()
-                    .map(|it| self.really_has(it, topology, history)),
-            );
-        };
-        // Otherwise, a typo would satisfy the check. If a healthy cluster has no match, only the labels
-        // can be shown to be right.
-        let (is_spelled_right, proof) = if most == 0 || self.wanted.claims_life() == Some(false) {
-            (
-                !listed.is_empty() || !gone.is_empty(),
-                &WaitCondition::Create,
-            )
-        } else {
-            (*has_matched, &self.wanted)
-        };
-        if !is_spelled_right {
-            let reason = format!(
-                "there have never been {} {proof}; if they come later, add `except: {{ during: start-up }}`",
-                self.subject()
-            );
-            return Judgement::unknown(Obstacle::Quorate, reason);
+    ) -> Tested {
+        let mut results = Vec::new();
+        let mut found = Vec::new();
+        if objects.is_empty() && self.wanted != WaitCondition::Delete {
+            let reason = format!("the API has no {}", self.subject());
+            results.push(Judgement::False(reason));
         }
-        let listed = listed
-            .iter()
-            .map(|it| (self.really_has(it, topology, history), it.name.clone()));
-        let deleted = gone
-            .values()
-            .filter_map(|(at, pod)| self.deleted_pod(pod, *at, topology, history));
-        let unread = self.unread_pods(readings, topology, history);
-        at_most(most as usize, listed.chain(deleted).chain(unread))
-    }
-
-    /// The judgement and the name of a pod that lists have lacked since `unlisted`, if it may still run.
-    fn deleted_pod(
-        &self,
-        pod: &ObjectReading,
-        unlisted: Moment,
-        topology: &Topology,
-        history: &History,
-    ) -> Option<(Judgement, String)> {
-        let machine = pod.machine.as_ref()?;
-        // It may only have lost its label.
-        let exists = history
-            .pod_named(&self.in_history(pod))
-            .is_some_and(|it| it.uid == pod.uid);
-        let deletion = history.deletions.iter().find(|it| it.pod.uid == pod.uid);
-        let has_stopped = deletion.is_some_and(|it| it.had_stopped);
-        let never_ran = pod.started.is_none();
-        let is_dead = history.liveness(machine, pod.started) == Liveness::Dead;
-        if !self.counts_deleted_pods() || exists || has_stopped || is_dead || never_ran {
-            return None;
-        }
-        let deleted = deletion.map_or(unlisted, |it| it.at.min(unlisted));
-        let mut has = self.really_has(pod, topology, history);
-        if !kubelet::has_missed(machine, deleted, topology, history) {
-            let silent = kubelet::has_reported_since(machine, deleted, topology, history).err()?;
-            let reason = format!("{machine} has not reported since {} was deleted", pod.name);
-            has = Judgement::all([has, silent.judgement(reason)]);
-        }
-        Some((
-            has,
-            format!("{} (deleted, but still on {machine})", pod.name),
-        ))
-    }
-
-    /// A deleted pod that still runs counts, unless the check looks for pods that are unwell.
-    fn counts_deleted_pods(&self) -> bool {
-        self.wanted.claims_life() != Some(false)
-    }
-
-    /// The name of a pod in the history.
-    fn in_history(&self, pod: &ObjectReading) -> String {
-        let name = pod.name.rsplit('/').next().unwrap_or_default();
-        qualified_name(&self.namespace, name)
-    }
-
-    /// The pods of the same application that were deleted before this check read them, and may still run.
-    fn unread_pods(
-        &self,
-        readings: &ObjectReadings,
-        topology: &Topology,
-        history: &History,
-    ) -> Vec<(Judgement, String)> {
-        let read = readings
-            .listed
-            .iter()
-            .chain(readings.gone.values().map(|(_, it)| it));
-        let read = Vec::from_iter(
-            read.filter(|it| it.machine.is_some())
-                .map(|it| (self.in_history(it), &it.uid)),
-        );
-        let deleted = history
-            .deletions
-            .iter()
-            .filter(|it| !readings.was_reading_at(it.at))
-            .filter(|it| !it.had_stopped && self.counts_deleted_pods());
-        let each = deleted.filter_map(|PodDeletion { at, pod, .. }| {
-            let machine = pod.node.as_ref()?;
-            let is_related = read.iter().any(|(name, _)| {
-                history
-                    .pod_named(name)
-                    .is_some_and(|it| it.owner == pod.owner)
+        for object in objects {
+            let name = format!("{}/{}", self.kind, object.name_any());
+            let json = json!(object);
+            let reported = self.wanted.judge(&name, &json, kind == "Secret");
+            let pod = Pod::deserialize(&json).ok().filter(|_| kind == "Pod");
+            let machine = pod.as_ref().and_then(machine_of);
+            found.push(json!({ "name": name, "machine": machine, "has": reported }));
+            results.push(match pod {
+                Some(pod) => self.verify_pod(&name, &pod, reported, topology, history),
+                None => reported,
             });
-            let may_run = history.liveness(machine, pod.started) != Liveness::Dead
-                && kubelet::has_missed(machine, *at, topology, history);
-            (is_related && may_run && !read.contains(&(pod.pod.clone(), &pod.uid))).then(|| {
-                let reason = format!(
-                    "{} was deleted before this check began, but may still run on {machine}",
-                    pod.pod
-                );
-                (
-                    Judgement::unknown(Obstacle::Cluster, reason),
-                    pod.pod.clone(),
-                )
-            })
-        });
-        each.collect()
+        }
+        (Judgement::all(results), json!({ "objects": found }))
     }
 
-    /// Corrects what the API says about a pod by what has become of its machine.
-    fn really_has(
+    /// Corrects the result that the API has `reported` for a pod, whose status may be out of date.
+    fn verify_pod(
         &self,
-        object: &ObjectReading,
+        name: &str,
+        pod: &Pod,
+        reported: Judgement,
         topology: &Topology,
         history: &History,
     ) -> Judgement {
-        let ObjectReading {
-            name, has, started, ..
-        } = object;
-        let Some(machine) = &object.machine else {
-            return has.clone();
+        let Some(machine) = machine_of(pod) else {
+            return reported;
         };
-        let claims_life = self.wanted.claims_life();
-        let liveness = history.pod_liveness(&self.in_history(object), machine, *started, topology);
-        // Once a kubelet has a pod, it needs no API to start it or to find it ready.
-        let can_change = started.is_some()
-            && history
-                .pod_named(&self.in_history(object))
-                .is_none_or(|it| it.uid != object.uid || !it.has_ended());
-        let may_have_it_unseen = can_change
-            && *has != Judgement::True
-            && self.at_most.is_some()
-            && kubelet::has_missed(machine, history.now, topology, history);
-        match (claims_life, liveness) {
+        let started = probe::watch::starts(pod).max();
+        let liveness = history.pod_liveness(&probe::watch::key(pod), &machine, started);
+        // Only a report that the pod is alive, or about its containers, can outlive the truth.
+        let needs_confirmation = match (self.wanted.claims_life(), liveness) {
             (Some(true), Liveness::Dead) => {
-                Judgement::False(format!("{name} has died on {machine}"))
+                return Judgement::False(format!("{name} has died on {machine}"));
             }
-            (Some(false), Liveness::Dead | Liveness::Frozen) => Judgement::True,
-            // A pod that is frozen or cut off can go on at any moment.
-            (Some(true), _) if self.at_most.is_some() && !may_have_it_unseen => has.clone(),
-            (Some(true), Liveness::Frozen) if self.at_most.is_none() => {
-                Judgement::False(format!("{name} is frozen on {machine}"))
+            (Some(true), Liveness::Frozen) => {
+                return Judgement::False(format!("{name} is frozen on {machine}"));
             }
-            _ => {
-                // A pod can be in a state for less time than its kubelet needs to confirm it. The time of a
-                // report has no fraction, so one from the same second as the step may be older.
-                let is_fresh = |time| kubelet::is_after_last_step(time, history);
-                let second_before = object
-                    .reported
-                    .and_then(|it| it.checked_sub(Duration::from_secs(1)).ok());
-                let needs_kubelet = |obstacle| {
-                    let is_outdated = |time| obstacle == Obstacle::Cluster || !is_fresh(time);
-                    match claims_life {
-                        Some(true) => {
-                            *has == Judgement::True && is_outdated(second_before)
-                                || may_have_it_unseen
-                        }
-                        Some(false) => {
-                            *has != Judgement::True
-                                && (self.at_most.is_some() || is_outdated(second_before))
-                        }
-                        None => self.wanted.is_about_containers() && is_outdated(object.reported),
-                    }
-                };
-                match kubelet::confirms_pod(*started, machine, topology, history) {
-                    Err(silent) if needs_kubelet(silent.obstacle) => silent.judgement(format!(
-                        "nobody has heard from {name} on {machine} since {}",
-                        history.clock.show(silent.since)
-                    )),
-                    _ => has.clone(),
-                }
-            }
+            (Some(false), Liveness::Dead | Liveness::Frozen) => return Judgement::True,
+            (Some(wants_alive), _) => wants_alive == (reported == Judgement::True),
+            (None, _) => self.wanted.is_about_containers(),
+        };
+        match kubelet::confirms_pod(last_status_update(pod), &machine, topology, history) {
+            Err(silence) if needs_confirmation => silence.judgement(format!(
+                "nobody has heard from {name} on {machine} since {}",
+                history.clock.show(silence.since)
+            )),
+            _ => reported,
         }
     }
 }
 
-/// When the pod or any of its containers last started, even if that has ended since.
-fn last_started(pod: &Pod) -> Option<Timestamp> {
-    let status = pod.status.as_ref()?;
-    let states = probe::watch::containers(pod).flat_map(|it| [&it.state, &it.last_state]);
-    let starts = states.flatten().filter_map(|state| match &state.running {
-        Some(running) => running.started_at.as_ref(),
-        None => state.terminated.as_ref()?.started_at.as_ref(),
-    });
-    starts.chain(&status.start_time).map(|it| it.0).max()
+fn machine_of(pod: &Pod) -> Option<String> {
+    let node = pod.spec.as_ref()?.node_name.as_deref()?;
+    Some(probe::machine(node))
 }
 
 /// When kubelet last changed the status of the pod.
-fn last_reported(pod: &Pod) -> Option<Timestamp> {
-    let changes = pod.managed_fields().iter();
-    let by_kubelet = changes.filter(|it| it.manager.as_deref() == Some("kubelet"));
-    by_kubelet.filter_map(|it| Some(it.time.as_ref()?.0)).max()
-}
-
-/// Checks that the number of matching objects is within the limit.
-fn at_most(most: usize, each: impl Iterator<Item = (Judgement, String)>) -> Judgement {
-    let possible = each.filter(|(it, _)| !matches!(it, Judgement::False(_)));
-    let (certain, unknown): (Vec<_>, Vec<_>) = possible.partition(|(it, _)| *it == Judgement::True);
-    if certain.len() > most {
-        let names = Vec::from_iter(certain.iter().take(most + 1).map(|(_, name)| name.as_str()));
-        return Judgement::False(format!("there are {}: {}", certain.len(), names.join(", ")));
-    }
-    unknown
-        .into_iter()
-        .nth(most - certain.len())
-        .map_or(Judgement::True, |(doubt, _)| doubt)
+fn last_status_update(pod: &Pod) -> Option<Timestamp> {
+    pod.managed_fields()
+        .iter()
+        .filter(|entry| entry.manager.as_deref() == Some("kubelet"))
+        .filter_map(|entry| Some(entry.time.as_ref()?.0))
+        .max()
 }
 
 impl constructors::Check {
@@ -500,170 +265,98 @@ impl constructors::Check {
     ) -> Self {
         Self(json!({ "object": object.into(), "namespace": namespace.into(), "has": has.into() }))
     }
-
-    /// No more than `count` of the objects with some labels have a condition or a value.
-    ///
-    /// YAML: `{ object: pods app=job, namespace: shop, has: "jsonpath={.status.phase}=Running", at-most: 1 }`
-    pub fn at_most(
-        count: u32,
-        namespace: impl Into<String>,
-        objects: impl Into<String>,
-        has: impl Into<String>,
-    ) -> Self {
-        let mut check = Self::object_in(namespace, objects, has);
-        check.0["at-most"] = count.into();
-        check
-    }
 }
 
 #[cfg(test)]
 pub(super) mod tests {
-    use quorate_model::State;
-    use quorate_model::event::{EventKind, Ready};
-    use quorate_model::history::Disturbance;
+    use quorate_model::event::Ready;
+    use quorate_model::{FaultAction, State};
 
     use super::*;
-    use crate::check::tests::story::Story;
+    use crate::check::tests::story::{Story, topology, wall};
     use crate::constructors::tests::assert_documented;
 
-    impl ObjectHas {
-        /// Judges one list of pods.
-        fn judge_all(&self, pods: Vec<DynamicObject>, history: &History) -> Judgement {
-            self.judge_lists(vec![pods], history)
-        }
+    const RUNNING: &str = "jsonpath={.status.phase}=Running";
+    const NO_RESTARTS: &str = "jsonpath={.status.containerStatuses[0].restartCount}=0";
 
-        fn judge_lists(&self, lists: Vec<Vec<DynamicObject>>, history: &History) -> Judgement {
-            let mut readings = ObjectReadings::default();
-            for list in lists {
-                readings.add(
-                    Moment::from_secs(10.0),
-                    list.iter().map(|it| self.reading(it, "Pod")).collect(),
-                );
-            }
-            self.conclude(&readings, &crate::check::tests::story::topology(), history)
-        }
-    }
-
-    #[test]
-    fn a_pod_that_is_deleted_by_force_counts_until_its_kubelet_is_back() {
-        for (ready, renewed, counts) in [
-            (Ready::Unknown, 1.0, Some(true)),
-            (Ready::Unknown, 11.0, Some(false)),
-            (Ready::True, 9.0, None),
-            (Ready::True, 11.0, Some(false)),
-        ] {
-            let mut history = History::default();
-            let node = history.nodes.entry("a".to_owned()).or_default();
-            node.turns.push((Moment::from_secs(5.0), ready));
-            node.ready = if renewed > 5.0 { Ready::True } else { ready };
-            node.renewals
-                .push((Moment::from_secs(renewed), Timestamp::UNIX_EPOCH));
-            let lists = vec![vec![pod("a", "Running", 1)], vec![pod("b", "Running", 1)]];
-            let problem = "there are 2: pods/b, pods/a (deleted, but still on a)".to_owned();
-            let judged = running(1).judge_lists(lists, &history);
-            match counts {
-                Some(counts) => assert_eq!(judged, Judgement::unless(counts.then_some(problem))),
-                None => assert!(matches!(judged, Judgement::Unknown(_)), "{judged:?}"),
-            }
-        }
-    }
-
-    /// The watch has reported these names, UIDs and phases of pods on `a`, which is cut off.
-    fn behind_partition(reports: &[(&str, &str, &str)]) -> History {
-        let mut story = Story::default().node(5.0, "a", Ready::Unknown);
-        for (name, uid, phase) in reports {
-            let pod = json!({
-                "owner": "db", "pod": format!("shop/{name}"), "uid": uid, "node": "a",
-                "phase": phase, "ready": false, "terminating": false,
-            });
-            story = story.add(11.0, EventKind::Pod(serde_json::from_value(pod).unwrap()));
-        }
-        story.0
-    }
-
-    #[test]
-    fn a_deleted_pod_counts_unless_its_kubelet_has_reported_its_end() {
-        for (last_phase, counts) in [("Running", true), ("Succeeded", false)] {
-            let history = behind_partition(&[
-                ("a", "a", last_phase),
-                ("a", "a", "absent"),
-                ("a", "successor", "Pending"),
-            ]);
-            let lists = vec![vec![pod("a", "Running", 1)], vec![]];
-            let judged = running(0).judge_lists(lists, &history);
-            assert_eq!(judged != Judgement::True, counts, "{last_phase}");
-        }
-    }
-
-    #[test]
-    fn a_deleted_pod_does_not_count_if_the_last_list_shows_that_it_had_other_labels() {
-        let history = behind_partition(&[("a", "a", "Running"), ("replica", "replica", "absent")]);
-        let judged = running(1).judge_all(vec![pod("a", "Running", 1)], &history);
-        assert_eq!(judged, Judgement::True);
-    }
-
-    #[test]
-    fn the_pod_of_a_silent_kubelet_may_be_unready() {
-        let pods = vec![pod("a", "Running", 1)];
-        let judged = limit(0, "condition=Ready=False").judge_all(pods, &behind_partition(&[]));
-        assert!(matches!(judged, Judgement::Unknown(_)), "{judged:?}");
-    }
-
-    #[test]
-    fn the_pod_of_a_silent_kubelet_may_be_ready_unless_it_has_ended() {
-        for (phase, is_known) in [("Pending", false), ("Running", false), ("Failed", true)] {
-            let history = behind_partition(&[("a", "a", phase)]);
-            let judged = limit(0, "condition=Ready").judge_all(vec![pod("a", phase, 1)], &history);
-            assert_eq!(judged == Judgement::True, is_known, "{phase}: {judged:?}");
-        }
-    }
-
-    #[test]
-    fn pods_on_a_machine_that_is_off_or_paused_are_not_all_running() {
-        let all_run = ObjectHas {
-            at_most: None,
-            ..running(0)
+    fn evaluate(wanted: &str, pods: &[DynamicObject], story: &Story) -> Judgement {
+        let (kind, which) = parse("pods app=db").unwrap();
+        let check = ObjectHas {
+            kind,
+            which,
+            namespace: "shop".to_owned(),
+            wanted: WaitCondition::parse(wanted).unwrap(),
+            discovered: Mutex::default(),
         };
-        for state in [State::Stopped, State::Paused] {
-            let mut history = History::default();
-            history.machines.insert("a".to_owned(), state);
-            let judged = all_run.judge_all(vec![pod("a", "Running", 1)], &history);
-            assert!(matches!(judged, Judgement::False(_)), "{state}");
-        }
+        check.evaluate("Pod", pods, &topology(), &story.0).0
+    }
+
+    /// Evaluates the ready pod that [`Story::healthy`] has on master1. Its kubelet last changed its
+    /// status at `updated`.
+    pub(in crate::check) fn evaluate_pod(wanted: &str, updated: f64, story: &Story) -> Judgement {
+        let container =
+            json!({ "restartCount": 0, "state": { "running": { "startedAt": wall(8.0) } } });
+        let pod = serde_json::from_value(json!({
+            "metadata": {
+                "name": "sh-cgi-master1",
+                "managedFields": [{ "manager": "kubelet", "time": wall(updated) }],
+            },
+            "spec": { "nodeName": "master1" },
+            "status": {
+                "phase": "Running",
+                "conditions": [{ "type": "Ready", "status": "True" }],
+                "containerStatuses": [container],
+            },
+        }));
+        evaluate(wanted, &[pod.unwrap()], story)
     }
 
     #[test]
-    fn a_paused_pod_is_not_ready_although_the_api_has_never_said_so() {
-        let mut history = History::default();
-        history.machines.insert("a".to_owned(), State::Paused);
-        history.machines.insert("b".to_owned(), State::Paused);
-        let pods = vec![pod("a", "Running", 1), pod("b", "Running", 1)];
-        let judged = limit(1, "condition=Ready=False").judge_all(pods, &history);
-        assert!(matches!(judged, Judgement::False(_)), "{judged:?}");
-    }
-
-    #[test]
-    fn no_object_at_all_has_nothing_but_is_gone() {
-        for (wanted, problem) in [
-            ("delete", None),
-            ("create", Some("the API has no pods app=db in shop")),
-            (
-                "condition=Ready",
-                Some("the API has no pods app=db in shop"),
-            ),
+    fn only_delete_is_true_without_matching_objects() {
+        let none = Judgement::False("the API has no pods app=db in shop".to_owned());
+        for (wanted, expected) in [
+            ("delete", &Judgement::True),
+            ("create", &none),
+            ("condition=Ready", &none),
         ] {
-            let (kind, which) = parse("pods app=db").unwrap();
-            let check = ObjectHas {
-                kind,
-                which,
-                namespace: "shop".to_owned(),
-                wanted: WaitCondition::parse(wanted).unwrap(),
-                at_most: None,
-                discovered: Mutex::default(),
-            };
-            let expected = Judgement::unless(problem.map(str::to_owned));
-            assert_eq!(check.judge_all(vec![], &History::default()), expected);
+            assert_eq!(&evaluate(wanted, &[], &Story::default()), expected);
         }
+    }
+
+    #[test]
+    fn a_pod_on_a_halted_machine_exists_but_is_neither_running_nor_ready() {
+        for state in [State::Stopped, State::Paused] {
+            let story = Story::healthy().machine(11.0, "master1", state);
+            for wanted in [RUNNING, "condition=Ready"] {
+                let result = evaluate_pod(wanted, 8.0, &story);
+                assert!(matches!(result, Judgement::False(_)), "{wanted}");
+            }
+            for wanted in ["create", "condition=Ready=False"] {
+                assert_eq!(evaluate_pod(wanted, 8.0, &story), Judgement::True);
+            }
+        }
+    }
+
+    #[test]
+    fn a_pod_status_from_before_the_last_step_needs_confirmation() {
+        let story = Story::healthy().fault(12.0, 12.5, FaultAction::FillEtcd, "master2");
+        let confirmed = story.clone().leases(14.0).leases(24.0);
+        for wanted in [RUNNING, "condition=Ready=False", NO_RESTARTS] {
+            let is_unknown = |updated, story| {
+                matches!(evaluate_pod(wanted, updated, story), Judgement::Unknown(_))
+            };
+            assert!(is_unknown(12.0, &story), "{wanted}");
+            assert!(!is_unknown(13.0, &story), "{wanted}");
+            assert!(!is_unknown(12.0, &confirmed), "{wanted}");
+        }
+        assert_eq!(evaluate_pod("create", 8.0, &story), Judgement::True);
+    }
+
+    #[test]
+    fn a_pod_status_is_unknown_while_its_node_is_not_ready() {
+        let story = Story::healthy().node(11.0, "master1", Ready::Unknown);
+        let result = evaluate_pod(NO_RESTARTS, 8.0, &story);
+        assert!(matches!(result, Judgement::Unknown(_)), "{result:?}");
     }
 
     #[test]
@@ -671,209 +364,7 @@ pub(super) mod tests {
         let values = [
             constructors::Check::object("deployment/web", "condition=Available"),
             constructors::Check::object_in("shop", "pods app=db", "delete"),
-            constructors::Check::at_most(
-                1,
-                "shop",
-                "pods app=job",
-                "jsonpath={.status.phase}=Running",
-            ),
         ];
         assert_documented(include_str!("object.rs"), &values);
-    }
-
-    #[test]
-    fn an_object_that_nobody_can_judge_matters_only_if_it_could_be_one_too_many() {
-        let unknown = || Judgement::unknown(Obstacle::Cluster, "outdated");
-        for (objects, expected) in [
-            ("", Judgement::True),
-            ("ynn", Judgement::True),
-            ("?n", Judgement::True),
-            ("y?", unknown()),
-            ("y?y", Judgement::False("there are 2: y, y".to_owned())),
-        ] {
-            let each = objects.chars().map(|it| match it {
-                '?' => unknown(),
-                _ => Judgement::unless((it == 'n').then(String::new)),
-            });
-            assert_eq!(
-                at_most(1, each.zip(objects.chars().map(String::from))),
-                expected,
-                "{objects}"
-            );
-        }
-    }
-
-    pub(in crate::check) fn pods_with(wanted: &str) -> Check {
-        Check::new(ObjectHas {
-            at_most: None,
-            ..limit(0, wanted)
-        })
-    }
-
-    const RUNNING: &str = "jsonpath={.status.phase}=Running";
-
-    fn running(at_most: u32) -> ObjectHas {
-        limit(at_most, RUNNING)
-    }
-
-    fn limit(at_most: u32, wanted: &str) -> ObjectHas {
-        let (kind, which) = parse("pods app=job").unwrap();
-        ObjectHas {
-            kind,
-            which,
-            namespace: "shop".to_owned(),
-            wanted: WaitCondition::parse(wanted).unwrap(),
-            at_most: Some(at_most),
-            discovered: Mutex::default(),
-        }
-    }
-
-    /// A pod whose container started at midnight.
-    fn pod(node: &str, phase: &str, generation: u32) -> DynamicObject {
-        let container = json!({ "state": { "running": { "startedAt": "2026-01-01T00:00:00Z" } } });
-        serde_json::from_value(json!({
-            "metadata": { "name": node, "uid": node, "generation": generation },
-            "spec": { "nodeName": node },
-            "status": { "phase": phase, "observedGeneration": 1, "containerStatuses": [container] },
-        }))
-        .unwrap()
-    }
-
-    /// The machine `a` has booted at this time.
-    fn after_boot(time: &str) -> History {
-        let wall = time.parse().unwrap();
-        let booted = Some(wall);
-        let mut history = History::default();
-        history
-            .disturbed
-            .insert("a".to_owned(), Disturbance { wall, booted });
-        history
-    }
-
-    /// Whether a pod of the machine `a` counts, after a boot one minute past midnight.
-    fn counts(pod: &DynamicObject, wanted: &str) -> bool {
-        let history = after_boot("2026-01-01T00:01:00Z");
-        limit(0, wanted).judge_all(vec![pod.clone()], &history) != Judgement::True
-    }
-
-    #[test]
-    fn a_deleted_pod_counts_unless_its_machine_has_booted_since_it_started() {
-        let check = running(1);
-        for (booted, holds) in [
-            ("2025-12-31T23:59:00Z", false),
-            ("2026-01-01T00:01:00Z", true),
-        ] {
-            let history = after_boot(booted);
-            let mut without_containers = pod("a", "Running", 1);
-            without_containers.data["status"] =
-                json!({ "phase": "Running", "startTime": "2026-01-01T00:00:00Z" });
-            for first in [pod("a", "Running", 2), without_containers] {
-                let pods = vec![first, pod("b", "Running", 1)];
-                let problem = (!holds).then(|| "there are 2: pods/a, pods/b".to_owned());
-                assert_eq!(check.judge_all(pods, &history), Judgement::unless(problem));
-            }
-        }
-    }
-
-    #[test]
-    fn a_pod_counts_again_once_any_of_its_containers_has_started() {
-        let since = json!({ "startedAt": "2026-01-01T00:02:00Z" });
-        for (containers, container) in [
-            (
-                "initContainerStatuses",
-                json!({ "state": { "running": since } }),
-            ),
-            (
-                "containerStatuses",
-                json!({ "state": { "terminated": since } }),
-            ),
-            (
-                "containerStatuses",
-                json!({ "lastState": { "terminated": since } }),
-            ),
-        ] {
-            let mut pod = pod("a", "Running", 1);
-            pod.data["status"]["startTime"] = json!("2026-01-01T00:00:00Z");
-            pod.data["status"][containers] = json!([container]);
-            assert!(counts(&pod, RUNNING), "{container}");
-        }
-    }
-
-    #[test]
-    fn a_dead_pod_counts_for_everything_but_running_and_being_ready() {
-        let mut pod = pod("a", "Running", 1);
-        pod.data["status"]["containerStatuses"][0]["ready"] = json!(true);
-        pod.data["status"]["conditions"] = json!([
-            { "type": "Ready", "status": "True" },
-            { "type": "ContainersReady", "status": "True" },
-            { "type": "DisruptionTarget", "status": "True" },
-        ]);
-        for wanted in [
-            "create",
-            "condition=Ready=False",
-            "condition=DisruptionTarget",
-            "jsonpath={.spec.nodeName}=a",
-        ] {
-            assert!(counts(&pod, wanted), "{wanted}");
-        }
-        for wanted in [
-            RUNNING,
-            "condition=Ready",
-            "condition=ContainersReady",
-            "jsonpath={.status.containerStatuses[0].ready}=true",
-            "jsonpath={.status.containerStatuses[0].state.running.startedAt}",
-        ] {
-            assert!(!counts(&pod, wanted), "{wanted}");
-        }
-    }
-
-    #[test]
-    fn a_pod_that_died_in_an_init_container_is_pending_and_runs_nothing() {
-        let mut pod = pod("a", "Pending", 1);
-        let status = &mut pod.data["status"];
-        status["initContainerStatuses"] = status["containerStatuses"].take();
-        assert!(counts(&pod, "jsonpath={.status.phase}=Pending"));
-        let runs = "jsonpath={.status.initContainerStatuses[0].state.running.startedAt}";
-        assert!(!counts(&pod, runs));
-    }
-
-    #[test]
-    fn a_finished_pod_keeps_its_phase_when_its_machine_dies() {
-        for phase in ["Succeeded", "Failed"] {
-            let wanted = format!("jsonpath={{.status.phase}}={phase}");
-            assert!(counts(&pod("a", phase, 1), &wanted), "{phase}");
-        }
-    }
-
-    #[test]
-    fn a_dead_pod_shows_that_the_check_is_spelled_right() {
-        let history = after_boot("2026-01-01T00:01:00Z");
-        for most in [0, 1] {
-            let pods = vec![pod("a", "Running", 1)];
-            assert_eq!(running(most).judge_all(pods, &history), Judgement::True);
-        }
-    }
-
-    #[test]
-    fn a_count_proves_nothing_until_an_object_has_matched() {
-        for (most, phase) in [(1, "Running"), (0, "Pending")] {
-            let check = running(most);
-            let judge = |pods| check.judge_all(pods, &History::default());
-            assert!(matches!(judge(vec![]), Judgement::Unknown(_)));
-            assert_eq!(judge(vec![pod("a", phase, 1)]), Judgement::True);
-            let lists = vec![vec![pod("a", phase, 1)], vec![]];
-            assert_eq!(
-                check.judge_lists(lists, &History::default()),
-                Judgement::True
-            );
-        }
-    }
-
-    pub(in crate::check) fn ready_pods(at_most: Option<u32>) -> Check {
-        Check::new(ObjectHas {
-            at_most,
-            namespace: DEFAULT_NAMESPACE.to_owned(),
-            ..limit(0, "condition=Ready")
-        })
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn run_on(
         };
         if !machines.contains(&machine) {
             missing.push(format!("{name} is on {machine}, where it should not be"));
-        } else if let Some(reason) = unwell(name, pod, machine, topology, history) {
+        } else if let Some(reason) = unwell(name, pod, machine, history) {
             missing.push(reason);
         } else if let Err(unconfirmed) =
             kubelet::confirms_pod(pod.started, machine, topology, history)
@@ -51,13 +51,7 @@ pub(super) fn run_on(
 }
 
 /// Why a pod is certain not to run on its machine.
-fn unwell(
-    name: &str,
-    pod: &Pod,
-    machine: &str,
-    topology: &Topology,
-    history: &History,
-) -> Option<String> {
+fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<String> {
     if pod.terminating {
         return Some(format!("{name} on {machine} is being deleted"));
     }
@@ -66,7 +60,7 @@ fn unwell(
         return Some(format!("{name} on {machine} is {} and {ready}", pod.phase));
     }
     // The caller says since when a machine has been off.
-    match history.pod_liveness(name, machine, pod.started, topology) {
+    match history.pod_liveness(name, machine, pod.started) {
         _ if history.halted(machine).is_some() => None,
         Liveness::Running | Liveness::Unconfirmed => None,
         Liveness::Frozen => Some(format!("{name} on {machine} is paused")),

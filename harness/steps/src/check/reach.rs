@@ -164,7 +164,7 @@ impl PodsConnected {
             if !topology.machines.contains_key(&machine)
                 || history.is_halting(machine.as_str())
                 || matches!(
-                    history.pod_liveness(&pod.pod, machine.as_str(), None, topology),
+                    history.pod_liveness(&pod.pod, machine.as_str(), None),
                     Liveness::Dead | Liveness::Frozen
                 )
             {

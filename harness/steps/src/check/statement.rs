@@ -61,13 +61,6 @@ impl Check {
     pub fn awaits_choice(&self, topology: &Topology, history: &History) -> bool {
         targeted(self.spec().on, topology, history).is_empty()
     }
-
-    /// Whether it is about an object outside the `default` namespace.
-    pub fn needs_all_namespaces(&self) -> bool {
-        self.spec()
-            .workload
-            .is_some_and(|(_, name)| name.contains('/'))
-    }
 }
 
 impl Not for Check {

@@ -111,7 +111,8 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
     killed.unknown(&all_ready(), 20.5, unheard);
     killed.unknown(&is("master2", NodeState::Ready), 20.5, unheard);
     killed.unknown(&is("master2", NodeState::NotReady), 20.5, unheard);
-    killed.holds(&is("master1", NodeState::Ready), 20.5);
+    let renewed = killed.clone().lease(21.0, "master1", 21.0);
+    renewed.holds(&is("master1", NodeState::Ready), 20.5);
 
     let started = killed
         .lease(34.5, "master1", 34.0)
@@ -179,9 +180,7 @@ fn a_stopped_kubelet_is_detected_by_its_lease() {
         20.5,
         "from master3 since 20.4 s",
     );
-    stopped
-        .lease(21.0, "master3", 20.6)
-        .holds(&all_ready(), 20.5);
+    stopped.leases(21.0).holds(&all_ready(), 20.5);
 }
 
 #[test]
@@ -885,7 +884,7 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
             "nobody has heard from master2 since 9.0 s",
         );
         let renewed = skewed.lease(14.0, "master2", 13.9 + by as f64);
-        renewed.holds(&all_ready(), 11.0);
+        renewed.holds(&is("master2", NodeState::Ready), 11.0);
         let stopped = renewed
             .fault(15.0, 15.5, STOP_KUBELET, "master2")
             .listed(16.0);

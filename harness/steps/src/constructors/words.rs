@@ -88,12 +88,6 @@ fn the_rust_on_the_page_equals_its_yaml() {
         Check::deployment_ready("web", 4),
         Check::statefulset_ready("db", 2),
         Check::object("deployment/web", "condition=Available"),
-        Check::at_most(
-            1,
-            "default",
-            "pods app=job",
-            "jsonpath={.status.phase}=Running"
-        ),
         Check::lease_moved("kube-scheduler"),
         Check::pods_connected("sh-cgi"),
         Check::cluster_working(),

@@ -122,8 +122,8 @@ struct Known {
     steps: Vec<StepFault>,
     /// The pods that each fault in pods has hit, the latest fault last.
     hit: Vec<(MachineName, FaultAction, Vec<Pod>)>,
-    /// The machines whose kubelet could not see its containers when Quorate last looked.
-    blind_kubelets: BTreeSet<MachineName>,
+    /// The machines whose container runtime did not respond when Quorate last checked.
+    unresponsive_runtimes: BTreeSet<MachineName>,
 }
 
 /// The fault of one step.
@@ -275,16 +275,17 @@ impl FaultTracker {
             || self.any(machine, |verb| matches!(verb, FaultAction::Pause))
     }
 
-    pub(super) fn blind_kubelets(&self) -> BTreeSet<MachineName> {
-        self.known().blind_kubelets.clone()
+    pub(super) fn unresponsive_runtimes(&self) -> BTreeSet<MachineName> {
+        self.known().unresponsive_runtimes.clone()
     }
 
-    pub(super) fn set_blind(&self, machine: &MachineName, is_blind: bool) {
-        let blind = &mut self.known().blind_kubelets;
-        if is_blind {
-            blind.insert(machine.clone());
+    /// Notes whether the container runtime of a machine responds. Returns true if that is a change.
+    pub(super) fn set_runtime(&self, machine: &MachineName, responds: bool) -> bool {
+        let unresponsive = &mut self.known().unresponsive_runtimes;
+        if responds {
+            unresponsive.remove(machine)
         } else {
-            blind.remove(machine);
+            unresponsive.insert(machine.clone())
         }
     }
 

@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::ops::Range;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -12,8 +11,7 @@ use kube::ResourceExt;
 use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_machines::machine::power::PowerCutBarrier;
-use quorate_machines::process::{Output, ProcessError};
-use quorate_model::Moment;
+use quorate_machines::process::ProcessError;
 use quorate_model::event::EventKind;
 use quorate_model::record::Recorder;
 use quorate_model::text::format_duration;
@@ -139,7 +137,6 @@ impl FaultContext<'_> {
         // Before anything changes on the machine: what fails or is killed halfway may have
         // happened.
         self.active.begin(machine, verb)?;
-        let begun = self.recorder.now();
         let tools = FaultTools {
             step_machines,
             together: Cell::new(together),
@@ -169,94 +166,49 @@ impl FaultContext<'_> {
             });
         }
         if matches!(verb, FaultAction::Own(_)) {
-            self.check_kubelet(machine, begun).await;
+            self.check_runtime(machine).await;
         }
         problem
     }
 
-    /// Records it if a command of the user's, which began at this time, has stopped a kubelet or its
-    /// container runtime, even for a moment. The API takes up to minutes to show that.
-    pub async fn check_kubelet(&self, machine: &MachineName, begun: Moment) {
-        let (can_see, interruption) = tokio::join!(
-            self.can_kubelet_see(machine),
-            self.interruption(machine, begun)
-        );
-        match (can_see, interruption) {
-            (Some(true), Some(time)) => self.record_blindness(machine, time.start, Some(time.end)),
-            (Some(false), time) => {
-                self.record_blindness(machine, time.map_or(begun, |it| it.start), None);
-            }
-            _ => {}
+    /// Records whether the container runtime of a machine responds, if that has changed. Call this
+    /// after a command of the user's: without its runtime, a kubelet repeats the last status of its
+    /// pods, and the node stays Ready for 30 s or more.
+    pub async fn check_runtime(&self, machine: &MachineName) {
+        if let Some(responds) = self.runtime_responds(machine).await
+            && self.active.set_runtime(machine, responds)
+        {
+            let machine = machine.to_string();
+            self.recorder
+                .record(EventKind::Runtime { machine, responds });
         }
     }
 
-    /// Records when such a kubelet sees its containers again, until this is dropped.
-    pub async fn watch_blind_kubelets(&self) -> Infallible {
+    /// Keeps checking the container runtimes that do not respond, until this future is dropped.
+    pub async fn await_runtimes(&self) -> Infallible {
         loop {
             tokio::time::sleep(LOOK_UP_INTERVAL).await;
-            for machine in self.active.blind_kubelets() {
-                if self.can_kubelet_see(&machine).await == Some(true) {
-                    let now = self.recorder.now();
-                    self.record_blindness(&machine, now, Some(now));
-                }
+            for machine in self.active.unresponsive_runtimes() {
+                self.check_runtime(&machine).await;
             }
         }
     }
 
-    /// Whether kubelet runs and its runtime answers. `None` if Quorate cannot log in to the machine.
-    async fn can_kubelet_see(&self, machine: &MachineName) -> Option<bool> {
-        match self.ask(machine, super::CHECK_RUNTIME, "kubelet").await? {
+    /// Returns `None` if Quorate cannot log in to the machine.
+    async fn runtime_responds(&self, machine: &MachineName) -> Option<bool> {
+        if self.active.is_down(machine) {
+            return None;
+        }
+        let ssh = self.fleet.ssh(machine).ok()?;
+        let script = ssh
+            .script(super::CHECK_RUNTIME, &[])
+            .deadline(self.fleet.timeout(RUNTIME_TIMEOUT));
+        match script.run_async(self.cancel).await {
             Ok(_) => Some(true),
             Err(ProcessError::Status { status, .. }) if status.code() == Some(1) => Some(false),
             Err(ProcessError::Deadline { .. }) => Some(false),
             Err(_) => None,
         }
-    }
-
-    /// When kubelet or containerd was down, from the first stop or start after `since` to the last one.
-    async fn interruption(&self, machine: &MachineName, since: Moment) -> Option<Range<Moment>> {
-        let asked = self.recorder.now();
-        let seconds = (asked - since + RUNTIME_TIMEOUT).as_secs().to_string();
-        let script = include_str!("interruption.sh");
-        let output = self.ask(machine, script, &seconds).await?.ok()?;
-        let answered = self.recorder.now();
-        // The machine has measured the ages at some time between these two.
-        let ages = output
-            .stdout
-            .lines()
-            .flat_map(str::parse)
-            .flat_map(Duration::try_from_secs_f64);
-        ages.map(|age| asked - age..answered - age)
-            .filter(|time| time.end >= since)
-            .reduce(|first, last| first.start..last.end)
-    }
-
-    /// Runs a script that changes nothing. `None` if the machine is down.
-    async fn ask(
-        &self,
-        machine: &MachineName,
-        script: &'static str,
-        argument: &str,
-    ) -> Option<Result<Output, ProcessError>> {
-        let ssh = self
-            .fleet
-            .ssh(machine)
-            .ok()
-            .filter(|_| !self.active.is_down(machine))?;
-        let script = ssh
-            .script(script, &[argument])
-            .deadline(self.fleet.timeout(RUNTIME_TIMEOUT));
-        Some(script.run_async(self.cancel).await)
-    }
-
-    fn record_blindness(&self, machine: &MachineName, since: Moment, until: Option<Moment>) {
-        self.active.set_blind(machine, until.is_none());
-        let machine = machine.to_string();
-        self.recorder.record(EventKind::KubeletBlind {
-            machine,
-            since,
-            until,
-        });
     }
 
     /// Ends the faults on these machines, or `only` the one with this name. Those that are `spared`

@@ -46,8 +46,7 @@ pub use rules::{conflict, describe, impossible, inverse, reverts, short_name};
 pub use step::{Fault, SparedFaults, decode};
 pub use tools::LIMIT;
 
-/// A script that exits with 1 if the container runtime of a machine does not answer, or if a unit
-/// in its arguments does not run.
+/// A script that exits with 1 if the container runtime of a machine does not answer.
 pub const CHECK_RUNTIME: &str = include_str!("runtime.sh");
 
 #[cfg(test)]

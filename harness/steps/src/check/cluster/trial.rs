@@ -2,21 +2,17 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 use std::time::Duration;
 
 use futures::future::join_all;
-use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
-use k8s_openapi::api::core::v1::{Namespace, Service};
-use kube::ResourceExt;
-use kube::api::{Api, ListParams, Resource};
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::core::v1::Service;
+use kube::api::{Api, ListParams};
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
 use quorate_model::{Destination, Doubt, Judgement, Machine, MachineName, Obstacle};
 use quorate_observe::Relay;
-use quorate_observe::probe::{ANSWER_TIMEOUT, NAMESPACE, failures, watch};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use quorate_observe::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
@@ -40,8 +36,6 @@ pub(super) struct Trial<'a> {
     context: &'a TestContext<'a>,
     survivors: Vec<&'a Machine>,
     lost: Vec<&'a Machine>,
-    /// The applications that may lack a pod, each with the number of pods that it has.
-    in_doubt: BTreeMap<&'a str, usize>,
     /// Quorate's own pod on each survivor.
     pods: BTreeMap<&'a MachineName, Relay>,
     /// The judgement if the time is up now.
@@ -55,7 +49,6 @@ impl<'a> Trial<'a> {
         context: &'a TestContext<'a>,
         survivors: Vec<&'a Machine>,
         lost: Vec<&'a Machine>,
-        in_doubt: BTreeMap<&'a str, usize>,
     ) -> Self {
         Self {
             pods: survivors
@@ -65,7 +58,6 @@ impl<'a> Trial<'a> {
             context,
             survivors,
             lost,
-            in_doubt,
             pending: RefCell::new(Judgement::unknown(
                 Obstacle::Quorate,
                 "a machine did not answer in time",
@@ -83,13 +75,10 @@ impl<'a> Trial<'a> {
     }
 
     async fn all_parts(&self) -> PartResult {
-        // This must be as old as the history. It is reported last, because it needs all other parts.
-        let has_all_pods = self.has_all_pods().await;
         self.ask_api_from_outside().await?;
         self.on_each_node(async |node| self.avoids_lost_machines(node).await)
             .await?;
-        self.try_pods().await?;
-        has_all_pods
+        self.try_pods().await
     }
 
     /// Sends requests from pods, and starts a new one.
@@ -122,63 +111,6 @@ impl<'a> Trial<'a> {
         .await;
         canary.delete().await;
         Ok(())
-    }
-
-    /// Fails if an application has lost a pod without being scaled down.
-    async fn has_all_pods(&self) -> PartResult {
-        if self.in_doubt.is_empty() {
-            return Ok(());
-        }
-        // A namespace deletes its pods before their controllers.
-        let namespaces = Api::<Namespace>::all(self.context.observers.balancer().clone());
-        let terminating = ListParams::default().fields("status.phase=Terminating");
-        let closing = ask("a request to the API failed", namespaces.list(&terminating)).await?;
-        let closing = Vec::from_iter(closing.iter().map(ResourceExt::name_any));
-        let (deployments, replica_sets, stateful_sets, daemon_sets) = tokio::try_join!(
-            self.wanted_pods::<Deployment>(&closing),
-            self.wanted_pods::<ReplicaSet>(&closing),
-            self.wanted_pods::<StatefulSet>(&closing),
-            self.wanted_pods::<DaemonSet>(&closing),
-        )?;
-        for (owner, wanted) in [deployments, replica_sets, stateful_sets, daemon_sets].concat() {
-            if self.in_doubt.get(&*owner).is_some_and(|has| *has < wanted) {
-                return Err(Judgement::False(format!(
-                    "{owner} has lost a pod that has not been replaced"
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    /// How many pods each application of a kind wants, unless it or its namespace is being deleted.
-    /// The history may learn of a deleted pod before it learns of the scaling, so this asks the API.
-    async fn wanted_pods<K>(&self, closing: &[String]) -> PartResult<Vec<(String, usize)>>
-    where
-        K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
-    {
-        let api = Api::<K>::all(self.context.observers.balancer().clone());
-        let all = ListParams::default();
-        let found = ask("a request to the API failed", api.list(&all)).await?;
-        let staying = found.iter().filter(|it| {
-            it.meta().deletion_timestamp.is_none()
-                && !closing.contains(&it.namespace().unwrap_or_default())
-        });
-        let each = staying.filter_map(|it| {
-            let name = watch::key(it);
-            let object = json!(it);
-            let count = |part: &str, field: &str| Some(object[part][field].as_u64()? as usize);
-            match K::kind(&()).to_lowercase().as_str() {
-                "daemonset" => {
-                    let desired = count("status", "desiredNumberScheduled")?;
-                    // That leaves out the nodes that are NotReady, although their pods are excused.
-                    let misplaced = count("status", "numberMisscheduled")?;
-                    let is_short = count("status", "currentNumberScheduled")? < desired;
-                    Some((name, desired + if is_short { misplaced } else { 0 }))
-                }
-                kind => Some((format!("{kind}/{name}"), count("spec", "replicas")?)),
-            }
-        });
-        Ok(each.collect())
     }
 
     /// Repeats a part until it works. Only the time limit of the trial ends this otherwise.

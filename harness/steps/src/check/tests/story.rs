@@ -160,6 +160,11 @@ impl Story {
             .fold(self, |story, master| story.lease(at, master, at))
     }
 
+    pub(in crate::check) fn runtime(self, at: f64, machine: &str, responds: bool) -> Self {
+        let machine = machine.to_owned();
+        self.add(at, EventKind::Runtime { machine, responds })
+    }
+
     pub(in crate::check) fn daemon_set(self, at: f64, exists: bool) -> Self {
         self.add(
             at,
@@ -333,6 +338,9 @@ impl Story {
             names::NODES,
             names::LEASES,
             names::DAEMON_SETS,
+            names::DEPLOYMENTS,
+            names::STATEFUL_SETS,
+            names::REPLICA_SETS,
             names::PODS,
             names::COMPONENT_LEASES,
         ];
