@@ -1,7 +1,7 @@
 //! Turns machines into a Kubernetes cluster. It knows nothing about scenarios.
 //!
 //! [`topology`] reads what the user wants, and [`provision`] lists the steps that build it.
-//! [`kubeadm`] and [`balancer`] adapt the user's own files. [`registry`] serves container images.
+//! [`kubeadm`] and [`balancer`] render the user's own files. [`registry`] serves container images.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 

@@ -288,9 +288,9 @@ pub struct LoadBalancer {
     pub settings: minijinja::Value,
     /// HAProxy or nginx. Without one, the virtual address leads straight to an API server.
     pub program: Option<Service>,
-    /// The user's configuration of that program.
+    /// The user's configuration template for that program.
     pub file: Option<Arc<Source>>,
-    /// The user's configuration of keepalived: one file for all balancers, or one for each.
+    /// The user's keepalived templates: one file for all balancers, or one for each.
     pub keepalived: Vec<KeepalivedFile>,
     /// Whether each worker has its own balancer, and each master uses its own API server.
     pub on_workers: bool,

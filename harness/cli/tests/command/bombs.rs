@@ -52,7 +52,7 @@ fn assert_refused(scenario: &str, problem: &str) {
 const WITH_HAPROXY: &str = "name: x\ntopology: { extends: stacked-3, load-balancer: { haproxy: x.cfg } }\nsteps: [{ hold: 1s }]\n";
 const WITH_WORKLOAD: &str =
     "name: x\ntopology: { extends: stacked-3, workload: ./web.yaml }\nsteps:\n";
-const LISTEN: &str = "listen api\n  bind *:6443\n  server a 10.0.0.1:6443 check\n";
+const LISTEN: &str = "listen api\n  bind *:6443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check\n{% endfor %}";
 
 #[track_caller]
 fn assert_haproxy_refused(text: &str, problem: &str) {
@@ -217,40 +217,8 @@ fn a_device_is_not_read() {
 }
 
 #[test]
-fn haproxy_sections_share_their_defaults() {
-    let text = format!(
-        "defaults\n{}{}{LISTEN}",
-        "a\n".repeat(50_000),
-        "global\n".repeat(50_000)
-    );
-    assert_haproxy_accepted(&text);
-}
-
-#[test]
-fn files_of_nginx_and_keepalived_have_a_largest_size_and_depth() {
-    for key in ["nginx", "keepalived"] {
-        let scenario = WITH_HAPROXY.replace("haproxy", key).replace("-3", "-3-vip");
-        for (count, problem) in [(30_000, "nested too deeply"), (100_000, "larger than")] {
-            let text = "a {\n".repeat(count);
-            assert_reports(&[("x.yaml", &scenario), ("x.cfg", &text)], problem);
-        }
-    }
-}
-
-#[test]
-fn many_haproxy_rules_are_read_in_one_pass() {
-    assert_haproxy_accepted(&format!(
-        "{LISTEN}{}",
-        "tcp-request a reject\ntcp-request a accept\n".repeat(5000)
-    ));
-}
-
-#[test]
-fn huge_haproxy_intervals_do_not_overflow() {
-    let text = LISTEN.replace("check", "check inter 7000000d fall 4000000000");
-    assert!(
-        printed("plan", &[("x.yaml", WITH_HAPROXY), ("x.cfg", &text)]).contains("fall 4000000000")
-    );
+fn literal_address_errors_are_limited() {
+    assert_haproxy_refused(&"server a 192.0.2.1:6443\n".repeat(40_000), "20 errors");
 }
 
 #[test]
@@ -262,10 +230,6 @@ fn tags_cannot_make_a_huge_file() {
     assert_haproxy_refused(
         &repeated(&"a\n".repeat(1000)),
         "the tags make this file larger than 1MiB",
-    );
-    assert_haproxy_refused(
-        &repeated(&"a".repeat(100)),
-        "this line is longer than 16KiB",
     );
     assert_haproxy_refused(
         &repeated(&"a".repeat(100_000)),
@@ -286,7 +250,7 @@ fn long_tags_do_not_overflow_the_stack() {
             "more than 1000 words and symbols",
         );
     }
-    assert_haproxy_accepted(&format!("{LISTEN}# {{{{ {}port }}}}", "- ".repeat(990)));
+    assert_haproxy_accepted(&format!("{LISTEN}# {{{{ {}port }}}}", "- ".repeat(960)));
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
     );
     write(
         "repository/deploy/haproxy.cfg",
-        "# {{ masters }}\nlisten api\n  bind *:6443\n  server a 10.0.0.1:6443\n",
+        "# {{ masters }}\nlisten api\n  bind *:6443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check\n{% endfor %}",
     );
     write("repository/deploy/cluster.yaml", "extends: stacked-3\n");
     std::fs::create_dir(folder.path().join("repository/scenarios")).unwrap();

@@ -1,206 +1,268 @@
-//! The configuration of the balancers: HAProxy or nginx, and keepalived if they share an address.
-//! On the masters, keepalived can also run alone.
+//! Renders the load balancer configuration: HAProxy or nginx, plus keepalived if the topology has
+//! a virtual IP.
 //!
-//! Each file is Quorate's own, or one that the user wrote for another cluster. Both go through a
-//! [`draft`]: the file keeps its behavior, but names only machines of this cluster.
+//! Every file is a Jinja template, either built in or supplied by the user. Quorate does not parse
+//! the result: the real program validates it on the machine. [`lint`] and [`literals`] only reject
+//! files that would contact other hosts or produce a misleading test.
 
-mod blocks;
-mod draft;
-mod haproxy;
-mod keepalived;
-mod nginx;
+mod config_file;
+mod lines;
+mod lint;
+mod literals;
 mod tags;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-pub use draft::{ConfigFile, Refusal};
-pub(crate) use keepalived::INTERFACE;
-pub use keepalived::script_names;
-use quorate_model::event::names;
-use quorate_model::source::Source;
+pub(crate) use config_file::ConfigFile;
+pub(crate) use lines::script_paths;
+use minijinja::{Value, context};
+use quorate_model::problem::Problem;
+use quorate_model::source::{Place, Source};
+use quorate_model::text::format_duration;
 use quorate_model::{
-    API_PORT, Adaptation, KeepalivedFile, LoadBalancer, Machine, MachineName, Role, Service,
-    Topology,
+    API_PORT, KeepalivedFile, LoadBalancer, Machine, MachineName, Role, Service, Topology,
 };
 
-/// What runs on the balancers of a cluster.
+/// The value of the `interface` variable. Provisioning replaces it with the name of the private
+/// network interface, which is unknown until the machine has booted.
+pub(crate) const INTERFACE: &str = "QUORATE_INTERFACE";
+
+/// The ports on which a proxy may serve the API, in order of preference.
+const API_PORTS: [u16; 3] = [API_PORT, 8443, 16443];
+
+/// Debian builds nginx's TCP proxy as a dynamic module.
+const LOAD_STREAM_MODULE: &str = "load_module /usr/lib/nginx/modules/ngx_stream_module.so;";
+
+/// An error in a load balancer template.
+#[derive(Debug, thiserror::Error)]
+#[error("{place}: {problem}")]
+pub struct TemplateError {
+    /// The position in the template.
+    pub place: Place,
+    /// The description of the error, and its fix.
+    pub problem: Problem,
+}
+
+impl TemplateError {
+    /// An error in the line of `template` with this zero-based index.
+    fn at_line(template: &Arc<Source>, index: usize, problem: Problem) -> Self {
+        Self {
+            place: template.line(index),
+            problem,
+        }
+    }
+}
+
+/// The rendered load balancer configuration of a cluster.
 #[derive(Debug, Clone)]
 pub struct Balancer {
-    /// HAProxy or nginx, if there is a proxy.
+    /// HAProxy or nginx, if the cluster has a proxy.
     pub program: Option<Service>,
-    /// The port on which clients reach the API.
+    /// The port on which the load balancer serves the API.
     pub port: u16,
-    /// The algorithm that chooses an API server, such as `roundrobin`.
-    pub balance: String,
-    /// What each of its programs does, in words.
-    pub behavior: Vec<String>,
-    /// The settings that influence measurements, by name.
-    pub settings: BTreeMap<String, String>,
-    /// What became of the settings in the user's files.
-    pub adaptations: Vec<Adaptation>,
-    /// The files of each machine.
+    /// Whether the proxy spreads one client's connections over all masters. False without a proxy,
+    /// and with backup servers or source affinity.
+    pub(crate) spreads_connections: bool,
+    /// The files of each machine that runs a load balancer.
     pub(crate) files: BTreeMap<MachineName, Vec<ConfigFile>>,
 }
 
-/// The configuration of HAProxy or nginx.
-struct Proxy {
-    file: ConfigFile,
-    /// The port on which clients reach the API.
-    port: u16,
-    /// All ports on which it listens.
-    ports: BTreeSet<u16>,
-    balance: String,
-    behavior: String,
-    settings: BTreeMap<String, String>,
-}
-
 impl Balancer {
-    /// The configuration for the balancers of a cluster.
-    pub fn of(topology: &Topology, settings: &LoadBalancer) -> Result<Self, Refusal> {
-        let proxy = match (settings.program, &settings.file) {
-            (None, _) => return Self::without_proxy(topology, settings),
-            (Some(Service::Nginx), Some(file)) => nginx::adapt(file, topology)?,
-            (Some(Service::Nginx), None) => nginx::adapt(&built_in(nginx::DEFAULT), topology)?,
-            (_, Some(file)) => haproxy::adapt(file, topology, settings)?,
-            (_, None) => haproxy::adapt(&built_in(haproxy::DEFAULT), topology, settings)?,
-        };
+    /// Renders the files of all load balancers in a topology.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a template cannot be rendered, or if [`lint`] rejects the result.
+    pub fn of(topology: &Topology, settings: &LoadBalancer) -> Result<Self, TemplateError> {
         let mut balancer = Self {
             program: settings.program,
-            port: proxy.port,
-            balance: proxy.balance.clone(),
-            behavior: Vec::new(),
-            settings: proxy.settings.clone(),
-            adaptations: Vec::new(),
-            files: topology
-                .balancers()
-                .map(|machine| (machine.name.clone(), vec![proxy.file.clone()]))
-                .collect(),
-        };
-        match settings.file {
-            Some(_) => balancer.report(&proxy.behavior, std::slice::from_ref(&proxy.file)),
-            None => balancer.behavior.push(proxy.behavior.clone()),
-        }
-        balancer.add_keepalived(topology, settings, &proxy.ports)?;
-        Ok(balancer)
-    }
-
-    /// kube-vip or keepalived on the masters, whose API servers answer at the virtual address.
-    fn without_proxy(topology: &Topology, settings: &LoadBalancer) -> Result<Self, Refusal> {
-        let (balance, title) = match settings.kube_vip {
-            Some(_) => ("kube-vip", "kube-vip"),
-            None => ("keepalived", "keepalived without a proxy"),
-        };
-        let mut balancer = Self {
-            program: None,
             port: API_PORT,
-            balance: balance.to_owned(),
-            behavior: vec![format!(
-                "{title}: all requests go to the master that has the virtual address"
-            )],
-            settings: BTreeMap::new(),
-            adaptations: Vec::new(),
+            spreads_connections: false,
             files: BTreeMap::new(),
         };
-        if settings.kube_vip.is_none() {
-            balancer
-                .settings
-                .insert(names::KEEPALIVED_ALONE.to_owned(), true.to_string());
-            balancer.add_keepalived(topology, settings, &BTreeSet::new())?;
+        if settings.kube_vip.is_some() {
+            return Ok(balancer);
+        }
+        let proxy = proxy_template(settings);
+        for (index, machine) in topology.balancers().enumerate() {
+            let variables = |port| variables(topology, settings, machine, index, port);
+            let mut files = Vec::new();
+            if let Some((program, template)) = &proxy {
+                let file = render_proxy(*program, template, &variables(usable_ports(topology)[0]))?;
+                balancer.port = lint::api_port(&file, usable_ports(topology))?;
+                lint::require_all_masters(&file, topology)?;
+                balancer.spreads_connections = !lines::prefers_one_server(&file.text);
+                files.push(file);
+            }
+            if topology.virtual_address().is_some() {
+                let own = settings.keepalived.get(index);
+                let own = own.or(settings.keepalived.first());
+                files.extend(render_keepalived(own, &variables(balancer.port))?);
+            }
+            balancer.files.insert(machine.name.clone(), files);
         }
         Ok(balancer)
     }
+}
 
-    /// Adds keepalived if there is a virtual address.
-    fn add_keepalived(
-        &mut self,
-        topology: &Topology,
-        settings: &LoadBalancer,
-        proxy_ports: &BTreeSet<u16>,
-    ) -> Result<(), Refusal> {
-        let Some(address) = topology.virtual_address() else {
-            return Ok(());
-        };
-        let cluster = &keepalived::TargetCluster {
-            topology,
-            settings,
-            port: self.port,
-            proxy_ports,
-            address,
-        };
-        let own = &settings.keepalived;
-        let default = KeepalivedFile {
-            file: built_in(&keepalived::DEFAULT.replace("PROGRAM", cluster.server().as_str())),
-            scripts: Vec::new(),
-        };
-        for (index, machine) in cluster.topology.balancers().enumerate() {
-            let file = own.get(index).or(own.first()).unwrap_or(&default);
-            let is_shared = own.len() == 1;
-            let keepalived = keepalived::adapt(file, is_shared, machine, cluster)?;
-            if index < own.len() {
-                self.report(&keepalived.behavior, &keepalived.files);
-                self.settings.extend(keepalived.settings);
-            }
-            let files = self.files.entry(machine.name.clone()).or_default();
-            files.extend(keepalived.files);
-        }
-        Ok(())
+/// Returns the errors in the user's templates. All literal addresses are reported together, so that
+/// a file can be converted in one pass.
+pub(crate) fn validate(topology: &Topology, settings: &LoadBalancer) -> Vec<TemplateError> {
+    let configurations = settings.keepalived.iter().map(|own| &own.file);
+    let mut configurations = settings.file.iter().chain(configurations);
+    if let Err(error) = configurations.try_for_each(lint::reject_shell_script) {
+        return vec![error];
     }
+    let mut errors = Vec::new();
+    if let Some(file) = &settings.file {
+        errors.extend(literals::in_proxy(file, topology.masters().count()));
+    }
+    for own in &settings.keepalived {
+        errors.extend(literals::in_keepalived(&own.file));
+        errors.extend(own.scripts.iter().flat_map(literals::in_script));
+    }
+    if errors.is_empty() {
+        errors.extend(Balancer::of(topology, settings).err());
+    }
+    errors
+}
 
-    /// Says what a program does with the user's files. The first is its configuration.
-    fn report(&mut self, behavior: &str, files: &[ConfigFile]) {
-        let path = files[0].source.path.display();
-        self.behavior.push(format!("{path}: {behavior}"));
-        for file in files {
-            // Several files of keepalived may use the same script.
-            let path = file.source.path.display().to_string();
-            if self.adaptations.iter().all(|known| known.file != path) {
-                self.adaptations.extend(file.adaptations.iter().cloned());
-            }
+/// Returns the `load-balancer` keys that the proxy's template uses, with their values. For
+/// example, `fall` maps to `3` and `connect-timeout` to `3s`.
+pub fn settings_in_use(settings: &LoadBalancer) -> BTreeMap<String, String> {
+    let Some((_, template)) = proxy_template(settings) else {
+        return BTreeMap::new();
+    };
+    let setting = |variable: Value| {
+        let variable = variable.as_str()?;
+        let value = settings.settings.get_attr(variable).ok()?.to_string();
+        if !tags::mentions(&template.text, variable) {
+            return None;
         }
-    }
+        Some(match variable.strip_suffix("_timeout_ms") {
+            Some(name) => (
+                format!("{name}-timeout"),
+                format_duration(Duration::from_millis(value.parse().ok()?)),
+            ),
+            None => (variable.to_owned(), value),
+        })
+    };
+    let variables = settings.settings.try_iter().into_iter().flatten();
+    variables.filter_map(setting).collect()
+}
+
+/// The proxy and its template, or `None` if the virtual IP leads directly to an API server.
+fn proxy_template(settings: &LoadBalancer) -> Option<(Service, Arc<Source>)> {
+    let program = settings.program?;
+    let template = settings.file.clone().unwrap_or_else(|| match program {
+        Service::Nginx => built_in(include_str!("templates/nginx.conf")),
+        _ => built_in(include_str!("templates/haproxy.cfg")),
+    });
+    Some((program, template))
 }
 
 fn built_in(text: &str) -> Arc<Source> {
     Source::new(Path::new("(built in)"), text)
 }
 
-/// The address for the clients of the API, and the same in words. A balancer without the virtual
-/// address could not listen on it.
-fn listens_on(topology: &Topology) -> (Ipv4Addr, &'static str) {
-    match topology.balancers().next() {
-        Some(it) if it.role == Role::Worker => (Ipv4Addr::LOCALHOST, "localhost"),
-        Some(it) if topology.virtual_address().is_none() => (it.ip, "the address of the balancer"),
-        _ => (Ipv4Addr::UNSPECIFIED, "all addresses of the balancer"),
-    }
-}
-
-/// The port for the clients of the API. On a master, the API server has the usual one.
-fn default_port(topology: &Topology) -> u16 {
-    if topology.roles().balancer == Role::Master {
-        8443
-    } else {
-        API_PORT
-    }
-}
-
-/// The masters that take the place of one of the `count` API servers in a file. If there are more
-/// masters than servers, the last server stands for all that are left. But a single server stays one: such
-/// a balancer has no failover, and the test must show that.
-fn masters_for(index: usize, count: usize, topology: &Topology) -> Vec<&Machine> {
-    let wanted = if index + 1 == count && count > 1 {
-        usize::MAX
-    } else {
-        1
+fn render_proxy(
+    program: Service,
+    template: &Arc<Source>,
+    variables: &Value,
+) -> Result<ConfigFile, TemplateError> {
+    let path = match program {
+        Service::Nginx => "/etc/nginx/nginx.conf",
+        _ => "/etc/haproxy/haproxy.cfg",
     };
-    topology.masters().skip(index).take(wanted).collect()
+    let mut file = ConfigFile::render(template, variables, path, "644")?;
+    lint::reject_unsupported(&file)?;
+    if program == Service::Nginx && !lines::loads_stream_module(&file.text) {
+        // Sharing the first line keeps the line numbers in nginx's messages correct.
+        file.text = format!("{LOAD_STREAM_MODULE} {}", file.text);
+    }
+    Ok(file)
 }
 
-/// The port in `HOST:PORT`.
-fn port(address: &str) -> Option<u16> {
-    address.rsplit_once(':')?.1.parse().ok()
+/// Renders `keepalived.conf` and the scripts that it runs. Without `own`, uses the built-in file.
+fn render_keepalived(
+    own: Option<&KeepalivedFile>,
+    variables: &Value,
+) -> Result<Vec<ConfigFile>, TemplateError> {
+    let (template, scripts) = match own {
+        Some(own) => (Arc::clone(&own.file), own.scripts.as_slice()),
+        None => (built_in(include_str!("templates/keepalived.conf")), &[][..]),
+    };
+    let path = "/etc/keepalived/keepalived.conf";
+    let configuration = ConfigFile::render(&template, variables, path, "644")?;
+    lint::reject_unsupported(&configuration)?;
+    lint::require_unicast(&configuration)?;
+    let mut files = vec![configuration];
+    for (index, path) in script_paths(&template.text) {
+        let name = Path::new(path).file_name();
+        match scripts
+            .iter()
+            .find(|script| script.path.file_name() == name)
+        {
+            Some(script) => files.push(ConfigFile::render(script, variables, path, "755")?),
+            None => lint::require_system_path(&template, index, path)?,
+        }
+    }
+    Ok(files)
+}
+
+/// The template variables for `machine`, which is the load balancer at `index` in the topology.
+fn variables(
+    topology: &Topology,
+    settings: &LoadBalancer,
+    machine: &Machine,
+    index: usize,
+    port: u16,
+) -> Value {
+    let describe = |machine: &Machine| {
+        context! { name => machine.name.as_str(), ip => machine.ip.to_string() }
+    };
+    let peers = topology.balancers().filter(|peer| peer.ip != machine.ip);
+    let peer_ips: Vec<String> = peers.map(|peer| peer.ip.to_string()).collect();
+    let virtual_ip = topology.virtual_address().map(|ip| ip.to_string());
+    context! {
+        address => listen_address(topology, machine).to_string(),
+        port => port,
+        masters => topology.masters().map(describe).collect::<Vec<_>>(),
+        machine => describe(machine),
+        index => index,
+        // keepalived requires one peer per line.
+        peer_ips => peer_ips.join("\n        "),
+        virtual_ip => virtual_ip.map_or(Value::UNDEFINED, Value::from),
+        interface => INTERFACE,
+        network => topology.network.to_string(),
+        prefix_length => topology.network.prefix_len(),
+        program => settings.program.unwrap_or(Service::KubeApiserver).as_str(),
+        ..settings.settings.clone()
+    }
+}
+
+/// The address on which the proxy accepts API clients.
+fn listen_address(topology: &Topology, machine: &Machine) -> Ipv4Addr {
+    if machine.role == Role::Worker {
+        Ipv4Addr::LOCALHOST
+    } else if topology.virtual_address().is_some() {
+        // A standby cannot bind to the virtual IP, which it does not hold.
+        Ipv4Addr::UNSPECIFIED
+    } else {
+        machine.ip
+    }
+}
+
+/// The [`API_PORTS`] that are free for the proxy. On a master, the API server occupies the first.
+fn usable_ports(topology: &Topology) -> &'static [u16] {
+    match topology.roles().balancer {
+        Role::Master => &API_PORTS[1..],
+        _ => &API_PORTS,
+    }
 }

@@ -1,4 +1,4 @@
-//! The part of Jinja that a user's HAProxy file may use.
+//! The part of Jinja that load balancer templates may use.
 //!
 //! Fuel stops long loops and long text, but it does not see everything. A long chain of operators
 //! overflows the stack of the compiler. A list that contains another list twice, 50 levels deep,
@@ -12,10 +12,10 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, ErrorKind, Value, filters, tests};
 use quorate_machines::template::render_in;
 use quorate_model::problem::Problem;
-use quorate_model::source::{Place, Source};
-use quorate_model::text::quoted;
+use quorate_model::source::{MAX_BYTES, Place, Source};
+use quorate_model::text::{format_size, quoted};
 
-use super::draft::Refusal;
+use super::TemplateError;
 
 /// The most words and symbols in all tags of a file. The default configuration has a tenth of this.
 const MOST_TOKENS: usize = 1000;
@@ -28,15 +28,31 @@ const UNSUPPORTED: [&str; 11] = [
     "set", "with", "do", "macro", "call", "filter", "block", "extends", "include", "import", "from",
 ];
 
-pub(super) fn render(template: &Arc<Source>, values: &Value) -> Result<String, Refusal> {
+pub(super) fn render(template: &Arc<Source>, values: &Value) -> Result<String, TemplateError> {
     check(template)?;
-    render_in(environment(), &template.text, values.clone()).map_err(|error| {
+    let text = render_in(environment(), &template.text, values.clone()).map_err(|error| {
         let range = error.range().unwrap_or_default();
-        Refusal {
+        TemplateError {
             place: Place::new(template, range.start, range.end),
             problem: explain(&error, values),
         }
-    })
+    })?;
+    // Rendering adds a newline.
+    if text.len() as u64 > MAX_BYTES + 1 {
+        let what = format!(
+            "the tags make this file larger than {}",
+            format_size(MAX_BYTES)
+        );
+        let problem = Problem::new(what, "repeat less text");
+        return Err(TemplateError::at_line(template, 0, problem));
+    }
+    Ok(text)
+}
+
+/// Whether a tag in `template` contains this identifier.
+pub(super) fn mentions(template: &str, variable: &str) -> bool {
+    let mut tokens = tokenize(template, false, SyntaxConfig::default()).map_while(Result::ok);
+    tokens.any(|(token, _)| matches!(token, Token::Ident(name) if name == variable))
 }
 
 fn explain(error: &minijinja::Error, values: &Value) -> Problem {
@@ -79,13 +95,13 @@ fn environment() -> Environment<'static> {
 }
 
 /// Fails at the first word or symbol that is not supported. Rendering reports errors in the syntax.
-fn check(template: &Arc<Source>) -> Result<(), Refusal> {
+fn check(template: &Arc<Source>) -> Result<(), TemplateError> {
     let tokens = tokenize(&template.text, false, SyntaxConfig::default()).map_while(Result::ok);
     let in_tags = tokens.filter(|(token, _)| !matches!(token, Token::TemplateData(_)));
     let (tokens, spans): (Vec<Token<'_>>, Vec<Span>) = in_tags.take(MOST_TOKENS + 1).unzip();
     for (at, span) in spans.iter().enumerate() {
         if let Some(problem) = unsupported(&tokens[..at], &tokens[at], &tokens[at + 1..]) {
-            return Err(Refusal {
+            return Err(TemplateError {
                 place: Place::new(
                     template,
                     span.start_offset as usize,

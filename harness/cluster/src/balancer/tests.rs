@@ -1,29 +1,34 @@
-use std::fmt::Write;
-
-use quorate_engine::scenario::load_topology;
-
 use super::*;
+use crate::testing;
 
-const NGINX: &str = include_str!("examples/nginx.conf");
-const KEEPALIVED: &str = include_str!("examples/keepalived.conf");
-const CHECK: &str = include_str!("examples/check.sh");
+const NGINX: &str = include_str!("../../../../tests/fixtures/balancers/nginx.conf");
+const KEEPALIVED: &str = include_str!("../../../../tests/fixtures/balancers/keepalived.conf");
+const CHECK: &str = include_str!("../../../../tests/fixtures/balancers/check.sh");
 
-/// The balancer of a shipped topology with the user's files, by their names.
-fn with_files(topology: &str, files: &[(&str, &str)]) -> Result<Balancer, Refusal> {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join(format!("../../scenarios/topologies/{topology}.yaml"));
-    let topology = load_topology(Some(&file), &Default::default()).unwrap();
+const HAPROXY: &str = "\
+listen api
+  bind *:6443
+  server cp1 {{ masters[0].ip }}:6443 check
+  server cp2 {{ masters[1].ip }}:6443 check
+  server cp3 {{ masters[2].ip }}:6443 check
+";
+
+/// A shipped topology with the user's files, whose names determine their roles.
+fn cluster(topology: &str, files: &[(&str, &str)]) -> (Topology, LoadBalancer) {
+    let topology = testing::topology(topology);
     let mut settings = topology.recipe().unwrap().load_balancer.clone();
-    let named = |end: &'static str| {
-        let found = files.iter().filter(move |(name, _)| name.ends_with(end));
+    let named = |suffix: &'static str| {
+        let found = files.iter().filter(move |(name, _)| name.ends_with(suffix));
         found.map(|(name, text)| Source::new(Path::new(name), text))
     };
-    if let Some(file) = named("nginx.conf").next() {
-        settings.program = Some(Service::Nginx);
-        settings.file = Some(file);
-    }
-    if let Some(file) = named("haproxy.cfg").next() {
-        settings.file = Some(file);
+    for (name, program) in [
+        ("nginx.conf", Service::Nginx),
+        ("haproxy.cfg", Service::Haproxy),
+    ] {
+        if let Some(file) = named(name).next() {
+            settings.program = Some(program);
+            settings.file = Some(file);
+        }
     }
     settings.keepalived = named("keepalived.conf")
         .map(|file| KeepalivedFile {
@@ -31,251 +36,276 @@ fn with_files(topology: &str, files: &[(&str, &str)]) -> Result<Balancer, Refusa
             scripts: named(".sh").collect(),
         })
         .collect();
-    Balancer::of(&topology, &settings)
+    (topology, settings)
+}
+
+/// The line number, description and fix of each error.
+fn errors(topology: &str, files: &[(&str, &str)]) -> Vec<(usize, String, String)> {
+    let (topology, settings) = cluster(topology, files);
+    let errors = validate(&topology, &settings).into_iter();
+    errors
+        .map(|error| (error.place.line(), error.problem.what, error.problem.fix))
+        .collect()
+}
+
+#[track_caller]
+fn render(topology: &str, files: &[(&str, &str)]) -> Balancer {
+    assert_eq!(errors(topology, files), []);
+    let (topology, settings) = cluster(topology, files);
+    Balancer::of(&topology, &settings).unwrap()
+}
+
+#[track_caller]
+fn assert_rejected(topology: &str, files: &[(&str, &str)], line: usize, description: &str) {
+    let errors = errors(topology, files);
+    assert!(
+        matches!(&errors[..], [(at, what, _)] if *at == line && what.contains(description)),
+        "{errors:?}"
+    );
 }
 
 fn files_of<'a>(balancer: &'a Balancer, machine: &str) -> &'a [ConfigFile] {
     &balancer.files[&MachineName(machine.to_owned())]
 }
 
-fn examples() -> Balancer {
+const FIXTURES: [(&str, &str); 3] = [
+    ("nginx.conf", NGINX),
+    ("keepalived.conf", KEEPALIVED),
+    ("check.sh", CHECK),
+];
+
+#[test]
+fn built_in_haproxy_template_matches_snapshot() {
+    let (topology, mut settings) = cluster("stacked-3", &[]);
+    let text = |settings: &LoadBalancer| {
+        let balancer = Balancer::of(&topology, settings).unwrap();
+        files_of(&balancer, "balancer")[0].text.clone()
+    };
+    insta::assert_snapshot!("haproxy-tcp", text(&settings));
+    settings.settings = context! { check => "readyz", ..settings.settings };
+    insta::assert_snapshot!("haproxy-readyz", text(&settings));
+}
+
+#[test]
+fn built_in_templates_render_for_each_placement() {
+    let on_masters = render("stacked-3-vip-on-masters", &[]);
+    assert_eq!(on_masters.port, 8443);
+    let keepalived = &files_of(&on_masters, "master2")[1].text;
+    for expected in [
+        "pgrep -x haproxy",
+        "unicast_src_ip 172.27.11.20\n",
+        "{\n        172.27.11.10\n        172.27.11.30\n    }",
+        "172.27.11.200/24",
+    ] {
+        assert!(keepalived.contains(expected), "{expected}: {keepalived}");
+    }
+
+    let on_workers = render("stacked-3-local-balancers", &[]);
+    let nginx = &files_of(&on_workers, "worker2")[0].text;
+    assert!(nginx.starts_with(LOAD_STREAM_MODULE), "{nginx}");
+    assert!(nginx.contains("listen 127.0.0.1:6443;"), "{nginx}");
+}
+
+#[test]
+fn user_templates_render_per_machine() {
+    let balancer = render("stacked-3-vip", &FIXTURES);
+    assert_eq!(balancer.port, 8443);
+    for (machine, priority) in [("balancer1", "priority 101"), ("balancer2", "priority 100")] {
+        let [nginx, keepalived, script] = files_of(&balancer, machine) else {
+            panic!("expected three files")
+        };
+        assert!(!nginx.text.contains(LOAD_STREAM_MODULE));
+        assert!(keepalived.text.contains(priority));
+        assert_eq!((&*script.path, script.mode), ("/opt/ha/check.sh", "755"));
+        assert!(script.text.contains("nc -z 172.27.11.200 8443"));
+    }
+}
+
+#[test]
+fn each_balancer_can_have_its_own_keepalived_template() {
+    let second = KEEPALIVED.replace("{{ 101 - index }}", "50");
     let files = [
-        ("nginx.conf", NGINX),
-        ("keepalived.conf", KEEPALIVED),
+        ("a/keepalived.conf", KEEPALIVED),
+        ("b/keepalived.conf", &second),
         ("check.sh", CHECK),
     ];
-    with_files("stacked-3-vip", &files).unwrap()
+    let balancer = render("stacked-3-vip", &files);
+    let text = |machine| &files_of(&balancer, machine)[1].text;
+    assert!(text("balancer1").contains("priority 101"));
+    assert!(text("balancer2").contains("priority 50"));
 }
 
 #[test]
-fn files_of_another_cluster_name_only_machines_of_this_one() {
-    let balancer = examples();
-    let mut all = String::new();
-    for file in files_of(&balancer, "balancer2") {
-        let lines = file.text.lines().filter(|line| !line.trim().is_empty());
-        let lines: Vec<&str> = lines.map(str::trim_end).collect();
-        writeln!(all, "==> {}\n{}\n", file.path, lines.join("\n")).unwrap();
-    }
-    for theirs in ["10.20.", "example.com", "ens192", "hunter2"] {
-        assert!(!all.contains(theirs), "{theirs} in {all}");
-    }
-    let report = [balancer.behavior, Adaptation::lines(&balancer.adaptations)].concat();
-    assert!(!report.concat().contains("hunter2"));
-    insta::assert_snapshot!(all + &report.join("\n"));
-}
-
-#[test]
-fn errors_of_the_programs_point_at_the_users_lines() {
-    let balancer = examples();
+fn explain_maps_program_messages_to_template_lines() {
+    let balancer = render("stacked-3-vip", &FIXTURES);
     let files = files_of(&balancer, "balancer1");
-    for (file, source, word, form) in [
-        (&files[0], NGINX, "proxy_timeout", ":"),
-        (&files[1], KEEPALIVED, "advert_int", ": Line "),
+    for (file, (name, template), word, separator) in [
+        (&files[0], FIXTURES[0], "proxy_timeout", ":"),
+        (&files[0], FIXTURES[0], "max_fails", ":"),
+        (&files[1], FIXTURES[1], "priority", ": Line "),
     ] {
-        let line = |text: &str| 1 + text.lines().position(|it| it.contains(word)).unwrap();
-        let message = format!("bad ({}{form}{})", file.path, line(&file.text));
-        let expected = format!("bad ({}:{})", file.source.path.display(), line(source));
+        let line = |text: &str| 1 + text.lines().position(|line| line.contains(word)).unwrap();
+        let message = format!("bad ({}{separator}{})", file.path, line(&file.text));
+        let expected = format!("bad ({name}:{})", line(template));
         assert_eq!(file.explain(&message), expected);
     }
+    let unknown = "bad (/etc/nginx/nginx.conf:999)";
+    assert_eq!(files[0].explain(unknown), unknown);
 }
 
-#[test]
-fn each_balancer_can_have_its_own_file_of_keepalived() {
-    let file = |priority| {
-        format!(
-            "vrrp_instance a {{\nvirtual_router_id 1\npriority {priority}\nvirtual_ipaddress {{ 10.0.0.1 }}\n}}"
-        )
-    };
-    let files = [
-        ("a/keepalived.conf", &*file(150)),
-        ("b/keepalived.conf", &*file(50)),
-    ];
-    let balancer = with_files("stacked-3-vip", &files).unwrap();
-    assert!(
-        files_of(&balancer, "balancer1")[1]
-            .text
-            .contains("priority 150")
-    );
-    assert!(
-        files_of(&balancer, "balancer2")[1]
-            .text
-            .contains("priority 50")
-    );
-    assert_eq!(balancer.settings["keepalived.tracks"], "nothing");
-}
-
-#[test]
-fn a_slave_is_a_backup() {
-    let file =
-        "vrrp_instance a {\nstate SLAVE\nvirtual_router_id 1\nvirtual_ipaddress { 10.0.0.1 }\n}";
-    let balancer = with_files("stacked-3-vip", &[("keepalived.conf", file)]).unwrap();
-    let text = &files_of(&balancer, "balancer2")[1].text;
-    assert!(
-        text.contains("state BACKUP") && !text.contains("SLAVE"),
-        "{text}"
-    );
-}
-
-#[test]
-fn a_worker_listens_on_the_same_port_of_localhost_as_the_masters() {
-    let included =
-        "upstream a { server m:6443; server n:6443; }\nserver { listen 8443; proxy_pass a; }";
-    for files in [&[][..], &[("nginx.conf", included)]] {
-        let balancer = with_files("stacked-3-local-balancers", files).unwrap();
-        let text = &files_of(&balancer, "worker2")[0].text;
-        for part in [
-            "listen 127.0.0.1:6443;",
-            "172.27.11.30:6443",
-            "events {",
-            "stream {",
-        ] {
-            assert!(text.contains(part), "{part} in {text}");
-        }
-        assert_eq!(balancer.files.len(), 2);
+/// Applies the suggested fixes to a file, and requires the result to be valid.
+#[track_caller]
+fn apply_fixes(topology: &str, name: &str, text: &str) -> String {
+    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    for (line, _, fix) in errors(topology, &[(name, text)]) {
+        let replacement = fix.strip_prefix("write `").unwrap_or_default();
+        lines[line - 1] = replacement.trim_end_matches('`').to_owned();
     }
+    lines.retain(|line| !line.is_empty());
+    let fixed = lines.join("\n");
+    render(topology, &[(name, &fixed)]);
+    fixed
 }
 
 #[test]
-fn a_single_server_does_not_become_three() {
-    let file =
-        "stream { upstream api { server 10.0.0.1:6443; } server { listen 6443; proxy_pass api; } }";
-    let balancer = with_files("stacked-3", &[("nginx.conf", file)]).unwrap();
-    let text = &files_of(&balancer, "balancer")[0].text;
-    assert!(
-        text.contains("11.10:6443") && !text.contains("11.20:6443"),
-        "{text}"
-    );
+fn literal_addresses_in_haproxy_get_working_replacements() {
+    let text = "\
+global
+log 192.0.2.9:514 local0
+log 127.0.0.1 local1 # formerly 192.0.2.8
+listen api
+bind 192.0.2.100:6443
+bind :::9000
+acl internal src 192.0.2.0/24
+server cp1 192.0.2.1:6443 check
+server cp2 cp2:6443 check
+server cp3 2001:db8::3:6443 check
+server cp4 192.0.2.4:6443 check";
+    let errors = errors("stacked-3", &[("haproxy.cfg", text)]);
+    let lines: Vec<usize> = errors.iter().map(|(line, ..)| *line).collect();
+    assert_eq!(lines, [2, 5, 7, 8, 9, 10, 11]);
+
+    let text = text.replace("2001:db8::3", "cp3.example.com");
+    let expected = "\
+global
+log 127.0.0.1 local1 # formerly 192.0.2.8
+listen api
+bind {{ address }}:6443
+bind :::9000
+acl internal src {{ network }}
+server cp1 {{ masters[0].ip }}:6443 check
+server cp2 {{ masters[1].ip }}:6443 check
+server cp3 {{ masters[2].ip }}:6443 check";
+    assert_eq!(apply_fixes("stacked-3", "haproxy.cfg", &text), expected);
 }
 
 #[test]
-fn a_check_of_another_port_follows_the_built_in_balancer() {
-    let script = "curl -k https://localhost:16443/healthz || /usr/sbin/pidof haproxy";
-    let files = [("keepalived.conf", KEEPALIVED), ("check.sh", script)];
-    let balancer = with_files("stacked-3-vip", &files).unwrap();
+fn literal_addresses_in_keepalived_get_working_replacements() {
+    let text = "\
+! Written for 192.0.2.101
+vrrp_instance api {
+interface ens192
+unicast_src_ip 192.0.2.101
+unicast_peer {
+192.0.2.102
+192.0.2.103
+}
+virtual_ipaddress { 192.0.2.100/24 }
+}";
+    let expected = "\
+! Written for 192.0.2.101
+vrrp_instance api {
+interface {{ interface }}
+unicast_src_ip {{ machine.ip }}
+unicast_peer {
+{{ peer_ips }}
+}
+virtual_ipaddress { {{ virtual_ip }}/24 }
+}";
     assert_eq!(
-        files_of(&balancer, "balancer1")[2].text,
-        "#!/bin/bash\ncurl -k https://localhost:6443/healthz || /usr/bin/pidof haproxy\n"
+        apply_fixes("stacked-3-vip", "keepalived.conf", text),
+        expected
     );
 }
 
 #[test]
-fn what_cannot_work_is_refused_at_its_line() {
-    const N: &str = "nginx.conf";
-    const K: &str = "keepalived.conf";
-    const S: &str = "check.sh";
-    // The file, a text in it, what takes its place, and the reason.
-    for (name, old, new, reason) in [
-        (
-            N,
-            "listen 10.20.0.100:8443",
-            "listen 8443 ssl",
-            "cannot talk TLS",
-        ),
-        (
-            N,
-            "proxy_timeout 10m",
-            "proxy_protocol on",
-            "PROXY protocol",
-        ),
-        (N, "proxy_timeout 10m", "proxy_ssl on", "in its own"),
-        (
-            N,
-            "proxy_timeout 10m",
-            "health_check",
-            "no active health checks",
-        ),
-        (
-            N,
-            "proxy_timeout 10m",
-            "js_access theirs",
-            "does not know the directive",
-        ),
-        (
-            N,
-            "proxy_timeout 10m",
-            "proxy_timeout {{ timeout }}",
-            "`{{ timeout }}`",
-        ),
-        (
-            N,
-            "proxy_timeout 10m",
-            "include more.conf",
-            "needs another one",
-        ),
-        (N, "least_conn;", "{% for it in all %}", "is a template"),
-        (N, "max_fails=2", "resolve", "does not know `resolve`"),
-        (N, "events {", "events {{", "does not end"),
-        (
-            K,
-            "/opt/ha/check.sh",
-            "/opt/ha/other.sh",
-            "no script `other.sh`",
-        ),
-        (K, "advert_int 1", "advert_int ${PAUSE}", "`${PAUSE}`"),
-        (
-            K,
-            "advert_int 1",
-            "track_process { haproxy }",
-            "does not work",
-        ),
-        (
-            K,
-            "advert_int 1",
-            "track_script { other }",
-            "no `vrrp_script other`",
-        ),
-        (K, "priority 101", "priority 255", "ignores scripts"),
-        (K, "advert_int 1", "advert_int PAUSE", "needs a number"),
-        (K, "advert_int 1", "advert 1", "does not know the directive"),
-        (K, "! the end", "include *.conf", "does not follow"),
-        (
-            K,
-            "! the end",
-            "virtual_server a 1 { real_server b 6443 }",
-            "IPVS",
-        ),
-        (
-            S,
-            "#!/bin/sh",
-            "#!/usr/bin/python3",
-            "only scripts for `sh`",
-        ),
-        (
-            S,
-            "exit 0",
-            "curl localhost:{{ port }}",
-            "the value of `port`",
-        ),
+fn validate_rejects_literal_addresses_in_scripts() {
+    let script = "#!/bin/sh\n! nc -z 192.0.2.100 8443";
+    let files = [("keepalived.conf", KEEPALIVED), ("check.sh", script)];
+    assert_rejected("stacked-3-vip", &files, 2, "`192.0.2.100`");
+}
+
+#[test]
+fn validate_rejects_a_proxy_that_omits_a_master() {
+    render("stacked-3", &[("haproxy.cfg", HAPROXY)]);
+    let text = HAPROXY.replace("server cp3", "# server cp3");
+    let files = [("haproxy.cfg", text.as_str())];
+    assert_rejected("stacked-3", &files, 4, "no server for master3");
+}
+
+#[test]
+fn validate_rejects_a_ca_file() {
+    let options = "check check-ssl verify required ca-file /etc/ssl/certs/cluster-ca.pem";
+    let text = HAPROXY.replace("check", options);
+    assert_rejected("stacked-3", &[("haproxy.cfg", &text)], 3, "`ca-file`");
+}
+
+#[test]
+fn validate_rejects_a_provisioning_script() {
+    let text = format!("#!/bin/sh\ncat > /etc/haproxy/haproxy.cfg <<END\n{HAPROXY}END\n");
+    assert_rejected("stacked-3", &[("haproxy.cfg", &text)], 1, "is a script");
+}
+
+#[test]
+fn proxy_on_a_worker_can_use_another_port() {
+    let text = HAPROXY.replace("*:6443", "127.0.0.1:16443");
+    let balancer = render("stacked-3-local-balancers", &[("haproxy.cfg", &text)]);
+    assert_eq!(balancer.port, 16443);
+}
+
+#[test]
+fn validate_rejects_a_proxy_without_a_usable_port() {
+    let files = [("haproxy.cfg", HAPROXY)];
+    assert_rejected("stacked-3-vip-on-masters", &files, 2, "(8443, 16443)");
+}
+
+#[test]
+fn validate_rejects_keepalived_files_that_cannot_work() {
+    for (old, new, marker, description) in [
+        ("/opt/ha/check.sh", "/opt/other", "other", "`other` is not"),
+        ("advert_int 1", "track_process { a }", "track_", "not work"),
+        ("unicast_peer", "# unicast_peer", "vrrp_inst", "multicast"),
     ] {
-        let originals = [(N, NGINX), (K, KEEPALIVED), (S, CHECK)];
-        let texts = originals.map(|(it, text)| match it == name {
-            true => text.replacen(old, new, 1),
-            false => text.to_owned(),
-        });
-        let files = [(N, &*texts[0]), (K, &*texts[1]), (S, &*texts[2])];
-        let Err(Refusal { place, problem }) = with_files("stacked-3-vip", &files) else {
-            panic!("{new} is accepted")
-        };
-        let line = place.source.line(place.line() - 1);
-        assert!(
-            line.text().contains(new) && problem.what.contains(reason),
-            "{new}: {place}: {problem}"
-        );
+        let text = KEEPALIVED.replace(old, new);
+        let line = 1 + text.lines().position(|line| line.contains(marker)).unwrap();
+        let files = [("keepalived.conf", text.as_str()), ("check.sh", CHECK)];
+        assert_rejected("stacked-3-vip", &files, line, description);
     }
 }
 
 #[test]
-fn a_token_in_the_check_of_haproxy_is_not_reported() {
-    let text = "listen k\n bind *:6443\n option httpchk GET /readyz HTTP/1.1\\r\\nAuthorization:\\ Bearer\\ hunter2\n \
-                server a 10.0.0.1:6443 check check-ssl verify none\n";
-    let balancer = with_files("stacked-3", &[("haproxy.cfg", text)]).unwrap();
-    assert!(files_of(&balancer, "balancer")[0].text.contains("hunter2"));
-    let report = [balancer.behavior, Adaptation::lines(&balancer.adaptations)]
-        .concat()
-        .concat();
-    assert!(report.contains("httpchk GET /readyz"), "{report}");
-    assert!(
-        !format!("{report}{:?}", balancer.settings).contains("hunter2"),
-        "{report}"
-    );
+fn backup_servers_and_affinity_do_not_spread_connections() {
+    for (extra_line, spreads) in [
+        ("balance leastconn # no backup", true),
+        ("balance source", false),
+        ("stick on src", false),
+        ("default-server backup", false),
+    ] {
+        let text = format!("{HAPROXY}{extra_line}");
+        let balancer = render("stacked-3", &[("haproxy.cfg", &text)]);
+        assert_eq!(balancer.spreads_connections, spreads, "{extra_line}");
+    }
+}
+
+#[test]
+fn settings_in_use_lists_only_variables_in_the_template() {
+    let (_, built_in) = cluster("stacked-3", &[]);
+    let settings = settings_in_use(&built_in);
+    assert_eq!(settings.len(), 8);
+    assert_eq!(settings["connect-timeout"], "3s");
+
+    let text = HAPROXY.replace("check", "check fall {{ fall }}");
+    let (_, own) = cluster("stacked-3", &[("haproxy.cfg", &text)]);
+    let expected = BTreeMap::from([("fall".to_owned(), "3".to_owned())]);
+    assert_eq!(settings_in_use(&own), expected);
 }

@@ -1,18 +1,22 @@
 //! Starts HAProxy or nginx in front of the API servers, and keepalived if they share an address. Or
 //! only kube-vip or keepalived, on the masters.
 
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
 use futures::future::{select_ok, try_join_all};
 use minijinja::context;
 use quorate_machines::template::render;
-use quorate_model::{Machine, Service};
+use quorate_model::{API_PORT, Machine, Service};
 
 use crate::balancer::{ConfigFile, INTERFACE};
 use crate::provisioner::{Provisioner, Result};
 
 const DEADLINE: Duration = Duration::from_secs(60);
+/// How long a proxy may take to start using a master that has just joined. For example, kubespray's
+/// HAProxy needs two checks 15 s apart, followed by a slow start of 60 s.
+const BACKEND_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Configures and starts the balancers, and waits until they listen.
 pub(super) async fn start(provisioner: &Provisioner) -> Result {
@@ -35,12 +39,14 @@ pub(super) async fn start(provisioner: &Provisioner) -> Result {
 }
 
 async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigFile]) -> Result {
-    for ConfigFile { path, text, .. } in files {
+    for ConfigFile {
+        path, mode, text, ..
+    } in files
+    {
         let text = match text.contains(INTERFACE) {
             true => text.replace(INTERFACE, &interface(provisioner, machine).await?),
             false => text.clone(),
         };
-        let mode = if text.starts_with("#!") { "755" } else { "644" };
         provisioner.upload(machine, path, mode, &text).await?;
     }
     let proxy = provisioner.balancer.program.map(Service::as_str);
@@ -63,6 +69,58 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
     }
     keepalived(provisioner, machine, "start").await?;
     keepalived(provisioner, machine, "await-proxy").await
+}
+
+/// Fails unless the user's proxy forwards connections to every master.
+///
+/// This runs before the workload, so scenarios can still misconfigure the proxy on purpose. A proxy
+/// with backup servers or source affinity cannot be probed without injecting a fault; validation has
+/// already confirmed that it lists every master.
+pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
+    let Provisioner {
+        topology,
+        balancer,
+        recipe,
+        ..
+    } = provisioner;
+    let (Some(program), Some(_)) = (balancer.program, &recipe.load_balancer.file) else {
+        return Ok(());
+    };
+    if !balancer.spreads_connections {
+        return Ok(());
+    }
+    let port = balancer.port.to_string();
+    let seconds = provisioner
+        .fleet
+        .timeout(BACKEND_DEADLINE)
+        .as_secs()
+        .to_string();
+    let masters: Vec<String> = topology
+        .masters()
+        .map(|master| format!("{}={}", master.name, master.ip))
+        .collect();
+    let verify = async |machine: &Machine| {
+        let address = match topology.has_local_balancers() {
+            true => Ipv4Addr::LOCALHOST.to_string(),
+            false => machine.ip.to_string(),
+        };
+        let mut args = vec![
+            program.as_str(),
+            address.as_str(),
+            port.as_str(),
+            seconds.as_str(),
+        ];
+        args.extend(masters.iter().map(String::as_str));
+        let script = include_str!("balancer-backends.sh");
+        let work = |_| provisioner.script(machine, "balancer-backends", script, &args);
+        let title = "reach every master through the load balancer";
+        provisioner
+            .step(title, Some(machine), BACKEND_DEADLINE + DEADLINE, work)
+            .await
+    };
+    try_join_all(topology.balancers().map(verify))
+        .await
+        .map(drop)
 }
 
 fn has_own_keepalived(provisioner: &Provisioner) -> bool {
@@ -149,8 +207,11 @@ async fn interface(provisioner: &Provisioner, machine: &Machine) -> Result<Strin
 
 /// Keeps a unit inside of the cluster.
 async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Result {
+    let port = provisioner.balancer.port;
     let values = context! {
         unit,
+        port,
+        redirect => provisioner.topology.has_local_balancers() && port != API_PORT,
         program => provisioner.balancer.program.map(Service::as_str),
         network => provisioner.topology.network.to_string(),
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),

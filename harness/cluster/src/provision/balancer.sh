@@ -9,7 +9,11 @@ haproxy)
   awk '$1 == "chroot" { print $2 } $1 " " $2 == "stats socket" && $3 ~ /^\// { sub("/[^/]*$", "", $3); print $3 }' /etc/haproxy/haproxy.cfg |
     while read -r folder; do mkdir -p "$folder"; done
   ;;
-nginx) nginx -t ;;
+nginx)
+  # Files from Red Hat systems and from the official image contain `user nginx`, which Debian does not create.
+  id nginx &> /dev/null || useradd --system --user-group nginx
+  nginx -t
+  ;;
 esac
 # Do not enable its init script too: that causes more reloads of systemd.
 SYSTEMCTL_SKIP_SYSV=1 systemctl enable --quiet "$program"

@@ -5,10 +5,10 @@ verb=$1 address=$2 own=$3 port=$4 patience=$5
 interface=$(ip -o -4 address show to "$own" | awk '{ print $2; exit }')
 
 check() {
-  # The check also fails for mere advice, such as `enable_script_security`. Mistakes have a line.
+  # The check also fails for mere advice, such as `enable_script_security`. Errors name a line or a disabled script.
   said=$(keepalived -t 2>&1) || true
   echo "$said"
-  if grep -E 'Line [0-9]+\)' <<< "$said" | sed 's|^(Line|(/etc/keepalived/keepalived.conf: Line|' | grep . >&2; then exit 1; fi
+  if grep -E 'Line [0-9]+\)|^Disabling track script' <<< "$said" | sed 's|^(Line|(/etc/keepalived/keepalived.conf: Line|' | grep . >&2; then exit 1; fi
 }
 
 # Runs a command with the limits of the unit.

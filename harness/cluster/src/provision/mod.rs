@@ -40,6 +40,7 @@ impl Provisioner {
         labels::apply(self).await?;
         balancer::hand_over(self).await?;
         balancer::try_scripts(self).await?;
+        balancer::verify_backends(self).await?;
         software::stage(self).await
     }
 }

@@ -1,11 +1,13 @@
 //! The balancer of a topology: the settings of HAProxy, the user's own files, or kube-vip.
 
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
 use minijinja::context;
 use quorate_model::source::Source;
 use quorate_model::text::quoted;
-use quorate_model::{KeepalivedFile, LoadBalancer, Origin, Role, Service, Topology};
+use quorate_model::{KeepalivedFile, LoadBalancer, Role, Service, Topology};
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, Value, Words, at_most, duration, file, number,
     number_schema, text, text_schema,
@@ -13,7 +15,7 @@ use quorate_syntax::{
 use serde_json::{Value as Json, json};
 
 use super::{kube_vip, overrides};
-use crate::balancer::{Balancer, Refusal, script_names};
+use crate::balancer::{self, TemplateError};
 
 /// The most files of keepalived.
 const MOST_FILES: usize = 16;
@@ -86,17 +88,17 @@ pub(super) static LOAD_BALANCER: Table = Table {
         ),
         Field::optional(
             "haproxy: haproxy.cfg",
-            "Your configuration of HAProxy, which may have [tags](#tags): a path relative to this file. Default: built in",
+            "Path of an HAProxy configuration [template](#templates), relative to this file. Default: built in",
             text_schema,
         ),
         Field::optional(
             "nginx: nginx.conf",
-            "Your configuration of nginx, which then runs instead of HAProxy",
+            "Path of an nginx configuration template. nginx then runs instead of HAProxy",
             text_schema,
         ),
         Field::optional(
             "keepalived: keepalived.conf",
-            "Your configuration of keepalived, with its scripts beside it: one file, or one for each balancer. Needs a \
+            "Path of a keepalived configuration template, or one path per balancer. Scripts go in the same directory. Needs a \
              `virtual-address`. On the masters, it runs without a proxy unless you also name `haproxy` or `nginx`. Default: built in",
             || json!({ "oneOf": [text_schema(), { "type": "array", "items": text_schema(), "minItems": 1 }] }),
         ),
@@ -119,7 +121,7 @@ pub(super) fn decode(
     scope: &mut Scope,
     problems: &mut Problems,
 ) -> Option<LoadBalancer> {
-    check_keys(node, problems)?;
+    check_keys(node, problems);
     let fields = LOAD_BALANCER.open(node, problems)?;
     let count = |name, least, default: u32, problems: &mut Problems| {
         fields
@@ -174,6 +176,7 @@ fn proxy(node: &Node, on_workers: bool, scope: &Scope) -> Option<Service> {
 /// Reports settings for an HAProxy that keepalived runs without. Also reports settings of the
 /// command line that this balancer ignores: they would compare a cluster with itself.
 fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
+    let in_use = balancer::settings_in_use(balancer);
     for entry in node.entries().unwrap_or_default() {
         let variable = entry.key.replace("-timeout", "_timeout_ms");
         if !balancer
@@ -183,12 +186,7 @@ fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
         {
             continue;
         }
-        let has_tag = |file: &Arc<Source>| {
-            let mut tags = file.text.split('{').skip(1);
-            tags.any(|tag| tag.split('}').next().unwrap_or(tag).contains(&variable))
-        };
-        let is_used = balancer.program == Some(Service::Haproxy)
-            && balancer.file.as_ref().is_none_or(has_tag);
+        let is_used = in_use.keys().any(|key| *key == entry.key);
         if balancer.is_keepalived_alone() {
             let problem = format!(
                 "{} is a setting of HAProxy, but this cluster has only keepalived",
@@ -206,16 +204,10 @@ fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
     }
 }
 
-/// Reports the old name of `haproxy`, and keys that exclude each other.
-fn check_keys(node: &Node, problems: &mut Problems) -> Option<()> {
+/// Reports keys that exclude each other.
+fn check_keys(node: &Node, problems: &mut Problems) {
     let entries = node.entries().unwrap_or_default();
     let find = |key: &str| entries.iter().find(|entry| entry.key == key);
-    if let Some(old) = find("template") {
-        problems
-            .error(&old.place, "the key `template` is now called `haproxy`")
-            .fix("write `haproxy` instead of `template`");
-        return None;
-    }
     for (one, other) in [
         ("haproxy", "nginx"),
         ("kube-vip", "haproxy"),
@@ -229,7 +221,6 @@ fn check_keys(node: &Node, problems: &mut Problems) -> Option<()> {
                 .fix("remove one of them");
         }
     }
-    Some(())
 }
 
 fn decode_file(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {
@@ -245,11 +236,10 @@ fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<Keepali
     };
     let decode = |node: &Node| {
         let file = decode_file(node, problems)?;
-        if nodes.len() == 1 {
-            warn_of_weights(&file, problems);
-        }
-        let names = script_names(&file);
-        // A missing script is an error only if it is used, which `adapt` finds out.
+        let names: BTreeSet<_> = balancer::script_paths(&file.text)
+            .filter_map(|(_, path)| Path::new(path).file_name())
+            .collect();
+        // A path without a local file may be a system program. `validate` reports the others.
         let paths = names.iter().map(|name| file.folder().join(name));
         let scripts = paths
             .filter(|path| path.is_file())
@@ -260,18 +250,8 @@ fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<Keepali
     nodes.iter().map(decode).collect()
 }
 
-/// With one file, Quorate makes up the priority of the other balancers.
-fn warn_of_weights(file: &Arc<Source>, problems: &mut Problems) {
-    let is_weight = |line: &str| matches!(line.split_whitespace().collect::<Vec<_>>()[..], ["weight", weight, ..] if weight != "0");
-    if let Some(line) = file.text.lines().position(is_weight) {
-        problems
-            .warning(&file.line(line), "whether this weight moves the address depends on the priority of the other balancers")
-            .fix("name the file of each balancer, as in `keepalived: [lb1.conf, lb2.conf]`; until then, their priority is lower by one");
-    }
-}
-
-/// Adapts the user's files to the topology, or reports why they cannot work there.
-pub(super) fn adapt(node: &Node, topology: &mut Topology, problems: &mut Problems) {
+/// Reports settings and templates that cannot work in the topology.
+pub(super) fn validate(node: &Node, topology: &Topology, problems: &mut Problems) {
     let Some(settings) = topology.recipe().map(|recipe| &recipe.load_balancer) else {
         return;
     };
@@ -279,14 +259,8 @@ pub(super) fn adapt(node: &Node, topology: &mut Topology, problems: &mut Problem
         let place = &node.get(key).unwrap_or(node).place;
         problems.error(place, problem).fix(fix);
     } else if settings.files().next().is_some() {
-        match (Balancer::of(topology, settings), &mut topology.origin) {
-            (Ok(balancer), Origin::Built(recipe)) => {
-                recipe.adaptations.extend(balancer.adaptations);
-            }
-            (Ok(_), Origin::Attached(_)) => {}
-            (Err(Refusal { place, problem }), _) => {
-                problems.error(&place, problem.what).fix(problem.fix);
-            }
+        for TemplateError { place, problem } in balancer::validate(topology, settings) {
+            problems.error(&place, problem.what).fix(problem.fix);
         }
     }
 }
@@ -317,32 +291,5 @@ fn misfit(
         Some(("keepalived", problem, fix))
     } else {
         None
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_weight_that_changes_the_priority_gets_a_warning() {
-        for (line, position) in [
-            ("weight -2 # less", Some((2, 1))),
-            ("weight 0", None),
-            ("# weight 2", None),
-        ] {
-            let text = format!("vrrp_script a {{\n{line}\n}}");
-            let mut problems = Problems::default();
-            warn_of_weights(
-                &Source::new("keepalived.conf".as_ref(), &text),
-                &mut problems,
-            );
-            assert_eq!(
-                problems.iter().next().map(|it| it.position().unwrap()),
-                position,
-                "{line}"
-            );
-            assert!(!problems.has_errors());
-        }
     }
 }

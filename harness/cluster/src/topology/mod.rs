@@ -213,7 +213,7 @@ pub fn decode(
             .fix("list its manifest or chart first in `workload`, or remove `network-plugin: workload`");
     }
     let balancer = fields.get("load-balancer").unwrap_or(defaults);
-    load_balancer::adapt(balancer, &mut topology, problems);
+    load_balancer::validate(balancer, &topology, problems);
     Some(topology)
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_cluster::balancer::Balancer;
+use quorate_cluster::balancer;
 use quorate_model::text::{format_duration, format_size};
 use quorate_model::{Adaptation, LoadBalancer, Topology};
 use quorate_steps::fault;
@@ -59,7 +59,7 @@ pub struct RecipeOutline {
     pub network_plugin: String,
     /// The memory of all machines together, in bytes.
     pub memory: u64,
-    /// How the load balancer uses the API servers.
+    /// The load balancer's program, settings and template files.
     pub load_balancer: String,
     /// What runs on the cluster.
     pub workload: String,
@@ -169,7 +169,7 @@ impl Outline {
                 .map(ToString::to_string),
             network_plugin: recipe.kubernetes.network_plugin.to_string(),
             memory: topology.memory(),
-            load_balancer: load_balancer(topology, &recipe.load_balancer),
+            load_balancer: load_balancer(&recipe.load_balancer),
             workload: match &scenario.workload {
                 own if own.parts.is_empty() => recipe.workload.to_string(),
                 own => format!("{}, and for this scenario {own}", recipe.workload),
@@ -204,16 +204,17 @@ fn fence(topology: &Topology) -> String {
     }
 }
 
-fn load_balancer(topology: &Topology, settings: &LoadBalancer) -> String {
-    let place = if settings.on_workers {
-        "on each worker, "
-    } else {
-        ""
-    };
-    match Balancer::of(topology, settings) {
-        Ok(balancer) => format!("{place}{}", balancer.behavior.join(". ")),
-        Err(error) => error.to_string(),
-    }
+fn load_balancer(settings: &LoadBalancer) -> String {
+    let mut parts = vec![match settings.program {
+        Some(program) if settings.on_workers => format!("{program} on each worker"),
+        Some(program) => program.to_string(),
+        None if settings.kube_vip.is_some() => "kube-vip".to_owned(),
+        None => "keepalived without a proxy".to_owned(),
+    }];
+    let in_use = balancer::settings_in_use(settings);
+    parts.extend(in_use.iter().map(|(key, value)| format!("{key} {value}")));
+    parts.extend(settings.files().map(|file| file.path.display().to_string()));
+    parts.join(", ")
 }
 
 impl fmt::Display for Outline {

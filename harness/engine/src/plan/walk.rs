@@ -4,7 +4,7 @@
 use std::cell::OnceCell;
 use std::fmt;
 
-use quorate_cluster::balancer::Balancer;
+use quorate_cluster::balancer;
 use quorate_model::event::NO_LINE;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
@@ -328,8 +328,7 @@ impl<'a> Walk<'a> {
         } = check.spec()
             && on.len() > 1
             && let Some(balance) = self.balance()
-            && (["source", "stick on src", "kube-vip", "keepalived"].contains(&balance)
-                || balance.starts_with("hash $remote_addr"))
+            && ["source", "kube-vip", "keepalived"].contains(&balance)
         {
             let problem = format!(
                 "this check will fail: with `{balance}`, all requests from this host go to one master"
@@ -398,8 +397,12 @@ impl<'a> Walk<'a> {
     /// How the balancer chooses a master, if Quorate builds it.
     fn balance(&self) -> Option<&str> {
         let read = || {
-            let balancer = Balancer::of(self.topology, &self.topology.recipe()?.load_balancer);
-            Some(balancer.ok()?.balance)
+            let settings = &self.topology.recipe()?.load_balancer;
+            match settings.program {
+                Some(_) => balancer::settings_in_use(settings).remove("balance"),
+                None if settings.kube_vip.is_some() => Some("kube-vip".to_owned()),
+                None => Some("keepalived".to_owned()),
+            }
         };
         self.balance.get_or_init(read).as_deref()
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_cluster::topology::{LoadOptions, attached, images, library, overrides, workload};
 use quorate_cluster::{foreign, topology};
 use quorate_model::source::{Place, Source};
-use quorate_model::{DEFAULT_NETWORK, Machine, Origin, Role, Service, Topology, relocate};
+use quorate_model::{DEFAULT_NETWORK, Machine, Origin, Role, Topology, relocate};
 use quorate_steps::check::{Invariant, invariant};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
@@ -356,11 +356,11 @@ fn has_commands(step: &Node) -> bool {
     step.get("run").or(step.get("fault")).is_some()
 }
 
-/// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command,
-/// a template or a manifest.
+/// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command
+/// or a manifest.
 fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
     let topology = &scenario.topology;
-    let recipe = scenario.topology.recipe()?;
+    topology.recipe()?;
     let mut addresses: BTreeSet<_> = scenario
         .apps()
         .iter()
@@ -386,11 +386,6 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
         if is_new && let Ok(script) = Source::open(&script, step.place.source.folder()) {
             addresses.extend(addresses_in(&script.text));
         }
-    }
-    if let Some(file) = &recipe.load_balancer.file
-        && recipe.load_balancer.program == Some(Service::Haproxy)
-    {
-        addresses.extend(addresses_in(&file.text));
     }
     for part in scenario.workloads().flat_map(|workload| &workload.parts) {
         addresses.extend(

@@ -14,7 +14,7 @@ fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, St
     let folder = tempfile::tempdir().unwrap();
     let kubeadm = "controllerManager: { extraArgs: { node-monitor-grace-period: 50s, concurrent-gc-syncs: \"7\" } }";
     fs::write(folder.path().join("kubeadm.yaml"), kubeadm).unwrap();
-    let haproxy = "defaults\n  mode tcp\nlisten api\n  bind *:6443\n  server a 172.27.11.10:6443 check fall {{ fall }}\n";
+    let haproxy = "defaults\n  mode tcp\nlisten api\n  bind *:6443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check fall {{ fall }}\n{% endfor %}";
     fs::write(folder.path().join("haproxy.cfg"), haproxy).unwrap();
     fs::create_dir(folder.path().join("shop")).unwrap();
     fs::write(folder.path().join("shop/Chart.yaml"), "name: shop").unwrap();

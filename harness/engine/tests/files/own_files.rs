@@ -63,7 +63,7 @@ fn assert_one(problems: &Problems, message: &str) {
 }
 
 fn keepalived(check: &str) -> Folder {
-    let instance = "virtual_router_id 1\nvirtual_ipaddress { 192.0.2.1 }\ntrack_script { a }";
+    let instance = "virtual_router_id 1\nvirtual_ipaddress { {{ virtual_ip }} }\nunicast_peer { {{ peer_ips }} }\ntrack_script { a }";
     let text =
         format!("vrrp_script a {{\nscript \"{check}\"\n}}\nvrrp_instance b {{\n{instance}\n}}");
     Folder::new().with("k.conf", text)
@@ -73,8 +73,7 @@ const ALONE: &str = "load-balancer: { keepalived: k.conf }";
 
 #[test]
 fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
-    let haproxy =
-        "listen api\n mode tcp\n bind :8443\n server a 192.0.2.2:6443\n server b 192.0.2.3:6443\n";
+    let haproxy = "listen api\n mode tcp\n bind :8443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check\n{% endfor %}";
     let folder = keepalived("curl -k https://localhost:6443").with("h.cfg", haproxy);
     for (keys, program, port) in [
         (ALONE, None, 6443),

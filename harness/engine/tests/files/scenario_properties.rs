@@ -112,10 +112,6 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
     write("repair.sh", "ssh 172.27.11.20 reboot\n");
     write("by-name.sh", "ssh \"$IP_MASTER2\" reboot\n");
     write(
-        "fixed.cfg",
-        "listen api\n  bind *:6443\n  server master1 172.27.11.10:6443\n",
-    );
-    write(
         "fixed.yaml",
         "apiVersion: v1\nkind: Endpoints\nmetadata: { name: a }\nsubsets: [{ addresses: [{ ip: 172.27.11.30 }] }]\n",
     );
@@ -133,7 +129,6 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
         ("", &http("master1"), true),
         ("", &http("172.27.11.10"), false),
         ("", &http("172.27.11.11"), true),
-        ("load-balancer: { haproxy: fixed.cfg }", "", false),
         ("workload: fixed.yaml", "", false),
         ("", "  - run: { command: ./by-name.sh 1, within: 1m }", true),
         ("", "  - run: { command: ./repair.sh 1, within: 1m }", false),

@@ -1,4 +1,4 @@
-//! The names of watches, clients and settings in events.
+//! The names of watches and clients in events.
 
 /// The watch of nodes.
 pub const NODES: &str = "nodes";
@@ -26,12 +26,6 @@ pub const IGNORE_REPLICAS: &str = "quorate/ignore-replicas";
 pub const API: &str = "the API";
 /// The client that writes to the API.
 pub const WRITES: &str = "writes to the API";
-/// The setting of the load balancer with the scripts that the user's keepalived tracks.
-pub const KEEPALIVED_TRACKS: &str = "keepalived.tracks";
-/// Its value if there are none.
-pub const NOTHING: &str = "nothing";
-/// The setting of the load balancer that exists only if keepalived runs without HAProxy or nginx.
-pub const KEEPALIVED_ALONE: &str = "keepalived.alone";
 
 /// The measurement of `staleness-below`.
 pub const STALENESS: &str = "oldest missed write";

@@ -20,11 +20,6 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
     start(testbed).await?;
     let topology = testbed.scenario.topology.clone();
     let balancer = Balancer::of(&topology, &recipe.load_balancer).map_err(broken)?;
-    if recipe.load_balancer.files().next().is_some() {
-        for behavior in &balancer.behavior {
-            testbed.recorder.notice(behavior);
-        }
-    }
     let provisioner = Provisioner {
         topology,
         balancer,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster::balancer::Balancer;
+use quorate_cluster::balancer;
 use quorate_engine::scenario::Scenario;
 use quorate_model::text::format_size;
 use quorate_model::{Kubeadm, Kubernetes, Machine, Origin, Recipe, Topology};
@@ -96,10 +96,9 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     set("kubernetes.network-plugin", network_plugin.to_string());
     if let Some(program) = &load_balancer.kube_vip {
         set("load-balancer.kube-vip", program.display().to_string());
-    } else if let Ok(balancer) = Balancer::of(&scenario.topology, load_balancer) {
-        for (name, value) in balancer.settings {
-            set(&format!("load-balancer.{name}"), value);
-        }
+    }
+    for (name, value) in balancer::settings_in_use(load_balancer) {
+        set(&format!("load-balancer.{name}"), value);
     }
     let files: String = load_balancer.files().map(|it| it.text.as_str()).collect();
     if !files.is_empty() {
