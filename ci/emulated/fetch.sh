@@ -1,13 +1,49 @@
 #!/usr/bin/env bash
 # Builds the box or the node image for the emulated host: fetch.sh PROVIDER [OPTION...]. Runs natively, because emulation is slow.
+# Afterwards, the user ada can use that provider, but not sudo.
 set -euo pipefail
-if [[ $1 == docker ]]; then
-  # With a network of its own, this daemon does not disturb that of the real host.
+provider=$1
+shift
+log=/var/log/fetch.log
+password=$(head --bytes 18 /dev/urandom | base64)
+
+# Runs a command as ada, with the PATH and umask of an ordinary user.
+as_ada() { (cd /home/ada && umask 002 && runuser --user ada -- env PATH=/usr/local/bin:/usr/bin:/bin "$@"); }
+
+# Types the password at the first prompt only, and keeps the terminal's input open.
+type_password() {
+  until grep --quiet 'password for ada' "$log"; do sleep 1; done
+  sleep 1
+  echo "$password"
+  sleep infinity
+}
+
+# Builds the box as a user would: in a terminal, with a sudo that needs a password.
+fetch_box() {
+  echo "ada:$password" | chpasswd
+  printf '%s\n' 'ada ALL=(ALL) ALL' 'Defaults passwd_timeout=1' > /etc/sudoers.d/ada
+  : > "$log"
+  chown ada: "$log"
+  as_ada script --quiet --return --flush --command "quorate setup fetch ${*@Q}" "$log" < <(type_password 2> /dev/null)
+}
+
+# With its own network, this Docker daemon does not disturb the real host's. Its containers cannot download anything, so root builds.
+fetch_image() {
   unshare --net dockerd --bridge none --iptables=false &> /var/log/dockerd.log < /dev/null &
-  trap 'kill $! && wait' EXIT
+  dockerd=$!
+  trap 'kill "$dockerd" && wait' EXIT
   timeout 120 bash -c 'until docker info &> /dev/null; do sleep 1; done'
-fi
-# In this chroot, only root can build images.
-chown --recursive root: /home/ada
-HOME=/home/ada quorate setup fetch --provider "$@" < /dev/null
-chown --recursive ada: /home/ada
+  chown --recursive root: /home/ada
+  HOME=/home/ada quorate setup fetch "$@" < /dev/null
+  chown --recursive ada: /home/ada
+}
+
+# The groups docker and libvirt are equivalent to root, so ada is only in those that the provider needs.
+case $provider in
+  virtualbox) usermod --groups vboxusers ada && fetch=fetch_box ;;
+  libvirt) usermod --groups kvm,libvirt ada && fetch=fetch_box ;;
+  docker) usermod --groups docker ada && fetch=fetch_image ;;
+esac
+"$fetch" --provider "$provider" "$@"
+rm -f /etc/sudoers.d/ada
+usermod --password '*' ada
