@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 crate::tests! {
     vagrant_accepts_the_file_of_every_provider, needs Vagrant;
     vagrantfiles_match_their_snapshots;
+    small_vms_get_enough_memory_to_boot_a_custom_box;
 }
 
 /// All pairs of a topology and a provider.
@@ -53,7 +54,7 @@ fn site(topology: &Topology, provider: &str, folder: &Path) -> MachineSite {
         network: topology.network,
         vm_box: VmBox {
             name: name.into(),
-            file: None,
+            file: (provider != "docker").then(|| "box.tar".into()),
         },
     }
 }
@@ -103,4 +104,19 @@ fn vagrantfiles_match_their_snapshots() {
             vagrantfile(&topology, provider.as_ref(), Path::new("/the-run"))
         );
     }
+}
+
+fn small_vms_get_enough_memory_to_boot_a_custom_box() {
+    let topology = load_topology(None, &LoadOptions::default()).unwrap();
+    let memory = |site: &MachineSite| -> Vec<String> {
+        let text = render_vagrantfile(&topology, site, "virtualbox").unwrap();
+        text.lines()
+            .filter_map(|line| line.trim().strip_prefix("vb.memory = "))
+            .map(str::to_owned)
+            .collect()
+    };
+    let mut site = site(&topology, "virtualbox", Path::new("/the-run"));
+    assert_eq!(memory(&site), ["256", "2048", "2048", "2048"]);
+    site.vm_box.file = None;
+    assert_eq!(memory(&site), ["768", "2048", "2048", "2048"]);
 }

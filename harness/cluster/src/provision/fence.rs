@@ -55,6 +55,53 @@ pub(super) async fn raise(provisioner: &Provisioner) -> Result {
 mod tests {
     use super::*;
 
+    /// Runs `fence.sh` with `route` as the only link route, and returns its rules or its error.
+    fn rules_with_route(route: &str) -> std::result::Result<String, String> {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(directory.path().join("etc/systemd/system")).unwrap();
+        let stubs = r#"
+            systemctl() { :; }
+            nft() { cat "$2"; }
+            ip() {
+              case $* in
+                *default) echo 'default via 10.0.2.2 dev enp0s3 proto dhcp src 10.0.2.15 metric 1002' ;;
+                *'dev enp0s3 scope link'*) echo "$ROUTE" ;;
+              esac
+            }
+        "#;
+        let script = stubs.to_owned() + &include_str!("fence.sh").replace("/etc/", "etc/");
+        let output = std::process::Command::new("bash")
+            .args(["-c", &script, "fence.sh", "", ""])
+            .env("ROUTE", route)
+            .current_dir(directory.path())
+            .output()
+            .unwrap();
+        if output.status.success() {
+            Ok(String::from_utf8(output.stdout).unwrap())
+        } else {
+            Err(String::from_utf8(output.stderr).unwrap())
+        }
+    }
+
+    #[test]
+    fn script_finds_the_login_network_with_any_dhcp_client() {
+        for route in [
+            "10.0.2.0/24 proto kernel src 10.0.2.15",
+            "10.0.2.0/24 proto dhcp src 10.0.2.15 metric 1002",
+        ] {
+            assert_eq!(
+                rules_with_route(route).unwrap(),
+                "define gateway = 10.0.2.2\ndefine login_network = 10.0.2.0/24\n"
+            );
+        }
+    }
+
+    #[test]
+    fn script_reports_a_missing_subnet_route() {
+        let error = rules_with_route("10.0.2.2 proto dhcp src 10.0.2.15").unwrap_err();
+        assert!(error.contains("enp0s3 has no route"), "{error}");
+    }
+
     #[test]
     fn a_server_in_the_range_of_services_can_be_allowed_without_opening_that_range() {
         let allowed = ["0.0.0.0/0:443", "10.100.0.5"].map(|it| Destination::parse(it).unwrap());

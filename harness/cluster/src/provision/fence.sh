@@ -1,8 +1,17 @@
 #!/usr/bin/env bash
 # Raises the fence of a machine, now and after each boot: fence.sh RULES UNIT
 set -euo pipefail
-read -r _ _ gateway _ interface _ < <(ip -4 route show default)
-read -r login_network _ < <(ip -4 route show dev "$interface" proto kernel)
+
+die() {
+  echo "cannot set up the egress firewall: $1" >&2
+  exit 1
+}
+
+# The other fields of a route depend on the DHCP client. For example, dhcpcd marks the subnet's route `proto dhcp`.
+read -r gateway interface < <(ip -4 route show default | sed -nE 's/.* via ([^ ]+) dev ([^ ]+).*/\1 \2/p') ||
+  die 'the machine has no default route'
+read -r login_network _ < <(ip -4 route show dev "$interface" scope link to match "$gateway" | grep -E '^[0-9.]+/') ||
+  die "$interface has no route to the subnet of its gateway $gateway"
 
 printf 'define gateway = %s\ndefine login_network = %s\n%s' "$gateway" "$login_network" "$1" > /etc/quorate-fence.nft
 printf '%s' "$2" > /etc/systemd/system/quorate-fence.service

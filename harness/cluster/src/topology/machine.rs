@@ -50,7 +50,7 @@ pub(super) static MACHINE: Table = Table {
         ),
         Field::optional(
             "cpus: 2",
-            "Number of CPUs. Default: 1 for a balancer or etcd, and 2 for a node",
+            "Number of CPUs. Default: 1 for a balancer or etcd, and 2 for a node. For containers, this is a relative weight instead of a limit",
             || number_schema(1, 256),
         ),
         Field::optional(

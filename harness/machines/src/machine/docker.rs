@@ -31,7 +31,7 @@ use super::{MachineError, cannot};
 use crate::artifact::ImageFormat;
 use crate::process::Command;
 
-/// The label of all containers (see Vagrantfile.tmpl) and networks of a run. Its value is the run's
+/// The label of all containers (see containers.rb.tmpl) and networks of a run. Its value is the run's
 /// prefix.
 const LABEL: &str = "quorate.run";
 

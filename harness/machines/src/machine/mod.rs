@@ -308,12 +308,26 @@ impl Fleet {
         warning
             .into_iter()
             .for_each(|warning| self.recorder.notice(warning));
-        vagrant.up(None, cancel).await.map_err(|error| {
+        let creation_failed = |error: ProcessError| {
             let reason = vagrant::reason(error.tail())
                 .map(|reason| format!(" ({reason})"))
                 .unwrap_or_default();
             cannot(format!("create the machines{reason}"))(error)
-        })?;
+        };
+        // A box does not declare its operating system, so boot one VM before creating the others.
+        if !self.in_containers()
+            && site.vm_box.is_custom()
+            && let Some(first) = self.topology.machines.keys().next()
+        {
+            vagrant
+                .up(Some(first), cancel)
+                .await
+                .map_err(creation_failed)?;
+            let ssh = self.connect_to(first, LOGIN, cancel).await?;
+            let os_release = ssh.command(["cat", "/etc/os-release"]);
+            vm::check_operating_system(&site.vm_box, &os_release.run_async(cancel).await?.stdout)?;
+        }
+        vagrant.up(None, cancel).await.map_err(creation_failed)?;
         self.connect(cancel).await?;
         self.wait_for_network(cancel).await
     }

@@ -45,6 +45,11 @@ impl VmBox {
             },
         }
     }
+
+    /// Whether the user chose this box with `--box`. Only meaningful for virtual machines.
+    pub(super) fn is_custom(&self) -> bool {
+        self.file.is_none()
+    }
 }
 
 impl MachineSite {

@@ -16,6 +16,12 @@ use crate::artifact::cache;
 use crate::process::{Command, ProcessError};
 
 const TEMPLATE: &str = include_str!("../../Vagrantfile.tmpl");
+/// The part of the Vagrantfile that defines machines as containers.
+const CONTAINERS: &str = include_str!("docker/containers.rb.tmpl");
+
+/// The minimum memory of a VM that boots from the user's box, in bytes. Debian's generic initramfs
+/// needs over 500 MiB to unpack; Quorate's own box has a much smaller one.
+const CUSTOM_BOX_MEMORY: u64 = 768 << 20;
 
 /// How long `vagrant up` may take. Containers take a few seconds.
 const UP_TIMEOUT: Duration = Duration::from_secs(600);
@@ -32,12 +38,18 @@ pub fn render(
     site: &MachineSite,
     provider: &str,
 ) -> Result<String, minijinja::Error> {
+    let minimum_memory = if site.vm_box.is_custom() {
+        CUSTOM_BOX_MEMORY
+    } else {
+        0
+    };
     let machine = |machine: &Machine| {
         context! {
             name => machine.name.as_str(),
             hostname => format!("{}.{}", machine.name, topology.domain()),
             ip => machine.ip.to_string(),
             memory => machine.memory,
+            vm_memory_mib => machine.memory.max(minimum_memory) >> 20,
             cpus => machine.cpus,
         }
     };
@@ -56,6 +68,7 @@ pub fn render(
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.add_filter("ruby", ruby);
+    environment.add_template("docker/containers.rb.tmpl", CONTAINERS)?;
     // minijinja drops the newline at the end of a template.
     environment
         .render_str(TEMPLATE, values)
@@ -165,7 +178,7 @@ impl Vagrant {
     /// A command without a log. Logging would mix Vagrant's warnings into its output.
     fn unlogged(&self, verb: &str) -> Command {
         // The user's settings could point Vagrant at the user's own machines.
-        command_in(&self.folder, verb)
+        without_unused_plugins(command_in(&self.folder, verb), self.provider)
             .env("VAGRANT_DOTFILE_PATH", ".vagrant")
             .env("VAGRANT_VAGRANTFILE", "Vagrantfile")
     }
@@ -240,7 +253,7 @@ pub async fn ensure_box(
     // what happens.
     let _lock = cache::lock(&paths::cache().join("box.lock"), cancel, || {}).await;
     // Ignore a Vagrantfile in the current folder.
-    let command = |verb| command(verb).env("VAGRANT_CWD", "/");
+    let command = |verb| without_unused_plugins(command(verb), provider).env("VAGRANT_CWD", "/");
     let listed = command("box").arg("list").run_async(cancel).await?;
     if has_box(&listed.stdout, name, provider) {
         return Ok(());
@@ -259,7 +272,7 @@ pub(super) async fn remove_box(
     provider: &str,
     cancel: &CancellationToken,
 ) -> Result<(), MachineError> {
-    let command = || command("box").env("VAGRANT_CWD", "/");
+    let command = || without_unused_plugins(command("box"), provider).env("VAGRANT_CWD", "/");
     if has_box(
         &command().arg("list").run_async(cancel).await?.stdout,
         name,
@@ -292,6 +305,16 @@ fn command(verb: &str) -> Command {
         .env("VAGRANT_NO_COLOR", "1")
 }
 
+/// Disables the user's Vagrant plugins, which can modify the machines or crash Vagrant (for example
+/// vagrant-vbguest). The libvirt provider is itself a plugin, so it needs them enabled.
+fn without_unused_plugins(command: Command, provider: &str) -> Command {
+    if provider == "libvirt" {
+        command
+    } else {
+        command.env("VAGRANT_NO_PLUGINS", "1")
+    }
+}
+
 /// Finds the error message of the tool that Vagrant ran, in the last lines of Vagrant's output.
 pub(crate) fn reason(tail: &[String]) -> Option<&str> {
     tail.iter()
@@ -316,6 +339,17 @@ mod tests {
             (reason(&tail), reason(&tail[..2])),
             (Some("docker: the name is in use"), None)
         );
+    }
+
+    #[tokio::test]
+    async fn plugins_are_disabled_unless_the_provider_is_a_plugin() {
+        for (provider, expected) in [("virtualbox", "1"), ("docker", "1"), ("libvirt", "")] {
+            let print = Command::new("sh")
+                .args(["-c", "printf %s \"$VAGRANT_NO_PLUGINS\""])
+                .env("VAGRANT_NO_PLUGINS", "");
+            let output = without_unused_plugins(print, provider).output().await;
+            assert_eq!(output.unwrap().stdout, expected, "{provider}");
+        }
     }
 
     #[test]

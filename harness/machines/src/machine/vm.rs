@@ -15,7 +15,7 @@ use super::finding::Finding;
 use super::host::Host;
 use super::power::{Link, Power, PowerReport, Switch};
 use super::provider::{Provider, ResourceKind};
-use super::site::MachineSite;
+use super::site::{MachineSite, VmBox};
 use super::vagrant::Vagrant;
 use super::{MachineError, network, tools, vagrant};
 use crate::artifact::ImageFormat;
@@ -218,6 +218,22 @@ impl<H: Hypervisor> Provider for Vms<H> {
     }
 }
 
+/// Fails unless `os_release`, the contents of a VM's `/etc/os-release`, describes Debian 13. The
+/// packages in the bundle cannot be installed on any other system.
+pub(super) fn check_operating_system(vm_box: &VmBox, os_release: &str) -> Result<(), MachineError> {
+    if value(os_release, "ID") == "debian" && value(os_release, "VERSION_ID") == "13" {
+        return Ok(());
+    }
+    let found = value(os_release, "PRETTY_NAME");
+    Err(MachineError::new(
+        format!(
+            "the Vagrant box {} runs {found}, but Quorate needs Debian 13",
+            vm_box.name
+        ),
+        "choose a Debian 13 box, or remove --box and QUORATE_BOX to let Quorate build one",
+    ))
+}
+
 fn no_interface(id: &str) -> MachineError {
     let problem =
         format!("{id} has no second network interface, which it needs for the private network");
@@ -245,5 +261,22 @@ impl<H: Hypervisor> Vms<H> {
         self.0
             .read_interface(&output.stdout)
             .ok_or_else(|| no_interface(id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_operating_system_accepts_only_debian_13() {
+        let check = |version: u32| {
+            let os_release =
+                format!("PRETTY_NAME=\"Debian {version}\"\nVERSION_ID=\"{version}\"\nID=debian\n");
+            check_operating_system(&VmBox::default(), &os_release)
+        };
+        assert!(check(13).is_ok());
+        let error = check(12).unwrap_err().to_string();
+        assert!(error.contains("runs Debian 12"), "{error}");
     }
 }

@@ -7,13 +7,6 @@ export LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
 cd "$(dirname "$(readlink -f "$0")")"
 what=$1
 
-# shellcheck source=/dev/null
-. /etc/os-release
-if [ "$ID ${VERSION_CODENAME-}" != 'debian trixie' ]; then
-  echo "the Vagrant box runs $PRETTY_NAME, but must run Debian 13: choose another one with --box" >&2
-  exit 1
-fi
-
 # Uses only the packages in the bundle: the machine may have no network.
 apt() {
   apt-get --quiet --yes --no-install-recommends --no-upgrade -o Dpkg::Use-Pty=0 -o DPkg::Lock::Timeout=120 \

@@ -17,7 +17,7 @@ pub(super) enum Network {
 }
 
 impl Network {
-    /// Its name, as in Vagrantfile.tmpl. Docker gives the default route to the name that sorts first.
+    /// Its name, as in containers.rb.tmpl. Docker gives the default route to the name that sorts first.
     pub(super) fn name(self, site: &MachineSite) -> String {
         match self {
             Self::Login => format!("{}-login", site.prefix()),

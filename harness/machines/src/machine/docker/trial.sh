@@ -23,10 +23,10 @@ inside() {
 }
 
 create_root_image docker
-# These are the options of Vagrantfile.tmpl that hosts may refuse.
+# These are the options of containers.rb.tmpl that hosts may refuse.
 address=$(docker run --rm --log-driver none --volume /:/host:ro --cgroupns private --device /dev/kmsg --device-cgroup-rule 'a *:* rwm' \
   --security-opt seccomp=unconfined --security-opt apparmor=unconfined --security-opt systempaths=unconfined \
-  --cap-add NET_ADMIN --cap-add SYS_ADMIN --cap-add SYSLOG --memory 64m --cpus 1 \
+  --cap-add NET_ADMIN --cap-add SYS_ADMIN --cap-add SYSLOG --memory 64m --cpu-shares 1024 \
   quorate/root bash -c "$(declare -f inside); inside $(< /proc/sys/kernel/random/boot_id)")
 
 # Quorate logs in to the addresses of containers. A VPN may take those away.

@@ -201,7 +201,7 @@ pub(super) fn danger_to_host<'a>(
     })
 }
 
-/// Fails if a pod asks for a capability that Vagrantfile.tmpl does not give to containers.
+/// Fails if a pod asks for a capability that containers.rb.tmpl does not give to containers.
 pub(super) fn refuse_missing_capabilities<'a>(
     parts: impl IntoIterator<Item = &'a RenderedPart>,
 ) -> Result<(), Problem> {
