@@ -119,6 +119,15 @@ impl Args {
         }
     }
 
+    /// Builds the Vagrant boxes that the runs need: see [`crate::boxes::build_all`].
+    pub(super) async fn build_boxes(
+        &self,
+        runs: &[(&Scenario, &Options)],
+        selection: &[String],
+    ) -> Result<(), Box<dyn Error>> {
+        crate::boxes::build_all(runs, selection, self.mode()).await
+    }
+
     /// Takes the runs of a series, and reports on them. `prepare` turns a task into a run.
     pub(super) async fn drive(
         &self,
@@ -152,6 +161,7 @@ pub(super) async fn clean_up_after_consoles() {
 
 /// Takes a single run, and returns its exit code.
 pub(super) async fn run_once(scenario: &Scenario, options: &Options) -> Exit {
+    crate::boxes::build_all(&[(scenario, options)], &[], Mode::Normal).await?;
     let mut series = Series::start(Plan::new(Goal::List(vec![scenario.name.clone()])), None)?;
     take_runs(
         &mut series,

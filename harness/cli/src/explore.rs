@@ -83,6 +83,11 @@ pub(crate) async fn run(args: Args) -> Exit {
         fingerprint: Plan::fingerprint([&base]),
         skipped,
     };
+    let run_options = common.build.options(&search.load, Ending::Remove)?;
+    let selection = Vec::from_iter(args.scenario.iter().map(|file| file.display().to_string()));
+    common
+        .build_boxes(&[(&base, &run_options)], &selection)
+        .await?;
     let mut series = common.open(plan, args.seed)?;
     series.limit = Some(args.limit);
     let _ = writeln!(output::stderr(), "exploring with --seed {}", series.seed());

@@ -1,21 +1,25 @@
 //! `quorate setup fetch`: downloads and builds everything that runs need.
 
 use std::error::Error;
-use std::pin::pin;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
+use quorate_cluster::topology::LoadOptions;
+use quorate_engine::plan;
+use quorate_engine::scenario::ShippedScenario;
 use quorate_machines::artifact;
-use quorate_machines::artifact::{Calico, ImageFormat, NodeImage, Programs, SoftwareRequest};
-use quorate_machines::machine::provider::Provider;
+use quorate_machines::artifact::{
+    ArtifactError, Calico, ImageFormat, NodeImage, Programs, SoftwareRequest,
+};
 use quorate_machines::machine::site::VmBox;
 use quorate_machines::machine::{providers, vagrant};
-use quorate_machines::process::Signals;
 use quorate_model::event::{Phase, Verdict};
-use quorate_model::record::Recorder;
+use quorate_model::problem::Problem;
 use quorate_model::{KubernetesVersion, NetworkPlugin};
-use quorate_reports::report::terminal::{Mode, Terminal};
-use tokio_util::sync::CancellationToken;
+use quorate_reports::report::terminal::Mode;
+use quorate_runner::run::software;
 
+use crate::boxes::Builder;
 use crate::software::SoftwareArgs;
 use crate::{Exit, fail};
 
@@ -23,8 +27,21 @@ use crate::{Exit, fail};
 ///
 /// Later runs then work offline. If this is interrupted, the next `quorate setup fetch` continues where
 /// it stopped.
+///
+/// Building a box needs root, so sudo may ask for your password. Later runs on virtual machines do
+/// not need root. Before you enable a nightly run, use `--suite` with the same provider and
+/// Kubernetes version.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Prepare for these scenarios instead of the default cluster: names or files
+    #[arg(value_name = "SCENARIO", conflicts_with_all = ["suite", "network_plugin"])]
+    scenarios: Vec<PathBuf>,
+    /// Prepare for every scenario of `quorate run --suite`
+    #[arg(long, conflicts_with = "network_plugin")]
+    suite: bool,
+    /// Use this topology instead of the scenarios': a name or a file
+    #[arg(long, value_name = "TOPOLOGY")]
+    topology: Option<PathBuf>,
     /// Prepare for this provider: docker, libvirt or virtualbox
     #[arg(
         long,
@@ -51,74 +68,114 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: Args) -> Exit {
     let provider = providers::by_name(&args.provider)?;
-    let mut signals = Signals::listen()?;
+    let requests = if args.suite || !args.scenarios.is_empty() || args.topology.is_some() {
+        scenario_requests(&args)?
+    } else {
+        vec![default_request(&args)?]
+    };
+    let format = provider.form(args.vm_box.is_some());
+    let mut builder = Builder::new(format, Mode::Normal)?;
+    let mut references = Vec::new();
+    let mut code = ExitCode::SUCCESS;
+    for request in &requests {
+        let image = match builder.get(request).await {
+            Ok(image) => image,
+            // The other scenarios may not need the software that is unavailable.
+            Err(error @ (ArtifactError::Unavailable(_) | ArtifactError::Temporary(_))) => {
+                code = fail(error);
+                continue;
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if references.contains(&image.reference) {
+            continue;
+        }
+        if format != ImageFormat::Image {
+            let vm_box = VmBox::new(args.vm_box.as_deref(), &image);
+            add_box(&mut builder, &vm_box, provider.name()).await?;
+        }
+        print(&image)?;
+        references.push(image.reference);
+    }
+    Ok(code)
+}
+
+/// The software of a cluster that only the command line describes.
+fn default_request(args: &Args) -> Result<SoftwareRequest, Box<dyn Error>> {
     let wanted = args.software.kubernetes_version.clone();
     let upgraded = args
         .from
         .as_ref()
         .map(|from| from.upgrade(wanted.as_ref()))
         .transpose()?;
-    let request = SoftwareRequest {
+    Ok(SoftwareRequest {
         sources: args.software.sources()?,
         version: upgraded.or(wanted),
-        upgrade: args.from.map(|from| artifact::Upgrade {
+        upgrade: args.from.clone().map(|from| artifact::Upgrade {
             from: Some(from),
             external_etcd: false,
         }),
         calico: args
             .software
             .network_plugin
+            .clone()
             .and_then(NetworkPlugin::into_calico),
         ..SoftwareRequest::default()
-    };
-    let recorder = Recorder::unwritten();
-    let terminal = Terminal::new(Mode::Normal).follow(&recorder);
-    let cancel = CancellationToken::new();
-    let result = {
-        let mut work = pin!(fetch(
-            provider.as_ref(),
-            args.vm_box.as_deref(),
-            &request,
-            &recorder,
-            &cancel
-        ));
-        tokio::select! {
-            result = &mut work => result,
-            () = signals.next() => {
-                cancel.cancel();
-                work.await
-            }
-        }
-    };
-    drop(recorder);
-    if let Err(error) = terminal.await {
-        tracing::warn!(%error, "the output ended early");
-    }
-    match result {
-        Ok(image) => print(&image),
-        Err(error) if cancel.is_cancelled() => {
-            fail(error);
-            Ok(ExitCode::from(Verdict::Interrupted.exit_code()))
-        }
-        Err(error) => Err(error),
-    }
+    })
 }
 
-async fn fetch(
-    provider: &dyn Provider,
-    vm_box: Option<&str>,
-    request: &SoftwareRequest,
-    recorder: &Recorder,
-    cancel: &CancellationToken,
-) -> Result<NodeImage, Box<dyn Error>> {
-    let form = provider.form(vm_box.is_some());
-    let image = artifact::node_image(form, request, recorder, cancel).await?;
-    if form != ImageFormat::Image {
-        let span = recorder.span(Phase::Prepare, "add the Vagrant box");
-        vagrant::ensure_box(&VmBox::new(vm_box, &image), provider.name(), cancel).await?;
-        span.end(Verdict::Passed, None);
+/// The software that the selected scenarios need, without duplicates.
+fn scenario_requests(args: &Args) -> Result<Vec<SoftwareRequest>, Box<dyn Error>> {
+    let options = LoadOptions {
+        topology: args.topology.clone(),
+        upgraded_from: args.from.clone(),
+        ..args.software.load_options(None)
+    };
+    let mut scenarios = Vec::new();
+    if args.suite {
+        // Like `quorate run --suite`, skip the scenarios that do not fit the topology.
+        let suite = ShippedScenario::all().filter(|shipped| shipped.in_suite);
+        scenarios.extend(suite.filter_map(|shipped| plan::load(&shipped.path(), &options).ok()));
     }
-    Ok(image)
+    for file in &args.scenarios {
+        scenarios.push(plan::load(file, &options)?);
+    }
+    if scenarios.is_empty() {
+        // This scenario fits every topology. If the options are invalid, it reports why.
+        scenarios.push(plan::load("single".as_ref(), &options)?);
+    }
+    let sources = args.software.sources()?;
+    let mut requests = Vec::new();
+    for loaded in scenarios {
+        let scenario = loaded.scenario;
+        let recipe = scenario.topology.recipe().ok_or_else(|| {
+            let problem = format!("{} runs on an existing cluster", scenario.name);
+            Problem::new(problem, "omit this scenario: it needs no box or node image")
+        })?;
+        let request = software::request(&scenario, &recipe.kubernetes, &sources);
+        if !requests.contains(&request) {
+            requests.push(request);
+        }
+    }
+    Ok(requests)
+}
+
+/// Registers a box with Vagrant.
+async fn add_box(
+    builder: &mut Builder,
+    vm_box: &VmBox,
+    provider: &str,
+) -> Result<(), ArtifactError> {
+    builder
+        .with_progress(async |recorder, cancel| {
+            let span = recorder.span(Phase::Prepare, "add the Vagrant box");
+            vagrant::ensure_box(vm_box, provider, cancel)
+                .await
+                .map_err(|error| ArtifactError::Failed(error.to_string()))?;
+            span.end(Verdict::Passed, None);
+            Ok(())
+        })
+        .await
 }
 
 fn print(

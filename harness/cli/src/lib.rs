@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use ipnet::Ipv4Net;
+use quorate_machines::artifact::ArtifactError;
 use quorate_machines::machine::setup::enter_new_groups;
 use quorate_machines::machine::{MachineError, providers};
 use quorate_model::event::Verdict;
@@ -25,6 +26,7 @@ use tracing_subscriber::EnvFilter;
 
 mod attach;
 mod baseline;
+mod boxes;
 mod caretaker;
 mod clean;
 mod cluster;
@@ -174,7 +176,7 @@ fn block_on(command: impl Future<Output = Exit>) -> Exit {
         .block_on(command)
 }
 
-/// Prints an error. The exit code is that of `broken`.
+/// Prints an error. The exit code is that of `broken`, unless the user interrupted a build.
 fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
     let error = error.into();
     if let Some(problems) = error.downcast_ref() {
@@ -191,6 +193,12 @@ fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
             "error: {}",
             output::without_number(&error.to_string())
         );
+    }
+    if matches!(
+        error.downcast_ref::<ArtifactError>(),
+        Some(ArtifactError::Cancelled)
+    ) {
+        return ExitCode::from(Verdict::Interrupted.exit_code());
     }
     ExitCode::from(Verdict::Broken.exit_code())
 }

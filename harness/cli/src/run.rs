@@ -162,6 +162,15 @@ impl Args {
         }
     }
 
+    /// The arguments that select the scenarios.
+    fn selection(&self) -> Vec<String> {
+        if self.suite {
+            return vec!["--suite".to_owned()];
+        }
+        let files = self.scenarios.iter();
+        files.map(|file| file.display().to_string()).collect()
+    }
+
     /// The clusters that the command line names. Usually there is one.
     fn variants(&self) -> Result<Vec<Variant>, Problem> {
         let load = |topology: Option<&PathBuf>| LoadOptions {
@@ -253,6 +262,11 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
     work.runs[0].0.may_break_cluster()?;
+    let runs = work.runs.iter();
+    let runs: Vec<_> = runs
+        .map(|(scenario, options)| (scenario.as_ref(), options))
+        .collect();
+    args.common.build_boxes(&runs, &args.selection()).await?;
     let mut series = args.common.open(work.plan, None)?;
     series.baselines = work.baselines;
     series.limit = work.limit;

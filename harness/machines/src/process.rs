@@ -8,6 +8,7 @@ mod error;
 mod group;
 mod pipe;
 mod signals;
+mod sudo;
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -27,6 +28,7 @@ use pipe::Pipe;
 use quorate_model::slowness::slowness;
 use rustix::fs::{MemfdFlags, memfd_create};
 pub use signals::Signals;
+pub use sudo::SudoSession;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 

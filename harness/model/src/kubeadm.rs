@@ -37,7 +37,7 @@ pub struct Kubeadm {
 }
 
 /// The versions in a kubeadm configuration. A run that cannot get them uses others, and says so.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WrittenVersions {
     /// Such as `1.33.4` or `1.33`. Quorate may not support it.
     pub kubernetes: Option<String>,

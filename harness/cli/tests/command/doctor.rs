@@ -310,6 +310,20 @@ async fn doctor_finds_what_virtualbox_needs() {
 }
 
 #[tokio::test]
+async fn module_advice_mentions_signing_only_with_secure_boot() {
+    for (value, is_enabled) in [('\u{1}', true), ('\0', false)] {
+        let fake = Fake::virtualbox("2.4.9", "7.0.20r163906");
+        fake.remove("dev/vboxdrv");
+        fake.file(
+            "sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c",
+            &format!("\u{6}\0\0\0{value}"),
+        );
+        let advice = fake.problems("virtualbox").await[0].to_string();
+        assert_eq!(advice.contains("mokutil --import"), is_enabled, "{advice}");
+    }
+}
+
+#[tokio::test]
 async fn virtualbox_conflicts_with_kvm() {
     let host = |kernel: &str, at_load: Option<&str>, users: &str, virtualbox: &str| {
         let fake = Fake::virtualbox("2.4.9", virtualbox);
@@ -343,7 +357,11 @@ async fn virtualbox_conflicts_with_kvm() {
             Some("modprobe -r kvm_amd kvm"),
         ),
         (
-            host("6.16.0-1-amd64\n", Some("Y\n"), "0\n", "7.2.0r1"),
+            host("6.16.0-1-amd64\n", Some("Y\n"), "0\n", "7.2.4r1"),
+            Some("modprobe -r kvm_amd kvm"),
+        ),
+        (
+            host("6.16.0-1-amd64\n", Some("Y\n"), "0\n", "7.2.6r1"),
             None,
         ),
     ] {
@@ -523,6 +541,21 @@ async fn a_provider_with_a_problem_is_never_chosen() {
 }
 
 #[tokio::test]
+async fn boxes_are_prepared_only_for_the_hypervisor_that_a_run_will_use() {
+    let working = || Fake::virtualbox("2.4.9", "7.2.6r1");
+    for (fake, requested, expected) in [
+        (working(), None, Some("virtualbox")),
+        (working(), Some("docker"), None),
+        (Fake::virtualbox("2.3.4", "7.2.6r1"), None, None),
+        (Fake::libvirt(), None, Some("libvirt")),
+        (Fake::docker(), None, None),
+    ] {
+        let provider = providers::usable_hypervisor(&fake.host(), requested, &topology()).await;
+        assert_eq!(provider.map(|provider| provider.name()), expected);
+    }
+}
+
+#[tokio::test]
 async fn a_run_says_why_it_skips_a_provider_that_is_installed() {
     let fake = Fake::libvirt();
     assert_eq!(
@@ -625,5 +658,6 @@ fn a_run_on_an_unusable_host_creates_no_machine() {
         text.contains("Vagrant 2.3.4 does not support VirtualBox 7.1"),
         "{text}"
     );
-    assert_eq!(std::fs::read_to_string(calls).unwrap(), "--version\n");
+    let calls = std::fs::read_to_string(calls).unwrap();
+    assert!(calls.lines().all(|call| call == "--version"), "{calls}");
 }

@@ -9,6 +9,7 @@ mod common;
 mod compare;
 mod doctor;
 mod documentation;
+mod fetch;
 mod init;
 mod ledger;
 mod plan;

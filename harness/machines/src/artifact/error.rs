@@ -24,6 +24,9 @@ pub enum ArtifactError {
     /// this is no reason to take another version of Kubernetes.
     #[error("{0}")]
     Temporary(String),
+    /// A build needs root, which is not available without a password. Holds sudo's error message.
+    #[error("cannot become root: {0}\n  fix: {fix}", fix = NEEDS_ROOT)]
+    NeedsRoot(String),
     /// Anything else: what is wrong, and how to fix it.
     #[error("{0}")]
     Failed(String),
@@ -37,7 +40,7 @@ impl ArtifactError {
     /// Puts the place that asks for the artifact in front of the message.
     pub(crate) fn at(self, place: &Place) -> Self {
         match self {
-            Self::Cancelled => Self::Cancelled,
+            Self::Cancelled | Self::NeedsRoot(_) => self,
             Self::Unavailable(message) => Self::Unavailable(format!("{place}: {message}")),
             Self::Temporary(message) => Self::Temporary(format!("{place}: {message}")),
             Self::Failed(message) => Self::Failed(format!("{place}: {message}")),
@@ -119,8 +122,8 @@ fn known_fix(line: &str) -> Option<&'static str> {
 const DISK_FULL: &str = "the disk is full: free some space, or move the cache with QUORATE_CACHE. The next attempt continues \
                          from here";
 
-pub(crate) const NEEDS_ROOT: &str = "building the node image needs root for chroot and mounts: join the group docker with \
-                                     `quorate setup`, run `sudo -v` first, or run this as root";
+const NEEDS_ROOT: &str = "building a box or node image needs root for chroot and mounts: run `quorate setup fetch` \
+                          in a terminal, where sudo can ask for your password";
 
 #[cfg(test)]
 mod tests {
@@ -132,7 +135,7 @@ mod tests {
             ArtifactError::Cancelled,
             ArtifactError::file("write", Path::new("/c/k"))(std::io::ErrorKind::StorageFull.into()),
             ArtifactError::file("read", Path::new("/c/k"))(std::io::ErrorKind::NotFound.into()),
-            ArtifactError::new("sudo needs a password", NEEDS_ROOT),
+            ArtifactError::NeedsRoot("sudo: a password is required".into()),
         ];
         let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
         insta::assert_snapshot!(texts.join("\n\n"));

@@ -38,13 +38,14 @@ pub use self::calico::{Calico, CalicoImage};
 use self::context::Context;
 pub(crate) use self::default::DefaultKubernetes;
 pub use self::download::is_safe;
-pub(crate) use self::error::ArtifactError;
+pub use self::error::ArtifactError;
 use self::error::Result;
 pub use self::kubernetes::Kubernetes;
 pub(crate) use self::node::BOX;
 pub use self::node::ImageFormat;
 use self::programs::RequiredVersion;
 pub use self::release::Programs;
+pub use self::script::check_root;
 pub use self::source::SoftwareSource;
 use self::source::{RememberedMiss, obtain, obtain_if_available};
 pub use self::upgrade::Upgrade;
@@ -57,7 +58,7 @@ const KUBERNETES_SOURCES: &[SoftwareSource] = &[
 ];
 
 /// The software that a cluster should have.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SoftwareRequest {
     /// The version of Kubernetes. None for the newest version of the first source, or for
     /// [`DefaultKubernetes`] if no source is named.

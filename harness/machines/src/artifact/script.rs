@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
-use super::error::{ArtifactError, NEEDS_ROOT, Result};
+use super::error::{ArtifactError, Result};
 use crate::process::{Command, ProcessError};
 
 /// The time limit for a script, even on a slow machine.
@@ -58,21 +58,25 @@ pub(super) async fn as_root(
     cancel: &CancellationToken,
 ) -> Result<Command> {
     let apt = format!("APT_CONFIG={}", apt.display());
-    if !rustix::process::geteuid().is_root() {
-        let refused = |error: ProcessError| match error.tail().last() {
-            Some(why) => ArtifactError::new(format!("cannot become root: {why}"), NEEDS_ROOT),
-            None => ArtifactError::command("become root")(error),
-        };
-        Command::as_root("true")
-            .run_async(cancel)
-            .await
-            .map_err(refused)?;
-    }
+    check_root(cancel).await?;
     Ok(Command::as_root("unshare")
         .args(NAMESPACE)
         .args(["env", &apt, "bash"])
         .arg(script)
         .label(name(script)))
+}
+
+/// Checks that build scripts can run as root without a password prompt.
+///
+/// # Errors
+///
+/// Returns [`ArtifactError::NeedsRoot`] if they cannot.
+pub async fn check_root(cancel: &CancellationToken) -> Result<()> {
+    let result = Command::as_root("true").run_async(cancel).await;
+    result.map(drop).map_err(|error| match error.tail().last() {
+        Some(reason) => ArtifactError::NeedsRoot(reason.clone()),
+        None => ArtifactError::command("become root")(error),
+    })
 }
 
 /// The name of a script in errors.

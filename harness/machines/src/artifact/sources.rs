@@ -8,7 +8,7 @@ const VARIABLE: &str = "QUORATE_SOURCE";
 
 /// The sources of each component. They are tried in this order. An empty list means the default
 /// order.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sources {
     /// The sources of Kubernetes.
     pub kubernetes: Vec<SoftwareSource>,

@@ -14,7 +14,7 @@ use super::{Programs, Software, SoftwareRequest, SoftwareSource, or_default};
 const BEFORE_ETCD_3_6: Version = Version::new(3, 5, 26);
 
 /// How a cluster is upgraded.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Upgrade {
     /// The version that it starts with. If absent, it is the minor release before the new one.
     pub from: Option<KubernetesVersion>,

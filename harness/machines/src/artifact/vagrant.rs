@@ -1,4 +1,4 @@
-//! Gets HashiCorp's Debian package of Vagrant, for systems that have none of their own.
+//! Gets HashiCorp's Debian package of Vagrant, for systems that have none or one that is too old.
 
 use std::path::PathBuf;
 

@@ -8,7 +8,7 @@ use super::host::Host;
 use super::provider::Provider;
 use super::vm::Vms;
 use super::{MachineError, docker, libvirt, network, site, tools, vagrant, virtualbox};
-use crate::artifact::BOX;
+use crate::artifact::{BOX, ImageFormat};
 
 /// All providers, the preferred ones first.
 pub fn all() -> Vec<Box<dyn Provider>> {
@@ -59,6 +59,25 @@ pub(crate) async fn remove_box(
     }
     hypervisor.remove(name).await?;
     vagrant::remove_box(name, provider, cancel).await
+}
+
+/// The provider that [`choose`] would return, if it creates virtual machines. This skips the slow
+/// checks of Docker, which is always the last choice.
+pub async fn usable_hypervisor(
+    host: &Host,
+    requested: Option<&str>,
+    topology: &Topology,
+) -> Option<Box<dyn Provider>> {
+    MachineError::check(&tools::findings(host)).ok()?;
+    for provider in all() {
+        if provider.form(false) != ImageFormat::Image
+            && requested.is_none_or(|name| name == provider.name())
+            && MachineError::check(&findings(provider.as_ref(), host, topology).await).is_ok()
+        {
+            return Some(provider);
+        }
+    }
+    None
 }
 
 /// The provider of a run.

@@ -1,6 +1,6 @@
 //! The provider `virtualbox`: virtual machines, through VBoxManage and Vagrant.
 
-mod findings;
+pub(super) mod findings;
 mod networks;
 
 use async_trait::async_trait;

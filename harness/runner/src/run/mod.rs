@@ -29,6 +29,7 @@ mod secrets;
 mod session;
 mod settings;
 mod snapshot;
+pub mod software;
 mod source;
 mod stages;
 pub mod standing;

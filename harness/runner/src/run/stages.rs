@@ -370,17 +370,7 @@ impl Session {
         provider: &dyn Provider,
         kubernetes: &Kubernetes,
     ) -> Result<NodeImage> {
-        let request = artifact::SoftwareRequest {
-            version: kubernetes.version.clone(),
-            written: kubernetes.kubeadm.versions.clone(),
-            upgrade: self.scenario.upgrades().then(|| artifact::Upgrade {
-                from: kubernetes.upgraded_from.clone(),
-                external_etcd: self.scenario.topology.external_etcd(),
-            }),
-            calico: kubernetes.network_plugin.clone().into_calico(),
-            dns: self.scenario.needs_dns(),
-            sources: self.options.sources.clone(),
-        };
+        let request = super::software::request(&self.scenario, kubernetes, &self.options.sources);
         let form = provider.form(self.options.vm_box.is_some());
         let image = artifact::node_image(form, &request, &self.recorder, &self.cancel).await;
         image.map_err(|error| stopped(&error, &self.cancel))

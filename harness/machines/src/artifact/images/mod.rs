@@ -216,7 +216,9 @@ impl Images {
                 Err(ArtifactError::Unavailable(_) | ArtifactError::Temporary(_)) => {
                     self.known().silent.insert(host.to_owned());
                 }
-                Err(ArtifactError::Failed(error)) => tracing::debug!(%error, "a tag is unknown"),
+                Err(ArtifactError::Failed(error) | ArtifactError::NeedsRoot(error)) => {
+                    tracing::debug!(%error, "a tag is unknown");
+                }
             }
         }
         self.recorder.notice(format!(

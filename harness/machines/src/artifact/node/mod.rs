@@ -179,6 +179,24 @@ impl ImageFormat {
         cache.folder(NODE).join(format!("{reference}.{extension}"))
     }
 
+    /// Whether this is a box or bundle of which the user's cache has no version yet. Getting one
+    /// then requires a build as root, whichever software is requested.
+    pub fn needs_first_build(self) -> bool {
+        Cache::of_user().is_ok_and(|cache| self.needs_first_build_in(&cache))
+    }
+
+    fn needs_first_build_in(self, cache: &Cache) -> bool {
+        let suffix = match self {
+            Self::Image => return false,
+            Self::Box(provider) => format!("-{provider}.tar"),
+            Self::Bundle => ".tar.gz".to_owned(),
+        };
+        let entries = std::fs::read_dir(cache.folder(NODE)).into_iter().flatten();
+        !entries
+            .flatten()
+            .any(|entry| entry.file_name().to_string_lossy().ends_with(&suffix))
+    }
+
     /// The SHA-256 sum of the image, box or bundle with this name, if it exists.
     pub(super) async fn checksum(
         self,
@@ -374,6 +392,8 @@ fn write_scripts(cache: &Cache) -> Result<TempDir, ArtifactError> {
 }
 
 #[cfg(test)]
+mod bundle_tests;
+#[cfg(test)]
 mod stand_in_tests;
 
 #[cfg(test)]
@@ -454,6 +474,19 @@ mod tests {
                 .iter()
                 .all(|other| ImageFormat::Image.reference(other) != name)
         );
+    }
+
+    #[test]
+    fn each_provider_needs_a_first_build_until_its_box_is_cached() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = Cache::at(directory.path());
+        let format = ImageFormat::Box("virtualbox");
+        assert!(format.needs_first_build_in(&cache));
+        let reference = format.reference(&software(|_| {}));
+        std::fs::write(format.file(&reference, &cache), "").unwrap();
+        assert!(!format.needs_first_build_in(&cache));
+        assert!(ImageFormat::Box("libvirt").needs_first_build_in(&cache));
+        assert!(ImageFormat::Bundle.needs_first_build_in(&cache));
     }
 
     #[test]

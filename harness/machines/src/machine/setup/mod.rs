@@ -15,14 +15,17 @@ use std::path::Path;
 use std::process::Command;
 
 use quorate_model::problem::Problem;
+use semver::Version;
 
 pub use self::group::{User, enter_new_groups};
 use super::docker::findings::Daemon;
 use super::host::Host;
 use super::libvirt::findings::has_plugin;
 use super::tools::VAGRANT_SITE;
+use super::virtualbox::findings::{required_vagrant, vagrant_version, virtualbox_version};
 use crate::artifact::tools::Tool;
 use crate::artifact::{tools, vagrant};
+use crate::process::SudoSession;
 
 /// Exists as long as a Docker daemon runs that `quorate setup` has started.
 const STARTED_DOCKER: &str = "/run/quorate-docker";
@@ -73,7 +76,7 @@ impl Plan {
         let mut plan = Self {
             provider,
             packages: Vec::new(),
-            downloads_vagrant: system == System::WithoutVagrant && !host.has_tool(&tools::VAGRANT),
+            downloads_vagrant: needs_upstream_vagrant(host, system, provider).await,
             builds_plugin: false,
             starts_docker: false,
             joins: user
@@ -176,7 +179,7 @@ impl Plan {
             return;
         }
         // HashiCorp's Vagrant has a Ruby of its own, which does not see Debian's plugin.
-        if system == System::Debian && !host.has_file("/opt/vagrant") {
+        if system == System::Debian && !self.downloads_vagrant && !host.has_file("/opt/vagrant") {
             self.packages.push(tools::PLUGIN);
         } else {
             self.need(host, tools::PLUGIN_BUILD);
@@ -216,6 +219,9 @@ impl Plan {
     pub async fn carry_out(&self) -> Result<(), Box<dyn Error>> {
         let names = self.packages.iter().map(|it| OsString::from(it.package));
         let mut packages: Vec<OsString> = names.collect();
+        let _sudo = (self.downloads_vagrant || !packages.is_empty())
+            .then(|| SudoSession::authenticate("install packages"))
+            .transpose()?;
         if self.downloads_vagrant {
             let package = vagrant::package().await.map_err(|error| {
                 let fix = format!("try again, or install it as {VAGRANT_SITE} describes");
@@ -288,6 +294,30 @@ impl System {
         } else {
             Self::WithoutVagrant
         }
+    }
+}
+
+/// The newest Vagrant in Debian 12 and 13.
+const DEBIAN_VAGRANT: Version = Version::new(2, 3, 7);
+
+/// Whether to install HashiCorp's package of Vagrant, because the distribution has none, or
+/// because the available one is too old for VirtualBox. An installed Vagrant is only replaced if
+/// the user asked for the VirtualBox provider.
+async fn needs_upstream_vagrant(host: &Host, system: System, provider: SetupProvider) -> bool {
+    let wants_virtualbox = provider == SetupProvider::VirtualBox;
+    let virtualbox = virtualbox_version(host).await;
+    let is_too_old = |vagrant: &Version| {
+        let required = virtualbox.as_ref().and_then(required_vagrant);
+        required.is_some_and(|required| vagrant < required)
+    };
+    match system {
+        System::Unknown => false,
+        _ if host.has_tool(&tools::VAGRANT) => {
+            wants_virtualbox && vagrant_version(host).await.as_ref().is_some_and(is_too_old)
+        }
+        System::WithoutVagrant => true,
+        // A user who has yet to install VirtualBox will get a current version.
+        System::Debian => is_too_old(&DEBIAN_VAGRANT) || wants_virtualbox && virtualbox.is_none(),
     }
 }
 

@@ -119,3 +119,38 @@ async fn a_host_with_virtualbox_gets_what_its_box_needs() {
         .to_string();
     assert!(plan.contains("qemu-utils"), "{plan}");
 }
+
+#[tokio::test]
+async fn plan_installs_a_vagrant_that_supports_virtualbox() {
+    use SetupProvider::{Libvirt, VirtualBox};
+
+    // The distribution, the provider, the installed VirtualBox and Vagrant, and the expected source.
+    for (release, provider, virtualbox, vagrant, expected) in [
+        (DEBIAN, VirtualBox, "7.0.20", None, "Debian"),
+        (DEBIAN, VirtualBox, "7.1.4", None, "HashiCorp"),
+        (DEBIAN, Libvirt, "7.2.6", None, "HashiCorp"),
+        (DEBIAN, VirtualBox, "7.2.6", Some("2.3.7"), "HashiCorp"),
+        (UBUNTU, VirtualBox, "7.2.6", Some("2.4.3"), "HashiCorp"),
+        (DEBIAN, VirtualBox, "7.1.4", Some("2.4.3"), "installed"),
+        (DEBIAN, Libvirt, "7.2.6", Some("2.3.7"), "installed"),
+    ] {
+        let fake = Fake::bare(release);
+        fake.program("VBoxManage", &format!("echo {virtualbox}r1"));
+        if let Some(version) = vagrant {
+            fake.program("vagrant", &format!("echo Vagrant {version}"));
+        }
+        let plan = fake.plan(provider, &[]).await.unwrap();
+        let source = match (
+            plan.downloads_vagrant,
+            plan.packages.contains(&tools::VAGRANT),
+        ) {
+            (true, false) => "HashiCorp",
+            (false, true) => "Debian",
+            (false, false) => "installed",
+            (true, true) => "both",
+        };
+        assert_eq!(source, expected, "{provider:?} {virtualbox} {vagrant:?}");
+        // HashiCorp's Vagrant cannot load Debian's libvirt plugin.
+        assert!(!(plan.downloads_vagrant && plan.packages.contains(&tools::PLUGIN)));
+    }
+}

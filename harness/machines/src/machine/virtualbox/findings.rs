@@ -27,6 +27,13 @@ const KVM_AT_LOAD: Version = Version::new(6, 12, 0);
 /// From these versions of VirtualBox and Linux on, VirtualBox can share virtualization with KVM
 /// (`SUPDrv-linux.c`).
 const SHARED: (Version, Version) = (Version::new(7, 2, 0), Version::new(6, 16, 0));
+/// On AMD processors, sharing only works from this version of VirtualBox on:
+/// <https://github.com/VirtualBox/virtualbox/issues/81>.
+const SHARED_ON_AMD: Version = Version::new(7, 2, 6);
+
+/// The EFI variable whose last byte is 1 if Secure Boot is enabled.
+const SECURE_BOOT: &str =
+    "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c";
 
 pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
     if !host.has("VBoxManage") {
@@ -38,12 +45,7 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
             fix,
         )];
     }
-    let output = host
-        .run("VBoxManage", &["--version"])
-        .await
-        .map(|output| output.stdout)
-        .unwrap_or_default();
-    let Some(version) = version_in(&output) else {
+    let Some(version) = virtualbox_version(host).await else {
         let found = "`VBoxManage --version` does not print a version";
         return vec![Finding::new(
             "VirtualBox",
@@ -68,6 +70,25 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
         findings.extend(memory::findings(host, topology, Status::Unusable));
     }
     findings
+}
+
+/// The installed version of VirtualBox, if `VBoxManage` reports one.
+pub(in crate::machine) async fn virtualbox_version(host: &Host) -> Option<Version> {
+    version_in(&host.run("VBoxManage", &["--version"]).await.ok()?.stdout)
+}
+
+/// The installed version of Vagrant, if `vagrant` reports one.
+pub(in crate::machine) async fn vagrant_version(host: &Host) -> Option<Version> {
+    let output = host.run("vagrant", &["--version"]).await.ok()?.stdout;
+    output
+        .lines()
+        .find_map(|line| parse_version(line.trim().strip_prefix("Vagrant ")?))
+}
+
+/// The oldest Vagrant that supports a version of VirtualBox. `None` before VirtualBox 6.1.
+pub(in crate::machine) fn required_vagrant(virtualbox: &Version) -> Option<&'static Version> {
+    let (_, required) = VAGRANTS.iter().find(|(since, _)| virtualbox >= since)?;
+    Some(required)
 }
 
 /// Finds the version on the last line that starts with one, for example `7.0.20r163906`. Warnings
@@ -106,11 +127,8 @@ fn known(version: &Version) -> Finding {
 
 /// Whether Vagrant supports this VirtualBox.
 async fn vagrant(host: &Host, virtualbox: &Version) -> Option<Finding> {
-    let output = host.run("vagrant", &["--version"]).await.ok()?.stdout;
-    let vagrant = output
-        .lines()
-        .find_map(|line| parse_version(line.trim().strip_prefix("Vagrant ")?))?;
-    let (_, needed) = VAGRANTS.iter().find(|(since, _)| virtualbox >= since)?;
+    let vagrant = vagrant_version(host).await?;
+    let needed = required_vagrant(virtualbox)?;
     if vagrant >= *needed {
         return Some(Finding::ok(
             "Vagrant",
@@ -119,7 +137,7 @@ async fn vagrant(host: &Host, virtualbox: &Version) -> Option<Finding> {
     }
     let found = format!("Vagrant {vagrant} does not support VirtualBox {virtualbox}");
     let fix = format!(
-        "install Vagrant {needed} or newer from {}",
+        "run `quorate setup --provider virtualbox`, or install Vagrant {needed} or newer from {}",
         tools::VAGRANT_SITE
     );
     Some(Finding::new("Vagrant", Status::TooOld, found, fix))
@@ -129,9 +147,22 @@ fn module(host: &Host, (device, module): (&str, &str)) -> Finding {
     if host.has_file(device) {
         return Finding::ok(module, "the kernel module is loaded");
     }
-    let fix = format!(
-        "`sudo modprobe {module}`; if there is no such module, build it with `sudo /sbin/vboxconfig`"
-    );
+    // Only Oracle's packages have vboxconfig. Those of distributions use DKMS.
+    let build = if host.has_file("/sbin/vboxconfig") {
+        "`sudo /sbin/vboxconfig`"
+    } else {
+        "`sudo apt-get install --reinstall linux-headers-$(uname -r) virtualbox-dkms`"
+    };
+    let mut fix =
+        format!("`sudo modprobe {module}`; if there is no such module, build it with {build}");
+    if host
+        .read(SECURE_BOOT)
+        .is_some_and(|variable| variable.ends_with('\u{1}'))
+    {
+        fix += ". Secure Boot is enabled, so the kernel only loads signed modules: enroll the signing key \
+                with `sudo mokutil --import KEY` and reboot. KEY is /var/lib/shim-signed/mok/MOK.der, \
+                or /var/lib/dkms/mok.pub with Debian's DKMS";
+    }
     Finding::new(
         module,
         Status::Unusable,
@@ -153,7 +184,12 @@ fn kvm(host: &Host, virtualbox: &Version) -> Option<Finding> {
         && host
             .read("/sys/module/kvm/parameters/enable_virt_at_load")
             .is_none_or(|set| set.trim() != "N");
-    let shared = *virtualbox >= SHARED.0 && kernel >= SHARED.1;
+    let shared_since = if module == "kvm_amd" {
+        SHARED_ON_AMD
+    } else {
+        SHARED.0
+    };
+    let shared = *virtualbox >= shared_since && kernel >= SHARED.1;
     if shared || !(machines || at_load) {
         return Some(Finding::ok("KVM", "does not block VirtualBox"));
     }
