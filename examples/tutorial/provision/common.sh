@@ -13,7 +13,7 @@ if ! command -v kubeadm > /dev/null; then
   sysctl --system
 
   apt-get update
-  apt-get install --yes ca-certificates containerd curl
+  apt-get install --yes ca-certificates containerd curl nftables
   containerd config default > /etc/containerd/config.toml
 
   repository=https://pkgs.k8s.io/core:/stable:/v1.36/deb/

@@ -257,7 +257,7 @@ fn an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run
     killed.finish();
 
     let on_master = |command| bench.succeed(&["ssh", "master1", command]);
-    let rules = "sudo iptables --table raw --list-rules";
+    let rules = "sudo nft list tables";
     assert!(on_master(rules).contains("quorate-block"));
     assert!(bench.ls().contains("active fault: block"), "{}", bench.ls());
     bench.succeed(&["clean"]);
@@ -876,8 +876,7 @@ fn a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment(bench: Bench) {
         killed.signal(Signal::KILL);
         killed.finish();
         let master = &tutorial.ids()[1 + run % 3];
-        let repair =
-            "systemctl start containerd kubelet; iptables -t raw -F; iptables -t mangle -F";
+        let repair = "systemctl start containerd kubelet; nft flush ruleset netdev";
         let meddling: &[&str] = match run % 4 {
             1 => &["restart", "--time", "0", master],
             3 => &["exec", master, "sh", "-c", repair],

@@ -31,7 +31,6 @@ crate::case::cases! {
     Verdicts, Workers: a_partition_of_pods_has_a_hole_if_its_peer_gains_an_address;
     Verdicts, Workers: a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime;
     Verdicts, Workers: a_rule_of_a_firewall_does_not_bypass_a_partition_of_pods;
-    Verdicts, Workers: without_nft_a_fault_that_a_firewall_has_bypassed_breaks_the_run;
     Verdicts, Workers: a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped;
     Verdicts, Workers: a_command_that_stops_a_kubelet_cannot_hide_a_crash;
     Verdicts, Workers: the_containers_of_a_pod_share_a_slow_disk;
@@ -247,12 +246,6 @@ fn a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime(bench:
 
 fn a_rule_of_a_firewall_does_not_bypass_a_partition_of_pods(bench: Bench) {
     assert_verdict(&bench, "rule-ahead-of-a-partition-of-pods", Passed, &[]);
-}
-
-fn without_nft_a_fault_that_a_firewall_has_bypassed_breaks_the_run(bench: Bench) {
-    for name in ["bypassed-block", "bypassed-partition-of-pods"] {
-        assert_verdict(&bench, name, Broken, &["step 6", "Install nft"]);
-    }
 }
 
 fn a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped(bench: Bench) {

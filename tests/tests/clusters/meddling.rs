@@ -57,25 +57,13 @@ fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks
 fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {
     let mut run = bench.start(&fixture("faults-that-do-not-last.yaml"), &[]);
     run.wait_for_start("hold for");
-    exec(
-        &mut run,
-        "master1",
-        &[
-            "iptables",
-            "--table",
-            "raw",
-            "--flush",
-            "quorate-partition-in",
-        ],
-    );
-    exec(
-        &mut run,
-        "master2",
-        &["cp", "/bin/false", "/usr/local/sbin/iptables"],
-    );
+    let flush = "flush chain netdev quorate-partition incoming";
+    exec(&mut run, "master1", &["nft", flush]);
+    let leftover = "add table netdev quorate-partition";
+    exec(&mut run, "master2", &["nft", leftover]);
     let run = run.finish();
     run.assert(Verdict::Broken)
-        .assert_reason(&["step 6", "partition master2", "exit status: 1"])
+        .assert_reason(&["step 6", "partition master2", "an earlier partition"])
         .assert_clean(&bench);
     for master in ["master1", "master3"] {
         let reported = run.events.iter().any(|event| {

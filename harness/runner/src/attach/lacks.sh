@@ -30,9 +30,9 @@ for need in "$@"; do
     *)
       if ! command -v "$need" > /dev/null; then
         echo "$need it does not have the program \`$need\`"
-      # This may load the module. iptables says that it is missing only from version 1.8.8 on.
-      elif [[ $need = iptables && $(iptables --wait 10 --table mangle --check POSTROUTING --jump NFQUEUE 2>&1) == *'not supported'* ]]; then
-        echo "$need its kernel lacks the module xt_NFQUEUE"
+      # Network faults use the egress hook. This may load kernel modules, but adds no rule.
+      elif [ "$need" = nft ] && ! nft --check 'table netdev quorate { chain out { type filter hook egress device "lo" priority 0; fwd to "lo"; }; }' 2> /dev/null; then
+        echo "$need network faults need nft 1.0.1 and Linux 5.16 or newer"
       fi
       ;;
   esac

@@ -1,4 +1,4 @@
-//! Runs the scripts of machines on this host, with fake tools.
+//! Runs the scripts of machines on this host, with fake tools or in namespaces of their own.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -6,4 +6,5 @@ mod clock;
 mod common;
 mod crashed;
 mod image;
+mod network;
 mod peers;

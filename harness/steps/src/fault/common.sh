@@ -37,29 +37,6 @@ interface_of() { # ADDRESS
   echo "$interface"
 }
 
-# Prints the networks that are routed through an address: routed ADDRESS
-routed() { ip "-$([[ $1 == *:* ]] && echo 6 || echo 4)" route show | awk -v peer="$1" '$2 == "via" && $3 == peer { print $1 }'; }
-
-# The target of rules that lose packets: a queue that nobody reads. With DROP, a local sender would get EPERM.
-# shellcheck disable=SC2034 # the scripts use it
-discard=(-j NFQUEUE --queue-num 47535)
-
-# The pings that prove a partition are no effect on the cluster, not even if another fault drops them. They have an unusual size,
-# so that they get rules of their own, which are not counted.
-answers_ping() { "${@:2}" ping -n -q -c 1 -W 1 -s 33 "$1" > /dev/null 2>&1; } # ADDRESS [WRAPPER...]
-for_own_pings() { "$@" -p icmp -m length --length 61; } # COMMAND...
-for_own_ipv6_pings() { "$@" -p ipv6-icmp -m length --length 81; } # COMMAND...
-without_own_pings() { sed '/ length [68]1/d'; }
-
-# Reads the output of `iptables -L HOOK -v -x -n`, and prints the rules that have accepted packets before they could get to a chain.
-accepting_before() { # CHAIN
-  awk -v chain="$1" '$3 == chain { printf "%s", rules; rules = ""; reached = 1 } !reached && $3 == "ACCEPT" && $1 > 0 { rules = rules $0 "\n" }'
-}
-# Without nft, such packets have escaped the fault.
-assert_not_bypassed() { # THOSE_RULES
-  [ -z "$1" ] || unverified "a newer rule of a firewall has accepted packets first. Install nft, which no such rule can bypass"
-}
-
 # Prints the value of an option of etcd, even if static-pod.sh has moved its manifest: etcd_option MANIFESTS OPTION
 etcd_option() {
   local manifest value

@@ -9,8 +9,7 @@
 # A POD is NAME/UID/ADDRESS. A SEEN_PEER is ADDRESS, or ADDRESS/UID if it existed at the same time as that pod.
 # Lists have commas. The function `slow` is slow.sh.
 # Before each change, the command that undoes it goes into the file of this ID.
-# shellcheck disable=SC2154 # common.sh sets `discard`
-undo=/run/quorate/in-pods-$1 chain=quorate-pods-${1#*-} label=quorate-$1 fault=$2
+undo=/run/quorate/in-pods-$1 id=$1 fault=$2
 shift 2
 parameters=()
 while [ "${1:---}" != -- ]; do parameters+=("$1") && shift; done
@@ -32,32 +31,38 @@ keeps_namespace() { # NAMESPACE UID
   if exists "$1"; then has_pods=yes; else [ -z "$(quorate_processes "$2")" ]; fi
 }
 
-mangle() { inside "$1" "$(command -v iptables || command -v iptables-legacy)" --wait 10 --table mangle "${@:2}"; }
-add_rule() { remember remove_rule "$@" && mangle "$1" -I "${@:2}" -m comment --comment "$label"; }
-remove_rule() {
-  exists "$1" || return 0
-  mangle "$1" -D "${@:2}" -m comment --comment "$label" || return
-  [[ $* != *NFQUEUE* ]] || was_active=yes
+# Each pod has its own nftables table, named `$table`, in its network namespace or in that of the machine.
+add_table() { # NAMESPACE FAMILY RULES
+  remember remove_table "$1" "$2" "$table"
+  load_rules "$3" inside "$1"
+  remember is_unchanged "$1" "$2" "$table" "$uid" "$(checksum "$1" "$2" "$table")"
 }
-# Adds the packets that this fault has dropped in a namespace to $dropped.
-count_drops() {
-  dropped=$(mangle "$1" -L -v -x -n | without_own_pings | awk -v label="$label" -v sum="$dropped" '$3 == "NFQUEUE" && index($0, label) { sum += $1 } END { print sum + 0 }')
+checksum() { inside "$1" nft --stateless list table "$2" "$3" | cksum | cut -d ' ' -f 1; } # NAMESPACE FAMILY TABLE
+# When a pod ends, the kernel removes the chains of its network devices.
+is_unchanged() { # NAMESPACE FAMILY TABLE UID CHECKSUM
+  [ "$(checksum "$1" "$2" "$3")" = "$5" ] || [ -z "$(quorate_processes "$4")" ]
+}
+# Also adds the packets that the table has dropped to $dropped.
+remove_table() { # NAMESPACE FAMILY TABLE
+  local tables rules
+  # If nft does not work, the rules must not seem to be gone.
+  tables=$(inside "$1" nft list tables) || fail "cannot list the nftables tables"
+  [[ $tables == *"$3"* ]] || return 0
+  rules=$(inside "$1" nft list table "$2" "$3")
+  inside "$1" nft delete table "$2" "$3" || fail "cannot remove the nftables table $3"
+  dropped=$((dropped + $(count_packets <<< "$rules")))
+  [[ $rules != *'jump lose'* ]] || was_active=yes
 }
 # The counters would end with the pod, so this keeps its namespace until the revert.
-keep_counters() {
+add_table_in_pod() { # RULES
   local kept=$undo-$namespace
   touch "$kept" && remember rm "$kept"
   mount --bind "/run/netns/$namespace" "$kept"
   remember umount "$kept"
-  remember count_drops "$kept"
+  add_table "$kept" netdev "$1"
 }
+devices_of_pod() { inside "$namespace" ip -o link show | awk -F '[:@] *' '$2 != "lo" { print $2 }'; }
 
-# separate PEERS RULE...: for the packets between the pod and these peers.
-separate() {
-  [ -n "$1" ] || return 0
-  [ "$direction" = in ] || add_rule - "$chain" -s "$address" -d "$@"
-  [ "$direction" = out ] || add_rule - "$chain" -d "$address" -s "$@"
-}
 # Prints the networks in the routing table that contain an address, the smallest first.
 networks_of() { ip -4 route show to match "$1" | awk 'match($0, "[0-9.]+/[0-9]+") { print substr($0, RSTART, RLENGTH) }' | sort -t / -k 2nr; }
 # Prints the network of each pod that is on another machine. An overlay does not route that through the machine's address.
@@ -77,52 +82,29 @@ behind() {
     networks_of "$address" | grep -vxF -m 1 -f <(networks_of "$peer") || true
   done
 }
+# Prints a table for the machine, with the same rules at several hooks: machine_table RULES HOOK...
+machine_table() {
+  local hook
+  echo "table inet $table {"
+  lose_chain lose drop
+  for hook in "${@:2}"; do echo "chain $hook { type filter hook $hook priority filter; $1 }"; done
+  echo '}'
+}
 # These rules are on the machine, because only there is the address of a Service translated.
-partition() {
-  local direction=$1 kind=$2 hooks=(POSTROUTING INPUT) peers networks hook
+partition() { # both|in|out pods|machines|others PEERS SPARED [PODS_OF_THE_MACHINES]
+  local direction=$1 kind=$2 hooks=(postrouting input) peers networks rules=''
   IFS=, read -r -a peers <<< "$3"
   [ "$kind" = others ] || remember knows_peers "$namespace" "$uid" "$3,$4"
   case $kind in
   machines) mapfile -t -O "${#peers[@]}" peers < <(behind "${peers[@]}" && pod_networks "${5-}") ;;
-  others) peers=(0.0.0.0/0) hooks=(FORWARD) ;;
+  others) peers=(0.0.0.0/0) hooks=(forward) ;;
   esac
-  if ! grep -q -e "-X $chain" "$undo"; then
-    remember mangle - -X "$chain"
-    mangle - -N "$chain"
-    for hook in "${hooks[@]}"; do add_rule - "$hook" -j "$chain"; done
-  fi
-  if [ "$kind" = pods ]; then assert_address_is_kept "$3,$4"; else assert_address_is_kept "$4"; fi
-  networks=$(IFS=, && echo "${peers[*]}")
-  separate "$networks" "${discard[@]}"
-  for_own_pings separate "$networks" "${discard[@]}"
-  separate "$4" -j RETURN
+  if [ "$kind" = pods ]; then assert_address_is_kept "$3,$4" "${hooks[@]}"; else assert_address_is_kept "$4" "${hooks[@]}"; fi
+  networks=$(printf '%s\n' "${peers[@]}" | commas)
+  [ "$direction" = in ] || rules+="ip saddr $address ip daddr { $networks } ip daddr != { $4 } jump lose; "
+  [ "$direction" = out ] || rules+="ip daddr $address ip saddr { $networks } ip saddr != { $4 } jump lose; "
+  add_table - inet "$(machine_table "$rules" "${hooks[@]}")"
   assert_unreachable "$3"
-  add_nft_table "$networks" "$4" "${hooks[@]}" 2> /dev/null && return
-  for hook in "${hooks[@]}"; do remember find_bypassing_rules "$hook"; done
-  echo "a newer rule of a firewall could let its packets pass, because nft is missing or has failed"
-}
-find_bypassing_rules() { bypassing+=$(mangle - -L "$1" -v -x -n | accepting_before "$chain"); } # HOOK
-# A firewall may put a rule that accepts packets before the chain of iptables. Only then does a packet get to this table.
-add_nft_table() { # PEERS SPARED HOOK...
-  local table=$chain-$uid rules='' hook
-  [ "$direction" = in ] || rules+="ip saddr $address ip daddr { $1 } ip daddr != { $2 } jump lose; "
-  [ "$direction" = out ] || rules+="ip daddr $address ip saddr { $1 } ip saddr != { $2 } jump lose; "
-  remember remove_nft_table "$table"
-  nft --file - << END
-table ip $table {
-  chain lose {
-    meta l4proto icmp ip length 61 drop
-    counter drop
-  }
-  $(for hook in "${@:3}"; do echo "chain $hook { type filter hook ${hook,,} priority filter; $rules }"; done)
-}
-END
-}
-remove_nft_table() { # NAME
-  local packets
-  packets=$(nft list chain ip "$1" lose 2> /dev/null | awk '$1 == "counter" { print $3 }') || return 0
-  nft delete table ip "$1" || return
-  [ -z "$packets" ] || was_active=yes dropped=$((dropped + packets))
 }
 # A peer that came after the end of the pod is no hole. It may be its successor.
 knows_peers() { # NAMESPACE UID KNOWN
@@ -143,11 +125,13 @@ answering() { # PEERS
   done | paste -s -d ' '
 }
 # The rules know a pod by its address. If the network replaces this pod's address on the way to other pods, it replaces theirs too.
-assert_address_is_kept() { # PEERS
+assert_address_is_kept() { # PEERS HOOK...
   local translated
-  add_rule - "$chain" -s "$1" -d "$address" -p icmp --icmp-type echo-reply -m conntrack --ctstate SNAT
+  remember remove_table - inet "$table"
+  load_rules "$(machine_table "ip saddr { $1 } ip daddr $address icmp type echo-reply ct status snat counter;" "${@:2}")"
   answering "$1" > /dev/null
-  translated=$(mangle - -L "$chain" --verbose --numeric | awk '/SNAT/ { packets += $1 } END { print packets }')
+  translated=$(nft list table inet "$table" | count_packets)
+  nft delete table inet "$table"
   [ "$translated" = 0 ] ||
     fail "the network plugin hides $name behind the address of its node, so \`partition\` cannot tell pods apart. Use \`block\` or \`isolate\`"
 }
@@ -195,6 +179,7 @@ resume() { # START_TIME PID UID
 }
 
 inject() {
+  local table=quorate-$id-$uid all_ip
   [ "$fault" = pause ] || remember keeps_namespace "$namespace" "$uid"
   case $fault in
   pause)
@@ -202,20 +187,12 @@ inject() {
     echo "stopped all processes of $name"
     ;;
   isolate)
-    add_rule "$namespace" PREROUTING ! -i lo "${discard[@]}"
-    add_rule "$namespace" POSTROUTING ! -o lo "${discard[@]}"
-    for_own_pings add_rule "$namespace" PREROUTING ! -i lo "${discard[@]}"
-    for_own_pings add_rule "$namespace" POSTROUTING ! -o lo "${discard[@]}"
-    keep_counters
+    all_ip='meta protocol { ip, ip6 }'
+    add_table_in_pod "$(device_table "$table" "$(devices_of_pod)" "$all_ip jump lose_incoming" "$all_ip jump lose_outgoing")"
     echo "$name drops all packets"
     ;;
   block)
-    for protocol in tcp udp; do
-      ports=(-p "$protocol" -m multiport --dports "${parameters[1]}" "${discard[@]}")
-      [ "${parameters[0]}" = out ] || add_rule "$namespace" PREROUTING ! -i lo "${ports[@]}"
-      [ "${parameters[0]}" = in ] || add_rule "$namespace" POSTROUTING ! -o lo "${ports[@]}"
-    done
-    keep_counters
+    add_table_in_pod "$(port_table "$table" "$(devices_of_pod)" "${parameters[@]}")"
     echo "$name drops packets to TCP and UDP ports ${parameters[1]}"
     ;;
   partition) partition "${parameters[@]}" ;;
@@ -229,13 +206,11 @@ inject() {
 
 if [ "$fault" = restore ]; then
   [ -e "$undo" ] || gone "the machine no longer knows it"
-  replaced='' lapsed='' dropped='' was_active='' has_pods='' bypassing=''
-  if grep -q -e "-X $chain" "$undo"; then count_drops -; fi
+  replaced='' lapsed='' dropped='' was_active='' has_pods=''
   while read -r -a command; do "${command[@]}" > /dev/null || lapsed='something else has ended it in one of the pods'; done < <(tac "$undo")
   rm "$undo"
   if [[ -n $lapsed && -n $was_active && -n $has_pods ]]; then partly_gone "$lapsed"; fi
   [ -z "$lapsed" ] || gone "$lapsed"
-  assert_not_bypassed "$bypassing"
   ended=${replaced:+; some of them or their processes had ended meanwhile}
   [ -n "$has_pods" ] || ended='; all of them had ended or restarted meanwhile'
   echo "ended the fault in the pods${dropped:+, which dropped $dropped packets}$ended"
@@ -244,6 +219,7 @@ fi
 
 looking
 [ ! -e "$undo" ] || refuse "these pods still have an earlier $fault"
+if [[ $fault != pause && $fault != slow ]]; then nft list tables > /dev/null || refuse "\`$fault\` needs nft: install the package nftables"; fi
 found=()
 for pod in "${pods[@]}"; do
   IFS=/ read -r name uid address <<< "$pod"

@@ -22,6 +22,7 @@ use super::pod;
 use super::tools::FaultTools;
 
 const SCRIPT: &str = concat!(
+    include_str!("nft.sh"),
     "slow() {\n",
     include_str!("slow.sh"),
     "}\n",
@@ -87,13 +88,13 @@ pub(super) fn spec(verb: &FaultAction, on_machines: SpecFn) -> Option<FaultSpec>
             requires,
         ),
         FaultAction::Partition { .. } => (
-            "drops the packets of the pods with rules in the table `mangle`, and in nftables tables named `quorate-pods-…`",
-            &["iptables", "ping"],
+            "drops the packets of the pods with nftables tables named `quorate-…` on their nodes",
+            &["nft", "ping"],
             None,
         ),
         _ => (
-            "drops the packets of the pods with rules in the table `mangle`",
-            &["iptables", "ping"],
+            "drops packets with nftables tables named `quorate-…` in the pods",
+            &["nft"],
             None,
         ),
     };

@@ -18,11 +18,11 @@ use super::tools::FaultTools;
 use crate::constructors;
 
 /// Drops packets in the machine.
-const SCRIPT: &str = include_str!("network.sh");
+pub(super) const SCRIPT: &str = concat!(include_str!("nft.sh"), include_str!("network.sh"));
 /// What it changes.
-const DROPS: &str = "drops packets with rules in the tables `raw` and `mangle`, in chains named `quorate-…`, and adds the nftables table `quorate-partition` or `quorate-block`";
+const DROPS: &str = "drops packets with the nftables table `quorate-partition` or `quorate-block`";
 
-/// How many ports one rule of the packet filter can have.
+/// The maximum number of ports in a `block` step.
 const PORTS: usize = 15;
 /// The port on which etcd members talk to each other.
 const ETCD_PEERS: u16 = 2380;
@@ -194,7 +194,7 @@ fn partition(from: &Peers, direction: Direction) -> FaultSpec {
         details: format!(" from {peers}{}", direction.details()),
         risks_etcd: true,
         pod_parameters: args(&[&direction]),
-        programs: &["iptables", "ping"],
+        programs: &["nft", "ping"],
         script: Some(Box::new(move |tools, machine| {
             let addresses = named.iter().map(|peer| tools.address(peer));
             let peers = addresses.chain(tools.fleet.virtual_address_of(&named));
@@ -263,7 +263,7 @@ fn block(ports: &[u16], direction: Direction) -> FaultSpec {
         details: format!(" on {noun} {}{}", words.join(", "), direction.details()),
         risks_etcd: ports.contains(&ETCD_PEERS),
         pod_parameters: args(&[&direction, &words.join(",")]),
-        programs: &["iptables"],
+        programs: &["nft"],
         script: Some(Box::new(move |tools, machine| {
             let own = tools.address(machine);
             Script {

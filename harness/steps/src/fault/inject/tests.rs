@@ -74,30 +74,12 @@ async fn no_fault_is_reverted_if_it_gives_up_before_its_first_change() {
     }
 }
 
-/// Otherwise Quorate would forget the fault, and its rules would stay.
-#[test]
-fn rules_do_not_count_as_gone_if_iptables_fails() {
-    let fakes = "iptables() { return 4; }; ip() { echo 1: eth1; }";
-    let script = format!("{COMMON}{fakes}\n{}", include_str!("../network.sh"));
-    let bash =
-        Command::new("bash").args(["-c", &script, "bash", "restore", "203.0.113.1", "block"]);
-    let error = bash.run(&CancellationToken::new()).unwrap_err();
-    assert!(
-        matches!(error, ProcessError::Status { status, .. } if status.code() == Some(4)),
-        "{error}"
-    );
-}
-
 #[test]
 fn an_error_of_a_script_is_a_refusal_only_before_its_first_change() {
     for (script, args, code) in [
         ("looking; false", "", REFUSED),
         ("looking; changing; false", "", 1),
-        (
-            include_str!("../network.sh"),
-            "block 203.0.113.1 both 2380",
-            REFUSED,
-        ),
+        (network::SCRIPT, "block 203.0.113.1 both 2380", REFUSED),
         (
             include_str!("../slow.sh"),
             "add 203.0.113.1 1000 - -",

@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+# Functions for faults that drop packets. This text comes before network.sh and in-pods.sh.
+
+# The pings that prove a partition have an unusual size, so that `lose_chain` can leave them out of its count.
+answers_ping() { "${@:2}" ping -n -q -c 1 -W 1 -s 33 "$1" > /dev/null 2>&1; } # ADDRESS [WRAPPER...]
+
+# Prints the networks that are routed through an address: routed ADDRESS
+routed() {
+  ip "-$([[ $1 == *:* ]] && echo 6 || echo 4)" route show | awk -v peer="$1" '$1 != "default" && $2 == "via" && $3 == peer { print $1 }'
+}
+
+# Joins the lines of its input with commas, for a set of nftables.
+commas() { paste -s -d ,; }
+
+# Prints a chain that counts packets and discards them: lose_chain NAME STATEMENT
+lose_chain() {
+  echo "chain $1 {
+    meta l4proto icmp ip length 61 $2
+    meta l4proto ipv6-icmp ip6 length 41 $2
+    counter $2
+  }"
+}
+
+# Prints a table that filters packets on network devices: device_table NAME DEVICES INCOMING_RULES OUTGOING_RULES [DECLARATIONS]
+# DEVICES has one name per line. The rules select packets with `jump lose_incoming` and `jump lose_outgoing`.
+#
+# These hooks see incoming packets before any firewall, and outgoing packets after it, so no other rule can let a packet skip them.
+# A sender must not notice the loss, but `drop` would return ENOBUFS to it. Outgoing frames are therefore forwarded to lo, which
+# discards frames for other MAC addresses. ARP and neighbor discovery pass, or the sender would get "No route to host".
+device_table() {
+  local devices spared='ether type vlan return
+    icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } return'
+  devices=$(sort --unique <<< "$2" | sed 's/.*/"&"/' | commas)
+  echo "table netdev $1 {
+    ${5-}
+    $(lose_chain lose_incoming drop)
+    $(lose_chain lose_outgoing 'fwd to "lo"')
+    chain incoming {
+      type filter hook ingress devices = { $devices } priority 0
+      $spared
+      $3
+    }
+    chain outgoing {
+      type filter hook egress devices = { $devices } priority 0
+      $spared
+      $4
+    }
+  }"
+}
+
+# Prints a table that drops packets to TCP and UDP ports: port_table NAME DEVICES both|in|out PORT,...
+port_table() {
+  local match="meta l4proto { tcp, udp } th dport { $4 }" incoming='' outgoing=''
+  [ "$3" = out ] || incoming="$match jump lose_incoming"
+  [ "$3" = in ] || outgoing="$match jump lose_outgoing"
+  device_table "$1" "$2" "$incoming" "$outgoing"
+}
+
+# Loads rules in one transaction, so that an error changes nothing: load_rules RULES [WRAPPER...]
+load_rules() {
+  local error
+  error=$("${@:2}" nft --file - 2>&1 <<< "$1") ||
+    fail "cannot load nftables rules, which need nft 1.0.1 and Linux 5.16 or newer: ${error%%$'\n'*}"
+}
+
+# Sums the packet counters in the output of `nft list`.
+count_packets() { awk '{ for (i = 1; i < NF; i++) if ($i == "packets") sum += $(i + 1) } END { print sum + 0 }'; }
