@@ -20,4 +20,4 @@ steps:
       command: |
         # etcd accepts a learner
         kubectl exec etcd-0 -- etcdctl --endpoints etcd:2379 member add etcd-5 --learner --peer-urls http://etcd-5:2380 2>&1 | grep ^Error || true
-        kubectl exec etcd-0 -- etcdctl member list | grep --quiet etcd-5
+        kubectl exec etcd-0 -- etcdctl member list | grep etcd-5

@@ -15,7 +15,7 @@ steps:
       name: forbidden
       on: master1
       inject: kubectl -n pg delete rolebinding db
-      verify: kubectl -n pg auth can-i patch endpoints --as system:serviceaccount:pg:db | grep '^no'
+      verify: (kubectl -n pg auth can-i patch endpoints --as system:serviceaccount:pg:db || true) | grep '^no'
       revert: kubectl -n pg create rolebinding db --role db --serviceaccount pg:db
   - hold: { writes: { of: db, is: acknowledged }, for: 12s }
   - restore: master1

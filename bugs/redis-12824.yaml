@@ -23,6 +23,6 @@ steps:
       within: 15s
       command: |
         # CLUSTER SLOTS lists only the primary
-        kubectl exec redis-0 -- redis-cli cluster nodes | awk '/slave/ { print "flags of the replica:", $3 }'
+        kubectl exec redis-0 -- redis-cli cluster nodes | awk '/slave/ { print "flags of the replica:", $3 }' || exit 2
         slots=$(kubectl exec redis-0 -- redis-cli cluster slots) || exit 2
         [ "$(grep -cx 6379 <<< "$slots")" = 1 ]

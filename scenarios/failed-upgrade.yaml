@@ -16,7 +16,6 @@ steps:
       within: 1m
       command: |
         # damage the image of the new API server
-        set -euo pipefail
         images() { ctr --namespace k8s.io images "$@"; }
         new=$(images list --quiet | grep /kube-apiserver: | sort --version-sort | tail -n 1)
         images tag "$new" "$new-intact"
@@ -29,7 +28,6 @@ steps:
       within: 1m
       command: |
         # repair the image
-        set -euo pipefail
         intact=$(ctr --namespace k8s.io images list --quiet | grep -- -intact)
         ctr --namespace k8s.io images tag --force "$intact" "${intact%-intact}"
   # kubeadm refuses to go on until master1 is Ready again.

@@ -15,7 +15,6 @@ steps:
       within: 5m
       command: &renew |
         # renew all certificates, and restart the control plane
-        set -euo pipefail
         kubeadm certs renew all
         for name in etcd kube-apiserver kube-controller-manager kube-scheduler; do
           # A program that has lost its lease may be restarting already.

@@ -19,7 +19,6 @@ steps:
       within: 1m
       command: |
         # remove the dead etcd member, or kubeadm cannot add a new one
-        set -euo pipefail
         cd /etc/kubernetes/pki/etcd
         etcd() { etcdctl --cacert ca.crt --cert server.crt --key server.key "$@"; }
         etcd member remove "$(etcd member list | grep ", $CHOSEN_DEAD, " | cut -d, -f1)"
@@ -30,9 +29,8 @@ steps:
       within: 5m
       command: |
         # join the new machine
-        set -euo pipefail
         new=$CHOSEN_DEAD
-        live=$(tr ' ' '\n' <<< "$MASTERS" | grep --invert-match --line-regexp "$new" | head -n 1)
+        live=$(tr ' ' '\n' <<< "$MASTERS" | grep --invert-match --line-regexp "$new" | sed -n 1p)
         address=IP_${new^^}
         address=${address//-/_}
         ip=${!address}

@@ -20,7 +20,6 @@ steps:
       snapshot: saved
       command: |
         # save a snapshot of etcd, and copy it to all masters
-        set -euo pipefail
         on() { ssh -F "$SSH_CONFIG" "$1" sudo "${@:2}"; }
         first=${MASTERS%% *}
         pki=/etc/kubernetes/pki/etcd
@@ -34,7 +33,6 @@ steps:
       within: 3m
       command: |
         # replace pods that are in the snapshot
-        set -euo pipefail
         kubectl --namespace kube-system rollout restart daemonset kube-proxy
         kubectl --namespace kube-system rollout status daemonset kube-proxy
   - hold: 20s
@@ -43,7 +41,6 @@ steps:
       within: 1m
       command: |
         # stop the control plane
-        set -euo pipefail
         mkdir -p ~root/manifests
         mv /etc/kubernetes/manifests/*.yaml ~root/manifests/
   - run:
@@ -52,7 +49,6 @@ steps:
       snapshot: restored
       command: |
         # restore the snapshot
-        set -euo pipefail
         until running=$(crictl ps --quiet --name '^(etcd|kube-apiserver)$') && [ -z "$running" ]; do sleep 1; done
         members=''
         for master in $MASTERS; do

@@ -34,9 +34,6 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for the pods of an `image` to start.
 const POD_START_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// What a `command` has besides the variables of all commands.
-const VARIABLES: [&str; 3] = ["HOST", "PORT", "PASSWORD"];
-
 const ADDRESS: Field = Field::optional(
     "address: kv.default.svc:7000",
     "Host and port of the application. The client finds them in `$HOST` and `$PORT`",
@@ -191,7 +188,7 @@ fn decode_one(
     let password = fields.read("password", problems, decode_password);
     let rate = fields.read("rate", problems, |n, p| number(n, 1, MOST_WRITES, p));
     let timeout = fields.read("timeout", problems, duration::decode);
-    let (kind, address) = decode_kind(key, &fields, scope, problems)?;
+    let (kind, address) = decode_kind(key, &fields, problems)?;
     let spec = ClientSpec {
         name: name.to_owned(),
         kind,
@@ -232,7 +229,6 @@ fn decode_one(
 fn decode_kind(
     key: &'static str,
     fields: &Fields<'_>,
-    scope: &Scope,
     problems: &mut Problems,
 ) -> Option<(Kind, Option<Address>)> {
     let node = fields.get(key)?;
@@ -247,7 +243,7 @@ fn decode_kind(
             let kind = match key {
                 "image" => Kind::Image,
                 _ => Kind::Command(
-                    command::decode(node, CommandLocation::OnHost, &VARIABLES, scope, problems)?,
+                    command::decode(node, CommandLocation::OnHost, problems)?,
                     node.place.source.folder().to_owned(),
                 ),
             };

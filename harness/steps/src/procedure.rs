@@ -83,7 +83,7 @@ pub static PROCEDURE: Table = Table {
     fields: &[
         Field::required(
             "command: ./replace-master.sh",
-            "Bash commands, which stop at the first error. On `host`, it runs in the folder of this file. `./NAME` is a file in that folder, also for commands on machines",
+            "Commands for `bash -euo pipefail`. On `host`, it runs in the folder of this file. `./NAME` is a file in that folder, also for commands on machines",
             text_schema,
         ),
         Field::optional("within: 2m", "Time limit. Default: 10m", duration::schema),
@@ -155,7 +155,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
     let on = machines.and_then(|node| target::decode(node, scope, problems));
     let runs = machines.map_or(CommandLocation::OnHost, |_| CommandLocation::OnMachines);
     let command = fields.read("command", problems, |node, problems| {
-        command::decode(node, runs, &[], scope, problems)
+        command::decode(node, runs, problems)
     });
     let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
     let repairs_choice = fields

@@ -1,8 +1,7 @@
 //! Errors and warnings about files, collected so that users see all of them at once.
 
-use std::collections::BTreeSet;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anstream::stream::RawStream;
 use anstream::{AutoStream, ColorChoice};
@@ -144,8 +143,6 @@ pub struct Problems {
     kept: Vec<Diagnostic>,
     /// The latest problem that was not kept, because there were too many.
     dropped: Option<Box<Diagnostic>>,
-    /// The files that many places can name, and that were checked already.
-    checked: BTreeSet<PathBuf>,
 }
 
 impl Problems {
@@ -167,11 +164,6 @@ impl Problems {
     /// Whether problems were dropped, because there were too many.
     pub fn is_incomplete(&self) -> bool {
         self.dropped.is_some()
-    }
-
-    /// Whether a file has yet to be checked. From now on, it counts as checked.
-    pub(crate) fn is_new_file(&mut self, path: PathBuf) -> bool {
-        self.checked.insert(path)
     }
 
     fn count(&self, is_error: bool) -> usize {

@@ -205,7 +205,7 @@ fn decode_of(
                     place: place.clone(),
                     value: Value::Scalar(text.to_owned()),
                 };
-                command::decode(&node, CommandLocation::OnHost, &[], scope, problems)
+                command::decode(&node, CommandLocation::OnHost, problems)
                     .map(ChoiceArgument::Command)
             }
             None => selector::parse(about, place, problems).map(ChoiceArgument::Pods),

@@ -147,21 +147,6 @@ fn long_names_are_not_searched_for_typos() {
     );
 }
 
-#[test]
-fn a_script_that_many_steps_run_is_read_once() {
-    let steps = numbered(900, |at| {
-        format!(
-            "- run: {{ command: {}x.sh, within: 1s }}\n",
-            "./".repeat(at + 1)
-        )
-    });
-    let files = [
-        ("x.yaml", &*scenario(&steps)),
-        ("x.sh", &"1".repeat(1 << 20)),
-    ];
-    assert_eq!(printed("validate", &files), "x.yaml: ok\n");
-}
-
 fn with_workers(count: usize) -> String {
     let worker =
         |at| format!("    w{at}: {{ role: worker, ip: 172.27.{at}.2, memory: 1GiB, cpus: 1 }}\n");

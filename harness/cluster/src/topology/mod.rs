@@ -158,7 +158,7 @@ pub fn decode(
     let allowed_egress = fields.read("allow-egress", problems, network::decode_destinations);
     let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
     let workload = match fields.get("workload") {
-        Some(node) => workload::decode(node, scope, problems),
+        Some(node) => workload::decode(node, problems),
         None => workload::default(problems),
     };
     // A base that was not found may have another workload.

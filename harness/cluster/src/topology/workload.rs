@@ -132,8 +132,8 @@ pub(super) fn default(problems: &mut Problems) -> Option<Workload> {
 }
 
 /// Reads the workload of a topology.
-pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Workload> {
-    decode_after(node, Some(Vec::new()), scope, problems)
+pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
+    decode_after(node, Some(Vec::new()), problems)
 }
 
 /// Reads the workload of a scenario, which comes after that of its topology.
@@ -148,14 +148,13 @@ pub fn decode_own(node: &Node, scope: &Scope, problems: &mut Problems) -> Option
     }
     let shared = scope.workload.as_ref();
     let definitions = shared.and_then(|shared| definitions(&shared.parts));
-    decode_after(node, definitions, scope, problems)
+    decode_after(node, definitions, problems)
 }
 
 /// Reads a workload for a cluster that has these custom kinds, if they are known.
 fn decode_after(
     node: &Node,
     earlier: Option<Vec<(String, String)>>,
-    scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Workload> {
     let items = one_or_many(node);
@@ -163,7 +162,6 @@ fn decode_after(
         at_most(node, MOST_PARTS, "parts", problems)?;
     }
     let mut reader = Reader {
-        scope,
         items,
         definitions: earlier,
         text: 0,
@@ -191,7 +189,6 @@ fn definitions(parts: &[WorkloadPart]) -> Option<Vec<(String, String)>> {
 
 /// Reads the parts of a workload in their order.
 struct Reader<'a> {
-    scope: &'a Scope,
     /// All parts, as they are written.
     items: &'a [Node],
     /// The custom kinds of the parts so far, while they are known.
@@ -228,13 +225,7 @@ impl Reader<'_> {
             "apply" => self.locate(value, namespace.as_deref(), problems)?,
             "chart" => WorkloadSource::Chart(decode_chart(&fields, problems)?),
             _ => WorkloadSource::Command {
-                command: command::decode(
-                    value,
-                    CommandLocation::OnHost,
-                    &[],
-                    self.scope,
-                    problems,
-                )?,
+                command: command::decode(value, CommandLocation::OnHost, problems)?,
                 folder: Path::new(".").join(value.place.source.folder()),
             },
         };

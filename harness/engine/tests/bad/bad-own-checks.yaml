@@ -12,4 +12,3 @@ steps:
   - expect: { http: "master1:30080", within: 1m }
   - expect: { http: { url: "https://master1/", connection: reused }, within: 1m }
   - expect: { command: "true", on: node-of app=db, within: 1m }
-  - expect: { command: "ping -c 1 $IP_MASTER9", within: 1m }

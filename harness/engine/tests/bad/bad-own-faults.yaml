@@ -6,7 +6,7 @@ steps:
   - fault:
       name: black-hole
       on: master2
-      inject: ip route add blackhole $IP_MASTER4
+      inject: ip route add blackhole $IP_MASTER1
       verify: ip route | grep "blackhole
       revert: bash ./../good/two-kinds.yaml
   - drain: balancer

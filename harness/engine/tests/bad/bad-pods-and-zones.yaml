@@ -7,7 +7,7 @@ steps:
   - reboot: nodes with zone=b
   - reboot: masters with zone=a
   - reboot: workers with zone=a except worker1
-  - reboot: node-of $(echo $TYPO as nothing except this) as victim
+  - reboot: node-of $(echo master1 as nothing except this) as victim
   - block: { ports: [80] }
   - partition: { on: worker1, from: { pods: app=db } }
   - pause: { pods: "app: db" }

@@ -96,15 +96,13 @@ async fn run_on(
     judge(procedure, command.run_async(cancel).await.map(drop))
 }
 
-/// Which errors end a command.
+/// Whether an error ends a command.
 #[derive(Debug, Clone, Copy)]
 enum Strictness {
-    /// None.
+    /// Plain `bash`.
     Off,
-    /// Any, but of a pipeline only that of the last program.
-    Errexit,
-    /// Any.
-    Pipefail,
+    /// `bash -euo pipefail`.
+    On,
 }
 
 impl Strictness {
@@ -112,7 +110,7 @@ impl Strictness {
         // Cleaning up goes on after an error, and the script of an upgrade is Quorate's own.
         match procedure.cleans_up || procedure.upgrade.is_some() {
             true => Self::Off,
-            false => Self::Pipefail,
+            false => Self::On,
         }
     }
 
@@ -120,8 +118,7 @@ impl Strictness {
     fn script(self, command: &str) -> String {
         match self {
             Self::Off => command.to_owned(),
-            Self::Errexit => command::strict(command, false),
-            Self::Pipefail => command::strict(command, true),
+            Self::On => command::strict(command),
         }
     }
 }
@@ -151,9 +148,7 @@ fn on_machine(command: &str, strictness: Strictness, folder: &Path) -> Result<St
     for text in files.values() {
         quorate_model::secret::learn(text);
     }
-    Ok(command::on_machine(command, &files, |it| {
-        strictness.script(it)
-    }))
+    Ok(command::on_machine(&strictness.script(command), &files))
 }
 
 /// The shell for the commands of a check, which run as those of a `run` step.
@@ -162,17 +157,12 @@ pub(super) fn strict(
     command: &str,
     on: Option<&MachineName>,
 ) -> Result<Command> {
-    // With `pipefail`, `! a | grep -q b` would succeed whenever grep closes the pipe early.
-    shell(testbed, command, Strictness::Errexit, on)
+    shell(testbed, command, Strictness::On, on)
 }
 
 /// Bash commands for this host that stop at the first error, and have the variables of a procedure.
 pub(super) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) -> Result<Command> {
-    let shell = bash(
-        &Strictness::Pipefail.script(command),
-        folder,
-        &variables(testbed)?,
-    );
+    let shell = bash(&command::strict(command), folder, &variables(testbed)?);
     Ok(shell.label(command::title(command)))
 }
 
@@ -202,29 +192,38 @@ fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
         }
         Err(error) => error,
     };
-    let ProcessError::Status { status, .. } = &error else {
+    if !matches!(error, ProcessError::Status { .. }) {
         return Err(broken(error));
+    }
+    if let Some(fix) = could_not_run(&error) {
+        return Err(broken(Problem::new(error, fix)));
+    }
+    match &procedure.fails_with {
+        Some(text) if error.mentions(text) => Ok(()),
+        _ => Err(Failure::Failed(error.to_string())),
+    }
+}
+
+/// Returns a fix if a command could not run, as opposed to having run and failed.
+pub(super) fn could_not_run(error: &ProcessError) -> Option<&'static str> {
+    let ProcessError::Status { status, .. } = error else {
+        return None;
     };
-    let fix = match status.code() {
-        Some(126) => "make the program executable",
-        Some(127) => "install the program, or correct its name",
-        Some(141) => {
-            "a program such as `head` has closed a pipe early: begin the command with `set -e` to allow that"
+    Some(match status.code()? {
+        _ if command::has_unset_variable(error) => {
+            "correct the name of the variable, or write `${NAME-}` if it may be unset"
         }
-        Some(2) if error.mentions("syntax error") => "correct the command",
-        Some(255) => {
+        2 if error.mentions("syntax error") => "correct the command",
+        126 => "make the program executable",
+        127 => "install the program, or correct its name",
+        141 => {
+            "a program such as `head` or `grep -q` has closed a pipe early: begin the command with `set +o pipefail` to allow that"
+        }
+        255 => {
             "ssh ends like this when it has no connection: check that the machine runs and can be reached"
         }
-        _ if procedure
-            .fails_with
-            .as_ref()
-            .is_some_and(|text| error.mentions(text)) =>
-        {
-            return Ok(());
-        }
-        _ => return Err(Failure::Failed(error.to_string())),
-    };
-    Err(broken(Problem::new(error, fix)))
+        _ => return None,
+    })
 }
 
 /// The environment variables of a procedure on this host.
@@ -267,7 +266,7 @@ mod tests {
         )
         .unwrap();
         let script = on_machine(&procedure.command, Strictness::of(procedure), folder.path());
-        let shell = bash(&script.unwrap(), Path::new(""), &[]);
+        let shell = bash(&script.unwrap(), Path::new(""), &[]).env("LC_ALL", "C");
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
         judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
     }
@@ -281,65 +280,34 @@ mod tests {
     }
 
     #[test]
-    fn every_line_of_a_command_counts_and_its_own_mistakes_are_not_blamed_on_the_cluster() {
+    fn judge_tells_failed_commands_from_commands_that_could_not_run() {
         for (command, expected) in [
             ("true", Passed),
+            ("# a title\ntrue", Passed),
             ("false\necho done", Failed),
-            ("false; true", Failed),
             ("false | cat", Failed),
             ("false || true", Passed),
-            ("set -x\nfalse | cat", Failed),
-            ("! true\necho done", Failed),
-            ("false && true\necho done", Failed),
-            ("false &&\n  true ||\n  true \\\n  false", Passed),
-            ("x=$(false; echo done)", Failed),
-            ("set +e\nfalse\n\n# a comment\n[ $? = 1 ]", Passed),
-            (
-                "grep -q '! a' <<END\n! a\n\nEND\nif false; then\n  false\nfi\n# the end",
-                Passed,
-            ),
-            ("f() {\n  return 1\n}\n! f", Passed),
-            ("set -e\nyes | head -n 1", Passed),
+            ("! true", Failed),
+            // As in any Bash script, `!` and `&&` only count on the last line.
+            ("! true\necho done", Passed),
+            ("false && true\necho done", Passed),
+            ("set +e\nfalse\n[ $? = 1 ]", Passed),
             ("yes | head -n 1", Broken),
-            ("./script.sh 0\nfalse\ntrue", Failed),
-            ("./script.sh 3; true", Failed),
+            ("set +o pipefail\nyes | head -n 1", Passed),
             ("./script.sh 0", Passed),
-            ("true\n./script.sh 0 && ./script.sh 3", Failed),
+            ("./script.sh 3; true", Failed),
             ("./strict.sh", Failed),
             ("timeout 60 ./script.sh 0", Passed),
-            ("cd /\nsh -c './script.sh 3'", Failed),
-            ("! grep -q exit ./script.sh", Failed),
             ("data=@./script.sh; test -e ${data#@}", Passed),
             ("./missing.sh", Broken),
-            ("! ./missing.sh", Broken),
-            ("! /dev/null", Broken),
-            ("! timeout 5 no-such-program", Broken),
-            ("! yes | grep -q y", Broken),
-            ("if yes | grep -q y; then false; fi", Broken),
-            ("! echo y | grep -q n", Passed),
             ("no-such-program list", Broken),
-            ("! no-such-program", Broken),
-            ("until no-such-program; do sleep 1; done", Broken),
-            ("echo \"$(no-such-program)\"", Broken),
-            ("command -v no-such-program || true", Passed),
             ("/dev/null", Broken),
             ("if true", Broken),
-            ("false\necho \"a", Broken),
-            ("! (no-such-program)", Broken),
             ("exit 255", Broken),
-            ("sh -c 'exit 255' || [[ a = b ]]", Failed),
-            ("true &&\n  ! sh -c 'exit 255'", Broken),
-            ("sh -c 'exit 255' | grep a", Broken),
-            ("f() { sh -c 'exit 255' | grep a; }\nf", Broken),
-            ("a=$(sh -c 'exit 255' | grep a)", Broken),
-            ("/dev/null | grep a", Broken),
-            ("set +e\nsh -c 'exit 255' | grep a\ntrue", Passed),
-            ("! sh -c 'exit 255'", Broken),
-            ("# why\n! sh -c \\\n  'exit 255'", Broken),
-            ("while sh -c 'exit 255'; do :; done", Passed),
-            ("set -e\nfalse | cat\nexit \"${PIPESTATUS[0]}\"", Failed),
+            ("echo $IP_MASTER9", Broken),
+            ("address=$(echo $IP_MASTER9)", Broken),
+            ("echo ${IP_MASTER9-}", Passed),
             ("grep -qs its-own-text /proc/$$/cmdline", Failed),
-            ("sh <<END\nset -e\nEND\nfalse | cat", Failed),
         ] {
             assert_eq!(verdict(&procedure(command)), expected, "{command}");
         }
@@ -357,8 +325,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("a.txt"), "").unwrap();
         // This helper ends when it loses its output.
-        let command = "while echo; do sleep 0.5; done &\necho ./a.txt";
-        let script = on_machine(command, Strictness::Pipefail, folder.path());
+        let command = "while echo; do sleep 0.5; done &\nrealpath ./a.txt";
+        let script = on_machine(command, Strictness::On, folder.path());
         // Like ssh, this waits for the end of the output.
         let shell = Command::new("bash").stdin(script.unwrap());
         let output = shell.run(&CancellationToken::new()).unwrap();

@@ -218,7 +218,13 @@ impl World for RealWorld<'_> {
             .deadline(fleet.timeout(TARGET_COMMAND_TIMEOUT))
             .run_async(cancel)
             .await
-            .map_err(|error| Doubt::new(Obstacle::Cluster, error.to_string()))?;
+            .map_err(|error| {
+                let obstacle = match procedure::could_not_run(&error) {
+                    Some(_) => Obstacle::Quorate,
+                    None => Obstacle::Cluster,
+                };
+                Doubt::new(obstacle, error.to_string())
+            })?;
         let mut named = Vec::new();
         for host in output.stdout.split_whitespace() {
             let client = any_api(self.testbed).await?;

@@ -41,7 +41,7 @@ fn decode(given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let on = machines.and_then(|_| given.machines("on", &Role::ALL, problems));
     let runs = machines.map_or(CommandLocation::OnHost, |_| CommandLocation::OnMachines);
     let command = given.read("command", problems, |node, problems| {
-        command::decode(node, runs, &[], given.scope, problems)
+        command::decode(node, runs, problems)
     })?;
     Some(Check::new(Succeeds { command, on }))
 }
@@ -122,6 +122,10 @@ fn judge(what: &str, ended: Result<(), ProcessError>) -> Judgement {
         .last()
         .map_or(String::new(), |line| format!(": {line}"));
     match &error {
+        ProcessError::Status { .. } if command::has_unset_variable(&error) => Judgement::unknown(
+            Obstacle::Quorate,
+            format!("{what} uses an unset variable{last}"),
+        ),
         ProcessError::Status { status, .. } if status.code() == Some(1) => {
             Judgement::False(format!("{what} failed{last}"))
         }
@@ -166,13 +170,22 @@ mod tests {
     #[test]
     fn only_the_exit_status_1_is_false() {
         let judged = |text| {
-            let shell = Command::new("bash").args(["-c", text]).on_line(|_| {});
+            let shell = Command::new("bash")
+                .args(["-c", &command::strict(text)])
+                .env("LC_ALL", "C")
+                .on_line(|_| {});
             judge("it", shell.run(&CancellationToken::new()).map(drop))
         };
         assert_eq!(judged("true"), Judgement::True);
         let failed = Judgement::False("it failed: 2 replicas".to_owned());
         assert_eq!(judged("echo 2 replicas; false"), failed);
-        for text in ["exit 2", "no-such-program", "exit 255", "kill $$"] {
+        for text in [
+            "exit 2",
+            "no-such-program",
+            "exit 255",
+            "kill $$",
+            "test -n \"$TYPO\"",
+        ] {
             let Judgement::Unknown(doubt) = judged(text) else {
                 panic!("`{text}` could not look");
             };

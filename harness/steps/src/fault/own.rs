@@ -66,9 +66,8 @@ pub(super) static KEY: Key = Key {
 /// Bash that sets what `own.sh` needs to inject the fault.
 fn input(fault: &OwnFault, exports: &str) -> String {
     let commands = [
-        ("inject", command::strict(&fault.inject, true)),
-        // With `pipefail`, `grep -q` can make a pipeline fail although it has found its text.
-        ("verify", command::strict(&fault.verify, false)),
+        ("inject", command::strict(&fault.inject)),
+        ("verify", command::strict(&fault.verify)),
         ("revert", fault.revert.clone()),
     ];
     let commands = commands.map(|(name, text)| [name.to_owned(), text]);
@@ -87,13 +86,7 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
     let mut files = BTreeMap::new();
     let [inject, verify, revert] = ["inject", "verify", "revert"].map(|key| {
         let node = given.fields.get(key)?;
-        let text = command::decode(
-            node,
-            CommandLocation::OnMachines,
-            &[],
-            given.scope,
-            problems,
-        )?;
+        let text = command::decode(node, CommandLocation::OnMachines, problems)?;
         // `command::decode` has already reported files that cannot be copied.
         if !problems.is_incomplete() {
             files.extend(command::files(&text, node.place.source.folder()).unwrap_or_default());
@@ -236,7 +229,7 @@ mod tests {
             ["./in/script.sh", VERIFY, "false; rm $FLAG"],
             ["(sleep 0.7; touch $FLAG) &", VERIFY, REVERT],
             ["echo $FLAG > saved; touch $FLAG", VERIFY, "rm $(cat saved)"],
-            [INJECT, "test -e $FLAG\nyes | grep -q y", REVERT],
+            [INJECT, "test -e $FLAG\necho y | grep y", REVERT],
         ] {
             let machine = Machine::new();
             assert_ends(machine.inject(commands), 0, "it is active");
@@ -252,7 +245,7 @@ mod tests {
         for (inject, verify, words) in [
             (INJECT, "true", "before `inject`, `verify` says that it is"),
             (INJECT, "exit 2", "could not look"),
-            (INJECT, "! no-such-program", "command not found"),
+            (INJECT, "no-such-program", "command not found"),
             (INJECT, no_api, "could not look"),
             ("true", VERIFY, "after `inject`, `verify` says that it is"),
             ("touch $FLAG; echo no; false; true", VERIFY, "with 1: no"),

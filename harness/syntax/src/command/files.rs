@@ -6,12 +6,10 @@ use std::path::{Component, Path, PathBuf};
 use quorate_model::source::Source;
 use quorate_model::text::quoted;
 
-use super::{is_separator, quote, words};
+use super::{quote, words};
 
 /// The most text in the files of a command, in bytes. For a fault, the ledger and the events repeat it.
 const MOST_TEXT: usize = 64 << 10;
-/// `on-machine.sh` replaces this with the folder of the copies.
-const FOLDER: &str = "QUORATE_FOLDER_OF_COPIES";
 
 /// The text of each file, by its path below the folder of the scenario.
 pub type Files = BTreeMap<PathBuf, String>;
@@ -32,21 +30,13 @@ pub fn files(command: &str, folder: &Path) -> Result<Files, String> {
     Ok(files)
 }
 
-/// Bash for a machine that runs a command with copies of its files, and removes them once nothing of it runs.
-/// `prepare` turns the command into the text that a shell gets.
-pub fn on_machine(command: &str, files: &Files, prepare: impl FnOnce(&str) -> String) -> String {
-    let relocate = |piece: &str| match path_of(piece.trim_end_matches(is_separator)) {
-        Some(path) if files.contains_key(&path) => piece.replacen('.', FOLDER, 1),
-        _ => piece.to_owned(),
-    };
-    let command: String = command
-        .split_inclusive(is_separator)
-        .map(relocate)
-        .collect();
+/// Returns a script for a machine that runs `command` in a temporary directory with copies of its
+/// files. The directory is removed when the command and its background processes have ended.
+pub fn on_machine(command: &str, files: &Files) -> String {
     let pair = |(path, text): (&PathBuf, &String)| [quote(&path.to_string_lossy()), quote(text)];
     format!(
         "text={}\nfiles=({})\n{}",
-        quote(&prepare(&command)),
+        quote(command),
         Vec::from_iter(files.iter().flat_map(pair)).join(" "),
         include_str!("on-machine.sh")
     )

@@ -24,6 +24,7 @@ if [ "${#files[@]}" != 0 ]; then
   [ -n "$folder" ] || { echo "this machine has no room for the files of the command" >&2; exit 126; }
   # The background programs of the command inherit this pipe, so the files stay until the last one has ended.
   exec 9> >(exec &> /dev/null && cat && remove_files)
+  cd "$folder" || exit 126
 fi
 
 # ssh waits for all programs that hold its connection. So the command and its background programs get only a pipe to it.
@@ -31,7 +32,7 @@ exec 3> >(exec cat)
 relay=$!
 # If the text were an argument, a `pgrep --full` in it would find its shell.
 run() { bash -c 'eval "$(cat)" < /dev/null' bash >&3 2>&3 3>&-; }
-printf '%s' "${text//QUORATE_FOLDER_OF_COPIES/$folder}" | run
+printf '%s' "$text" | run
 status=$?
 exec 3>&-
 

@@ -1,2 +1,0 @@
-#!/usr/bin/env bash
-ping -c 1 "$IP_WORKER1"
