@@ -6,20 +6,18 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use quorate_engine::plan::outline::Outline;
-use quorate_engine::scenario::{Action, Scenario, ShippedScenario, Step};
+use quorate_engine::scenario::Scenario;
 use quorate_machines::machine::host::Host;
 use quorate_machines::machine::{network, providers};
 use quorate_model::event::Verdict;
 use quorate_model::output;
-use quorate_model::text::format_duration;
 use quorate_reports::series::Goal;
 use quorate_runner::support::unsupported;
 use tokio_util::sync::CancellationToken;
 
-use crate::run::Work;
 use crate::{Exit, run};
 
-/// Show what a run would do, and how long it takes
+/// Show what a run would do
 ///
 /// This takes the same options as `quorate run`.
 #[derive(Debug, clap::Args)]
@@ -54,50 +52,7 @@ pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
             _ => crate::print_text(&format!("{outline}\n")),
         }?;
     }
-    if args.common.json {
-        return Ok(ExitCode::SUCCESS);
-    }
-    crate::print_text(&duration(&work))
-}
-
-/// How long the runs take, as a line of text.
-fn duration(work: &Work) -> String {
-    let (Some(count), None) = (work.plan.runs(), work.limit) else {
-        let limit = format_duration(work.limit.unwrap_or_default());
-        return format!("The variants run in turn. No run begins after {limit}.\n");
-    };
-    let runs = work
-        .runs
-        .iter()
-        .cycle()
-        .take(count)
-        .map(|(scenario, _)| &**scenario);
-    let subject = match count {
-        1 => "One run takes".to_owned(),
-        _ => format!("{count} runs take"),
-    };
-    if let Some(minutes) = runs.clone().map(measured_minutes).sum::<Option<u32>>() {
-        return format!(
-            "{subject} about {minutes} min, as measured on two cores with containers and the default settings.\n"
-        );
-    }
-    let steps = runs.flat_map(|it| &it.steps);
-    let holds = steps
-        .clone()
-        .filter(|it| matches!(it.action, Action::Hold { .. }));
-    format!(
-        "{subject} at least {} and at most {} for the steps, plus the time to get a healthy cluster.\n",
-        format_duration(holds.map(Step::deadline).sum()),
-        format_duration(steps.map(Step::deadline).sum()),
-    )
-}
-
-fn measured_minutes(scenario: &Scenario) -> Option<u32> {
-    Some(
-        ShippedScenario::all()
-            .find(|it| it.text() == scenario.text)?
-            .minutes,
-    )
+    Ok(ExitCode::SUCCESS)
 }
 
 /// The plan of one scenario. Fails if the chosen provider or cluster cannot take its steps.

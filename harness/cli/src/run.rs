@@ -125,7 +125,7 @@ pub(super) struct Work {
     /// The run for each entry of the plan's list, or for each of its variants.
     pub(super) runs: Vec<(Rc<Scenario>, Options)>,
     /// No run begins after this time.
-    pub(super) limit: Option<Duration>,
+    limit: Option<Duration>,
     baselines: Baselines,
 }
 

@@ -48,9 +48,7 @@ use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{
-    App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Service, Target,
-};
+use quorate_model::{App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Target};
 use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
 use quorate_steps::fault::{Fault, RevertedFaults};
 use quorate_steps::procedure::Procedure;
@@ -446,9 +444,8 @@ impl<'a> Engine<'a> {
                 .map_or(Ok(()), Err)?;
             // Nobody may have looked for a while, so new evidence must confirm it.
             let confirmation = self.look(check, CheckTracker::at_once);
-            let CheckSpec { apps, needs, .. } = check.spec();
-            self.await_requests(apps, needs == Some(Service::Haproxy))
-                .await?;
+            let CheckSpec { apps, uses_api, .. } = check.spec();
+            self.await_requests(apps, uses_api).await?;
             self.await_answer(check, &[&tracked, &confirmation]).await
         };
         let held = self.test_during(&[check], held).await;

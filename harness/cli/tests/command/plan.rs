@@ -43,16 +43,11 @@ fn a_supported_fault_is_planned() {
 }
 
 #[test]
-fn the_options_of_run_change_the_plan_and_its_time() {
+fn the_options_of_run_change_the_plan() {
     let line = "plan kill-master2 --vary load-balancer.fall=1,7 -n 2";
     let output = common::command(line.split(' ')).run().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
-    for text in ["(fall 1,", "(fall 7,", "4 runs take about 12 min"] {
+    for text in ["(fall 1,", "(fall 7,"] {
         assert!(printed.contains(text), "`{text}` is missing in {printed}");
     }
-    let printed = String::from_utf8(plan("expect: { nodes: ready, within: 1m }").stdout).unwrap();
-    assert!(
-        printed.contains("at least 1s and at most 1m1s"),
-        "{printed}"
-    );
 }

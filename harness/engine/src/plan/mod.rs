@@ -1,5 +1,5 @@
 //! Goes through the steps of a scenario. Before any machine starts, it refuses steps that cannot
-//! work, such as `kill` of a machine that is off, and warns about checks that will fail.
+//! work, such as `kill` of a machine that is off.
 
 pub mod outline;
 pub mod walk;
@@ -19,8 +19,7 @@ use walk::Walk;
 use crate::scenario;
 use crate::scenario::{Action, LoadedScenario, Scenario, Step};
 
-/// Everything that is wrong with the steps of a scenario. If they can work, this warns about checks
-/// that will fail.
+/// Returns an error for each step that conflicts with an earlier one or cannot work on the topology.
 pub fn check(scenario: &Scenario) -> Problems {
     let mut walk = Walk::new(&scenario.topology);
     let mut problems = Problems::default();
@@ -30,8 +29,6 @@ pub fn check(scenario: &Scenario) -> Problems {
         }
         if let Err(Problem { what, fix }) = walk.step(step) {
             problems.error(&step.place, what).fix(fix);
-        } else {
-            walk.check_invariants(&scenario.always, step);
         }
         if let Some(Fault { verb, .. }) = step.fault()
             && let Some(Problem { what, fix }) = fault::impossible(verb, scenario.topology.layout)
@@ -39,11 +36,7 @@ pub fn check(scenario: &Scenario) -> Problems {
             problems.error(&step.place, what).fix(fix);
         }
     }
-    if problems.is_empty() {
-        walk.warnings
-    } else {
-        problems
-    }
+    problems
 }
 
 /// Reads a scenario file, and checks its steps.
@@ -99,7 +92,7 @@ fn check_after(mut walk: Walk<'_>, topology: &Topology, next: &Step) -> Result<(
 
 impl Step {
     /// The longest that it may take.
-    pub fn deadline(&self) -> Duration {
+    pub(crate) fn deadline(&self) -> Duration {
         match &self.action {
             Action::Expect { within, .. } => *within,
             Action::Hold { time, .. } => *time,

@@ -129,44 +129,8 @@ kill: one-master as first; kill: one-master as second; start: second; kill: firs
 isolate: one-master as first; kill: one-master; kill: first => 2: cannot `kill first` => write `- restore: first`
 ";
 
-/// The same for checks that will fail.
-const IMPOSSIBLE: &str = "
-kill: master2; expect: { nodes: ready, within: 5m } => 1: this check will fail: `kill master2` on line 4 is still active => write `- start: master2` before this step, or check the other nodes with `node`
-kill: master2; hold: 5s; hold: { node: master2, is: ready, for: 5m } => 2: this check will fail => write `- start: master2` before this step
-isolate: master2; expect: { daemonset: sh-cgi, pods: one-per-master, within: 5m } => 1: this check will fail: `isolate master2` on line 4 is still active => write `- restore: master2`
-stop-service: { service: kubelet, on: master1 }; expect: { nodes: ready, within: 5m } => 1: this check will fail: `stop-service kubelet on master1` => write `- restore: master1`
-isolate: etcd-leader; expect: { etcd: healthy, members: 2, within: 5m } => 1: this check will fail: `isolate etcd-leader` on line 4 => write `- restore: chosen`
-pause: one-master; kill: one-master; expect: { api: balanced, within: 5m } => 2: this check will fail: `pause one-master` on line 4 => write `- restore: victim` (with `one-master as victim` on line 4) and `- start: chosen` before this step
-stop: minority as first; expect: { api: { is: reachable, on: first }, within: 5m } => 1: this check will fail: `stop minority` => write `- start: first`
-kill: master2; expect: { certificates: valid, within: 5m } => 1: this check will fail: `kill master2` on line 4 is still active => write `- start: master2`
-wipe: master1; expect: { etcd: healthy, within: 5m } => 1: this check will fail: `wipe master1` => write `- restore: master1`
-stop-service: { service: haproxy, on: balancer }; expect: { writes: acknowledged, within: 5m } => 1: this check will fail => write `- restore
-{ extends: stacked-3, load-balancer: { balance: source } } | expect: { api: balanced, within: 5m } => 0: this check will fail: with `source`, all requests => check the masters
-external-etcd | kill: one-master; expect: { nodes: ready, within: 5m } => 1: this check will fail: `kill one-master` => write `- start: chosen`
-kill: master1; kill: master2; expect: { nodes: ready, within: 5m } => 2: this check will fail: `kill master1` on line 4 and `kill master2` on line 5 are still active => write `- start: master1` and `- start: master2` before this step
-kill: majority; expect: { api: reachable, within: 5m } => 1: this check will fail: 2 of 3 etcd members are down => write `- start: chosen` before this step, or expect `api: unreachable`
-";
-
-/// Plans with checks that may succeed.
-const POSSIBLE: &str = "
-kill: master2; expect: { not: { nodes: ready }, within: 5m }
-kill: master2; expect: { node: master2, is: not-ready, within: 5m }; expect: { node: master1, is: ready, within: 5m }
-kill: master2; expect: { api: { is: balanced, on: [master1, master3] }, within: 5m }; hold: { api: reachable, for: 5m }
-kill: master2; start: master2; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
-kill: balancer; hold: { etcd: healthy, for: 5m }
-pause: one-master; expect: { node: master1, is: ready, within: 5m }
-stop-service: { service: etcd, on: one-master }; kill: master1; expect: { api: reachable, within: 5m }
-stop-service: { service: kubelet, on: master1 }; hold: { etcd: healthy, for: 5m }; reboot: master1; expect: { nodes: ready, within: 5m }
-stop-service: { service: etcd, on: master1 }; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
-partition: { on: masters }; expect: { etcd: healthy, within: 5m }
-stacked-3-workers | kill: worker1; expect: { daemonset: sh-cgi, pods: one-per-master, within: 5m }
-external-etcd | kill: etcd-leader; expect: { nodes: ready, within: 5m }; expect: { api: balanced, within: 5m }
-external-etcd | kill: one-master; expect: { etcd: healthy, within: 5m }
-kill: one-master; run: { command: ./remove-member.sh, within: 1m }; expect: { etcd: healthy, members: 2, within: 5m }
-";
-
 /// Plans steps that are separated by semicolons. The first is on line 4.
-fn scenario(always: &str, steps: &str) -> Scenario {
+fn scenario(steps: &str) -> Scenario {
     let (topology, steps) = steps.split_once(" | ").unwrap_or(("stacked-3", steps));
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("scenario.yaml");
@@ -176,18 +140,18 @@ fn scenario(always: &str, steps: &str) -> Scenario {
         .collect();
     std::fs::write(
         &file,
-        format!("name: planned\ntopology: {topology}\nsteps:\n{steps}{always}"),
+        format!("name: planned\ntopology: {topology}\nsteps:\n{steps}"),
     )
     .unwrap();
     load(&file, &LoadOptions::default()).unwrap().scenario
 }
 
 fn plan(steps: &str) -> Problems {
-    check(&scenario("", steps))
+    check(&scenario(steps))
 }
 
 fn titles(steps: &str) -> Vec<String> {
-    let scenario = scenario("", steps);
+    let scenario = scenario(steps);
     assert!(!check(&scenario).has_errors(), "{steps}");
     scenario.steps.iter().map(ToString::to_string).collect()
 }
@@ -245,23 +209,7 @@ fn assert_only(problems: &Problems, expected: &str, fix: &str, case: &str) {
 }
 
 #[test]
-fn checks_that_will_fail_are_reported_with_their_line_and_a_fix() {
-    for case in IMPOSSIBLE.trim().lines() {
-        let [steps, problem, fix] = *case.split(" => ").collect::<Vec<_>>() else {
-            panic!("{case}")
-        };
-        let warnings = plan(steps);
-        assert!(!warnings.has_errors(), "{case}");
-        assert_only(&warnings, problem, fix, case);
-    }
-}
-
-#[test]
-fn checks_that_may_succeed_are_not_reported() {
-    for steps in POSSIBLE.trim().lines() {
-        let warnings = plan(steps);
-        assert!(warnings.is_empty(), "{steps}: {warnings:?}");
-    }
+fn check_accepts_all_shipped_scenarios() {
     for entry in Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../scenarios")
         .read_dir()
@@ -269,22 +217,10 @@ fn checks_that_may_succeed_are_not_reported() {
     {
         let path = entry.unwrap().path();
         if path.is_file() {
-            let warnings = check(&load(&path, &LoadOptions::default()).unwrap().scenario);
-            assert!(warnings.is_empty(), "{}: {warnings:?}", path.display());
+            let problems = check(&load(&path, &LoadOptions::default()).unwrap().scenario);
+            assert!(problems.is_empty(), "{}: {problems:?}", path.display());
         }
     }
-}
-
-#[test]
-fn a_step_that_breaks_an_invariant_is_reported_once() {
-    let always = "always:\n  - etcd: healthy\n  - api: reachable\n";
-    let steps = "expect: { nodes: ready, within: 5m }; kill: master2; hold: 2m; kill: balancer; start: [balancer, master2]";
-    let warnings = check(&scenario(always, steps));
-    let lines: Vec<_> = warnings
-        .iter()
-        .map(|warning| warning.position().unwrap().0)
-        .collect();
-    assert_eq!(lines, [5, 7], "{warnings:?}");
 }
 
 #[test]
@@ -302,10 +238,8 @@ fn all_steps_that_cannot_work_are_reported_at_once() {
 
 #[test]
 fn steps_keep_their_order_lines_and_deadlines() {
-    let scenario = scenario(
-        "",
-        "expect: { nodes: ready, within: 90s }; kill: [master1, master2]; hold: 30s",
-    );
+    let scenario =
+        scenario("expect: { nodes: ready, within: 90s }; kill: [master1, master2]; hold: 30s");
     let steps: Vec<_> = scenario
         .steps
         .iter()

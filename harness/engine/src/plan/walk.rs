@@ -1,10 +1,8 @@
 //! Walks through the steps of a scenario and tracks the active faults, to find steps that cannot
-//! work and checks that must fail.
+//! work.
 
-use std::cell::OnceCell;
 use std::fmt;
 
-use quorate_cluster::balancer;
 use quorate_model::event::NO_LINE;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
@@ -13,12 +11,11 @@ use quorate_model::{
     ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Peers, Role, Service, Target,
     Topology,
 };
-use quorate_steps::check::{Always, Check, CheckSpec, NodesAre, Requirement};
+use quorate_steps::check::{Check, CheckSpec, Requirement};
 use quorate_steps::fault;
 use quorate_steps::fault::active::ActiveFaults;
 use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_steps::procedure::{Procedure, Snapshot};
-use quorate_syntax::Problems;
 
 use crate::scenario::{Action, Step};
 
@@ -90,20 +87,10 @@ pub struct Walk<'a> {
     injected: Vec<(PlannedFault, u32)>,
     /// The choices so far.
     choices: Vec<PlannedChoice>,
-    /// Whether a procedure of the user's has run. It can revert faults, and change what the
-    /// cluster consists of.
-    any_procedure: bool,
     /// Whether a procedure has saved a snapshot of etcd.
     any_snapshot: bool,
     /// What the refused steps act on. What later steps find there is unknown.
     refused: Vec<Target>,
-    /// The lines of the invariants that a step breaks.
-    broken: Vec<u32>,
-    /// The balancing algorithm. It is found only once, because that reads the whole configuration
-    /// of the balancer.
-    balance: OnceCell<Option<String>>,
-    /// The checks that will fail.
-    pub(super) warnings: Problems,
 }
 
 impl<'a> Walk<'a> {
@@ -114,12 +101,8 @@ impl<'a> Walk<'a> {
             active: ActiveFaults::default(),
             injected: Vec::new(),
             choices: Vec::new(),
-            any_procedure: false,
             any_snapshot: false,
             refused: Vec::new(),
-            broken: Vec::new(),
-            balance: OnceCell::new(),
-            warnings: Problems::default(),
         }
     }
 
@@ -148,10 +131,6 @@ impl<'a> Walk<'a> {
             | Action::Hold {
                 check: Some(check), ..
             } => {
-                // Only a warning, because such a scenario can show how a check fails.
-                if let Err(Problem { what, fix }) = self.can_succeed(check) {
-                    self.warnings.warning(&step.place, what).fix(fix);
-                }
                 if self.refused.is_empty() {
                     self.check(check)
                 } else {
@@ -198,7 +177,6 @@ impl<'a> Walk<'a> {
         if let Some(on) = &procedure.on {
             self.choose(on, line)?;
         }
-        self.any_procedure = true;
         if let Some(on) = &procedure.repairs {
             let repaired = self.subjects(&FaultAction::Restore, on, line)?;
             self.active
@@ -227,127 +205,6 @@ impl<'a> Walk<'a> {
             }
             None => Ok(()),
         }
-    }
-
-    /// Fails if the check needs a service that an active fault disables. Succeeds if that depends
-    /// on choices of the run, or on what the user's procedures did.
-    fn can_succeed(&self, check: &Check) -> Result<(), Problem> {
-        if self.any_procedure || check.is_negated() {
-            return Ok(());
-        }
-        let topology = self.topology;
-        let CheckSpec {
-            on,
-            roles,
-            needs: Some(service),
-            ..
-        } = check.spec()
-        else {
-            return Ok(());
-        };
-        let service = match topology.recipe() {
-            Some(recipe) if service.is_balancer() => {
-                recipe.load_balancer.program.unwrap_or(service)
-            }
-            _ => service,
-        };
-        let roles = if roles.is_empty() {
-            service.roles(topology.roles())
-        } else {
-            roles
-        };
-        let mut on: Vec<PlannedTarget> = match on {
-            Some(Target::Machines(machines)) => machines
-                .iter()
-                .cloned()
-                .map(PlannedTarget::Machine)
-                .collect(),
-            Some(Target::Chosen(name)) => self
-                .chosen(name.as_ref())
-                .into_iter()
-                .cloned()
-                .map(PlannedTarget::Chosen)
-                .collect(),
-            Some(Target::Except(except)) => self
-                .rest(except)
-                .into_iter()
-                .map(PlannedTarget::Chosen)
-                .collect(),
-            Some(Target::NewChoice { .. }) => Vec::new(),
-            None => {
-                let machines = topology
-                    .machines
-                    .values()
-                    .filter(|machine| roles.contains(&machine.role));
-                machines
-                    .map(|machine| PlannedTarget::Machine(machine.name.clone()))
-                    .collect()
-            }
-        };
-        if service.is_balancer() && on.len() > 1 {
-            // Another balancer may take over.
-            on.clear();
-        }
-        let disabling = |service| {
-            self.active
-                .0
-                .iter()
-                .filter(move |(_, verb)| verb.disables().contains(&service))
-        };
-        let faults: Vec<_> = disabling(service)
-            .filter(|(subject, _)| Self::includes(&on, subject))
-            .collect();
-        if !faults.is_empty() {
-            let name = |fault: &&PlannedFault| {
-                let on: &dyn fmt::Display = match &fault.0 {
-                    PlannedTarget::Chosen(choice) if choice.part != ChoiceRule::Except => {
-                        &choice.part
-                    }
-                    subject => subject,
-                };
-                format!(
-                    "`{}` on line {}",
-                    fault::describe(&fault.1, &on),
-                    self.line(fault)
-                )
-            };
-            let names = faults.iter().map(name).collect::<Vec<_>>().join(" and ");
-            let are = if faults.len() == 1 { "is" } else { "are" };
-            let others = if *check == Check::new(NodesAre::ALL_READY) {
-                ", or check the other nodes with `node`"
-            } else {
-                ""
-            };
-            let problem = format!("this check will fail: {names} {are} still active");
-            return invalid(problem, self.revert_first(&faults) + others);
-        }
-        if let CheckSpec {
-            requires: Some(Requirement::Balancing),
-            on: Some(Target::Machines(on)),
-            ..
-        } = check.spec()
-            && on.len() > 1
-            && let Some(balance) = self.balance()
-            && ["source", "kube-vip", "keepalived"].contains(&balance)
-        {
-            let problem = format!(
-                "this check will fail: with `{balance}`, all requests from this host go to one master"
-            );
-            return invalid(problem, "check the masters with `api: reachable` and `on`");
-        }
-        let down: Vec<_> = disabling(Service::Etcd).collect();
-        let lost = self.at_least(topology.roles().etcd, &down);
-        let members = topology.members().count();
-        if service.is_balancer() && 2 * lost >= members {
-            let problem = format!(
-                "this check will fail: {lost} of {members} etcd members are down, so the API does not work"
-            );
-            return invalid(
-                problem,
-                self.revert_first(&down) + ", or expect `api: unreachable`",
-            );
-        }
-        Ok(())
     }
 
     /// Whether the machines of `subject` are certain to be among these.
@@ -394,19 +251,6 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// How the balancer chooses a master, if Quorate builds it.
-    fn balance(&self) -> Option<&str> {
-        let read = || {
-            let settings = &self.topology.recipe()?.load_balancer;
-            match settings.program {
-                Some(_) => balancer::settings_in_use(settings).remove("balance"),
-                None if settings.kube_vip.is_some() => Some("kube-vip".to_owned()),
-                None => Some("keepalived".to_owned()),
-            }
-        };
-        self.balance.get_or_init(read).as_deref()
-    }
-
     /// Fails if Quorate builds the cluster without HAProxy or nginx.
     fn has_proxy(&self) -> Result<(), Problem> {
         match self.topology.recipe().map(|recipe| &recipe.load_balancer) {
@@ -429,27 +273,6 @@ impl<'a> Walk<'a> {
                 "the cluster has no virtual address",
                 "use the topology `stacked-3-vip`",
             ),
-        }
-    }
-
-    /// Warns about invariants that cannot hold from this step on.
-    pub(super) fn check_invariants(&mut self, always: &[Always], step: &Step) {
-        for Always {
-            invariant, line, ..
-        } in always
-        {
-            if let Some(check) = invariant.check()
-                && !self.broken.contains(line)
-                && self.can_succeed(check).is_err()
-            {
-                self.broken.push(*line);
-                let problem = format!(
-                    "the invariant on line {line} must always hold, but this step prevents it"
-                );
-                self.warnings.warning(&step.place, problem).fix(
-                    "move the check from `always` to `steps`, or allow an outage, for example with `api: { outage-below: 15s }`",
-                );
-            }
         }
     }
 
@@ -751,7 +574,7 @@ impl<'a> Walk<'a> {
             let name = other.1.as_str();
             let since = self.since(other);
             let problem = format!("cannot `{step}` while `{name}{what}` is active there{since}");
-            return invalid(problem, self.revert_first(&[other]));
+            return invalid(problem, self.revert_first(other));
         }
         if verb.reverts()
             && !active.any(|(_, active)| fault::inverse(active).as_ref() == Some(verb))
@@ -781,7 +604,7 @@ impl<'a> Walk<'a> {
             NO_LINE => format!("{subject} is {state}"),
             line => format!("{subject} has been {state} since line {line}"),
         };
-        invalid(problem, self.revert_first(&[fault]))
+        invalid(problem, self.revert_first(fault))
     }
 
     /// Ends the faults on these machines. Some of them may have none.
@@ -827,7 +650,7 @@ impl<'a> Walk<'a> {
                 fault::describe(&other.1, subject),
                 self.since(other)
             );
-            return invalid(problem, self.revert_first(&[other]));
+            return invalid(problem, self.revert_first(other));
         }
         self.active.remove(subject, fault);
         Ok(())
@@ -871,9 +694,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The advice to revert faults before this step.
-    fn revert_first(&self, faults: &[&PlannedFault]) -> String {
-        format!("write {} before this step", self.undo(faults))
+    /// The advice to revert a fault before this step.
+    fn revert_first(&self, fault: &PlannedFault) -> String {
+        format!("write {} before this step", self.undo(&[fault]))
     }
 
     /// The steps that revert faults. If nothing names the machines of a choice, this includes how

@@ -70,48 +70,6 @@ fn checks_have_plain_words() {
 }
 
 #[test]
-fn a_check_that_an_active_fault_makes_false_is_refused() {
-    for (fault, check, is_refused) in [
-        ("kill: master1", "api: { is: reachable, on: master1 }", true),
-        (
-            "kill: master1",
-            "api: { is: reachable, on: master2 }",
-            false,
-        ),
-        (
-            "kill: master1",
-            "api: { is: unreachable, on: master1 }",
-            false,
-        ),
-        ("kill: master1", "certificates: valid", true),
-        ("kill: master1", "etcd: healthy", true),
-        (
-            "kill: master1",
-            "daemonset: sh-cgi, pods: one-per-master",
-            true,
-        ),
-        (
-            "kill: worker1",
-            "daemonset: sh-cgi, pods: one-per-master",
-            false,
-        ),
-        ("kill: worker1", "nodes: ready", true),
-        ("kill: masters", "api: reachable", true),
-        ("kill: masters", "writes: acknowledged", true),
-        ("kill: masters", "controllers: working", true),
-    ] {
-        let problems = refusal(&format!(
-            "steps: [{{ {fault} }}, {{ expect: {{ {check}, within: 1m }} }}]"
-        ));
-        assert_eq!(
-            problems.contains("this check will fail"),
-            is_refused,
-            "{fault}, {check}: {problems}"
-        );
-    }
-}
-
-#[test]
 fn a_check_of_chosen_machines_needs_machines_of_the_right_kind() {
     for (target, check, is_refused) in [
         ("one-master", "api: { is: reachable, on: chosen }", false),

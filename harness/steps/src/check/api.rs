@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
-    App, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Service, Target, Topology,
+    App, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Target, Topology,
 };
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::{Problems, Scope};
@@ -98,18 +98,14 @@ pub enum ApiIs {
 impl Definition for ApiIs {
     fn spec(&self) -> CheckSpec<'_> {
         const REACHABLE: &str = "the API reachable through the balancer";
-        let direct = |on, words: String| {
-            let needs = Some(Service::KubeApiserver);
-            CheckSpec {
-                on: Some(on),
-                roles: key::MASTERS,
-                needs,
-                ..CheckSpec::new(words)
-            }
+        let direct = |on, words: String| CheckSpec {
+            on: Some(on),
+            roles: key::MASTERS,
+            ..CheckSpec::new(words)
         };
         match self {
             Self::Reachable => CheckSpec {
-                needs: Some(Service::Haproxy),
+                uses_api: true,
                 ..CheckSpec::new(REACHABLE)
             },
             Self::Unreachable => CheckSpec {
@@ -122,13 +118,10 @@ impl Definition for ApiIs {
                 ..direct(on, format!("the API balanced over {on}"))
             },
             Self::Ready { on, ready: true } => direct(on, format!("the API server on {on} ready")),
-            Self::Ready { on, ready: false } => CheckSpec {
-                needs: None,
-                ..direct(
-                    on,
-                    format!("the API server on {on} unreachable or not ready"),
-                )
-            },
+            Self::Ready { on, ready: false } => direct(
+                on,
+                format!("the API server on {on} unreachable or not ready"),
+            ),
         }
     }
 

@@ -62,7 +62,6 @@ impl Definition for CertificatesValid {
             format!(" for {}d", self.days)
         };
         CheckSpec {
-            needs: Some(Service::KubeApiserver),
             is_tested: true,
             ..CheckSpec::new(format!("all certificates valid{time}"))
         }

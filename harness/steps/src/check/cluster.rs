@@ -13,9 +13,7 @@ use quorate_model::event::names::{
     DAEMON_SETS, DEPLOYMENTS, LEASES, NODES, PODS, REPLICA_SETS, STATEFUL_SETS,
 };
 use quorate_model::history::{History, between, kubelet};
-use quorate_model::{
-    Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Service, Topology,
-};
+use quorate_model::{Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Topology};
 use quorate_observe::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
@@ -55,7 +53,7 @@ pub struct ClusterWorking;
 impl Definition for ClusterWorking {
     fn spec(&self) -> CheckSpec<'_> {
         CheckSpec {
-            needs: Some(Service::Haproxy),
+            uses_api: true,
             is_tested: true,
             is_outdated_by_faults: true,
             watches: &[

@@ -54,7 +54,7 @@ pub struct ControllersWorking;
 impl Definition for ControllersWorking {
     fn spec(&self) -> CheckSpec<'_> {
         CheckSpec {
-            needs: Some(Service::Haproxy),
+            uses_api: true,
             is_tested: true,
             ..CheckSpec::new("controllers working")
         }

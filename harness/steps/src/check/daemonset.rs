@@ -4,15 +4,15 @@
 use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Moment, Placement, Service, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Placement, Topology};
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition};
 use super::key::Key;
+use super::pods;
 use super::statement::Check;
-use super::{key, pods};
 use crate::constructors;
 
 static PLACEMENTS: Words<Placement> = Words {
@@ -54,16 +54,13 @@ pub struct DaemonSet {
 
 impl Definition for DaemonSet {
     fn spec(&self) -> CheckSpec<'_> {
-        let (kind, roles) = match self.pods {
-            Placement::OnePerMaster => ("master", key::MASTERS),
-            Placement::OnePerNode => ("node", key::NODES),
+        let kind = match self.pods {
+            Placement::OnePerMaster => "master",
+            Placement::OnePerNode => "node",
         };
         let workload = Some(("DaemonSet", self.name.as_str()));
-        let needs = Some(Service::Kubelet);
         let words = format!("one pod of {} on every {kind}", self.name);
         CheckSpec {
-            roles,
-            needs,
             workload,
             watches: &[DAEMON_SETS, PODS, NODES, LEASES],
             ..CheckSpec::new(words)

@@ -10,9 +10,7 @@ use quorate_machines::access::Access;
 use quorate_machines::machine::Fleet;
 use quorate_machines::process::Command;
 use quorate_model::history::History;
-use quorate_model::{
-    App, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Service, Target, Topology,
-};
+use quorate_model::{App, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Target, Topology};
 use quorate_observe::client::Application;
 use quorate_observe::probe::Observers;
 use serde_json::Value as Json;
@@ -64,11 +62,12 @@ pub struct CheckSpec<'a> {
     pub(crate) negated: Option<&'static str>,
     /// The machines that it names. Without them, it is about all machines that matter.
     pub on: Option<&'a Target>,
-    /// The roles of these machines. Without them, they are all that run the service in `needs`.
+    /// The roles that the machines in `on` may have.
     pub roles: &'static [Role],
-    /// The service that must run on these machines for the check to succeed.
-    pub needs: Option<Service>,
-    /// What else it needs to make sense.
+    /// Whether it uses the API through the load balancer, so that `hold` must wait for the API
+    /// requests in flight.
+    pub uses_api: bool,
+    /// What it needs to make sense.
     pub requires: Option<Requirement<'a>>,
     /// The kind and the name of the workload that it is about.
     pub workload: Option<(&'static str, &'a str)>,

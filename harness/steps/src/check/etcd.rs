@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_model::event::{Etcd, Silence};
 use quorate_model::history::History;
 use quorate_model::text::member::named;
-use quorate_model::{Doubt, Judgement, Moment, Obstacle, Service, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Obstacle, Topology};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words, number, number_schema};
 use serde_json::json;
@@ -87,11 +87,7 @@ impl Definition for EtcdIs {
         match self {
             Self::Healthy { members } => {
                 let s = if *members == 1 { "" } else { "s" };
-                let words = format!("etcd healthy with {members} member{s}");
-                CheckSpec {
-                    needs: Some(Service::Etcd),
-                    ..CheckSpec::new(words)
-                }
+                CheckSpec::new(format!("etcd healthy with {members} member{s}"))
             }
             Self::Leaderless => CheckSpec {
                 negated: Some("etcd with a leader"),

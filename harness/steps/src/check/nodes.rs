@@ -4,7 +4,7 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
 use quorate_model::history::{History, kubelet};
 use quorate_model::named::named;
-use quorate_model::{Doubt, Judgement, Moment, Service, Target, Topology};
+use quorate_model::{Doubt, Judgement, Moment, Target, Topology};
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::target;
 use serde_json::json;
@@ -85,9 +85,9 @@ impl NodesAre {
 
 impl Definition for NodesAre {
     fn spec(&self) -> CheckSpec<'_> {
-        let (state, needs) = match self.is {
-            NodeState::Ready => ("Ready", Some(Service::Kubelet)),
-            NodeState::NotReady => ("NotReady", None),
+        let state = match self.is {
+            NodeState::Ready => "Ready",
+            NodeState::NotReady => "NotReady",
         };
         let words = match &self.node {
             Some(node) => format!("{node} {state}"),
@@ -96,7 +96,6 @@ impl Definition for NodesAre {
         CheckSpec {
             on: self.node.as_ref(),
             roles: key::NODES,
-            needs,
             watches: &[NODES, LEASES],
             ..CheckSpec::new(words)
         }

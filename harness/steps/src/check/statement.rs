@@ -33,11 +33,6 @@ impl Check {
         definition.downcast_ref()
     }
 
-    /// Whether it has `not`.
-    pub fn is_negated(&self) -> bool {
-        self.is_negated
-    }
-
     /// The check itself, without `not`.
     pub fn inner(&self) -> Self {
         Self {

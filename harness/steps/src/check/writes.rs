@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
 use quorate_model::text::{time, whole_seconds};
-use quorate_model::{App, Doubt, Judgement, Moment, Obstacle, Service, Target, Topology};
+use quorate_model::{App, Doubt, Judgement, Moment, Obstacle, Target, Topology};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
 use serde_json::Value as Json;
@@ -85,7 +85,7 @@ impl Definition for WritesAre {
     fn spec(&self) -> CheckSpec<'_> {
         match self {
             Self::Acknowledged => CheckSpec {
-                needs: Some(Service::Haproxy),
+                uses_api: true,
                 ..CheckSpec::new("writes to the API acknowledged")
             },
             Self::Stopped => CheckSpec {
