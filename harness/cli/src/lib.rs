@@ -42,7 +42,6 @@ mod init;
 mod logs;
 mod machines;
 mod plan;
-mod renamed;
 mod report;
 mod retention;
 mod run;
@@ -131,9 +130,6 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) if !error.use_stderr() => error.exit(),
         Err(error) => {
-            if let Some(problem) = renamed::explain(&error) {
-                return fail(problem);
-            }
             let _ = error.print();
             return ExitCode::from(Verdict::Broken.exit_code());
         }

@@ -68,7 +68,7 @@ pub(crate) struct Args {
     ///
     /// Default: once. With --baseline, as often as it takes to detect a regression. With variants,
     /// until the answer is clear.
-    #[arg(short = 'n', long, value_name = "N", alias = "repeat", value_parser = count, help_heading = SERIES)]
+    #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = SERIES)]
     count: Option<usize>,
     /// Compare the runs with this baseline, which `quorate compare --save` creates
     ///

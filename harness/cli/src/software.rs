@@ -14,7 +14,6 @@ pub(super) struct SoftwareArgs {
     #[arg(
         long,
         env = "QUORATE_KUBERNETES_VERSION",
-        alias = "kubernetes",
         value_name = "VERSION"
     )]
     pub(super) kubernetes_version: Option<KubernetesVersion>,
@@ -25,7 +24,6 @@ pub(super) struct SoftwareArgs {
     #[arg(
         long,
         env = "QUORATE_NETWORK_PLUGIN",
-        alias = "cni",
         value_name = "PLUGIN"
     )]
     pub(super) network_plugin: Option<NetworkPlugin>,

@@ -6,7 +6,6 @@ use std::str::FromStr;
 
 use quorate_cluster::topology::LoadOptions;
 use quorate_machines::artifact::Sources;
-use quorate_model::problem::Problem;
 use quorate_model::slowness;
 use quorate_runner::run::retention::Retention;
 use quorate_runner::run::{Options, retention};
@@ -26,12 +25,6 @@ pub(crate) struct Environment {
 impl Environment {
     pub(crate) fn read() -> Result<Self> {
         slowness::check().map_err(Error::broken)?;
-        if variable::<String>("QUORATE_REUSE")?.is_some() {
-            return Err(Error::broken(Problem::new(
-                "QUORATE_REUSE no longer exists",
-                "unset it, and run `quorate up TOPOLOGY` before the tests",
-            )));
-        }
         let load = LoadOptions {
             network: variable("QUORATE_NETWORK")?,
             kubernetes_version: variable("QUORATE_KUBERNETES_VERSION")?,

@@ -20,7 +20,6 @@ pub mod flow;
 pub mod known_failure;
 pub mod name;
 pub mod rate;
-mod renamed;
 mod scope;
 pub mod selector;
 pub mod share;

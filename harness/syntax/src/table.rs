@@ -5,7 +5,7 @@ use quorate_model::text::quoted;
 use serde_json::{Map, Value as Json, json};
 
 use crate::diagnostic::{nearest, suggest};
-use crate::{MapEntry, Node, Problems, Value, known_failure, listed, renamed};
+use crate::{MapEntry, Node, Problems, Value, known_failure, listed};
 
 /// How many keys of an unknown mapping are searched for a typo. No step or check has more.
 const MOST_KEYS: usize = 10;
@@ -171,11 +171,7 @@ fn not_a_mapping(what: &str, example: &str, node: &Node, problems: &mut Problems
 fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Problems) {
     let names = known.iter().map(|field| field.name);
     let nearest = nearest(&entry.key, names.clone());
-    let renamed = renamed::replacement(&entry.key).filter(|new| names.clone().any(|it| it == *new));
-    let fix = match known.iter().find(|field| Some(field.name) == renamed.or(nearest)) {
-        Some(Field { name, example, .. }) if renamed.is_some() => {
-            format!("write `{name}` instead, for example `{example}`")
-        }
+    let fix = match known.iter().find(|field| Some(field.name) == nearest) {
         _ if entry.key.contains(':') => "put a space after the colon".to_owned(),
         _ if entry.key.replace('_', "-") == known_failure::KEY => {
             "write `known-failure: LINK` below the step or invariant that fails, indented like its first key".to_owned()

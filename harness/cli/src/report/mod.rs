@@ -53,7 +53,6 @@ enum Format {
     #[default]
     Text,
     /// For the summary page of a CI job
-    #[value(alias = "md")]
     Markdown,
     /// For programs; `quorate setup schema` describes it
     Json,

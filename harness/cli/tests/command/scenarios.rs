@@ -243,7 +243,7 @@ fn series_that_cannot_work_are_refused_before_anything_runs() {
         ),
         ("run --suite --vary load-balancer.fall=1,3", "one scenario"),
         (
-            "run stop-etcd --kubernetes 1.34 --vary kubernetes.version=1.33,1.34",
+            "run stop-etcd --kubernetes-version 1.34 --vary kubernetes.version=1.33,1.34",
             "overrides `kubernetes.version`",
         ),
         ("plan --suite --for 10m", "only limits a comparison"),
@@ -253,11 +253,6 @@ fn series_that_cannot_work_are_refused_before_anything_runs() {
         ("run single -n 2 --resume", "no series to resume"),
         ("explore dns-lost", "has no invariants"),
         ("report --series", "no series yet"),
-        ("series", "write `quorate report --series`"),
-        (
-            "run single --etcd-from cache",
-            "write `--source etcd=SOURCE`",
-        ),
         ("run single --source cache", "write `kubernetes=upstream`"),
     ] {
         let printed = error(&folder, &args.split(' ').collect::<Vec<_>>());

@@ -28,13 +28,6 @@ impl Sources {
     /// What the variable says. `options` win for the components that they name.
     pub fn chosen(options: &[String]) -> Result<Self, Problem> {
         let mut sources = Self::default();
-        for (name, _) in sources.components() {
-            let removed = format!("QUORATE_{}_FROM", name.to_uppercase());
-            if std::env::var_os(&removed).is_some_and(|it| !it.is_empty()) {
-                let fix = format!("unset it, and set `{VARIABLE}={name}=SOURCE`");
-                return Err(Problem::new(format!("{removed} no longer exists"), fix));
-            }
-        }
         sources
             .replace(&std::env::var(VARIABLE).unwrap_or_default())
             .map_err(|it| Problem::new(format!("{VARIABLE}: {}", it.what), it.fix))?;

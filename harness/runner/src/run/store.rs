@@ -48,7 +48,6 @@ pub enum Entry {
     /// tell the machines of Vagrant from later ones with the same names.
     Locked {
         file: PathBuf,
-        #[serde(default)]
         vagrant_ids: Vec<String>,
     },
     /// A cluster that somebody else built, by its cluster file.
@@ -86,7 +85,7 @@ pub enum Entry {
 struct LedgerLine {
     #[serde(flatten)]
     entry: Entry,
-    /// The host that wrote it. Earlier versions did not record it.
+    /// The host that wrote it. A line without a host belongs to this one.
     host: Option<HostId>,
 }
 
