@@ -30,9 +30,6 @@ pub(crate) struct Args {
     /// Delete the reports and logs of runs older than this, such as 30d
     #[arg(long, value_name = "AGE", value_parser = retention::age)]
     older_than: Option<Duration>,
-    /// Delete the oldest reports and logs until the rest fit into this size, such as 2GiB
-    #[arg(long, value_name = "SIZE", value_parser = retention::size)]
-    keep_size: Option<u64>,
     /// Remove cached files and images not used for this long, such as 30d
     #[arg(long, value_name = "AGE", value_parser = unused_for)]
     unused_for: Option<Duration>,
@@ -67,10 +64,10 @@ pub(crate) async fn run(args: Args) -> Exit {
     if is_clean {
         let _ = writeln!(out, "no machines to remove");
     }
-    if args.older_than.is_some() || args.keep_size.is_some() {
+    if let Some(age) = args.older_than {
         let retention = Retention {
-            age: args.older_than.unwrap_or(Duration::MAX),
-            size: args.keep_size.unwrap_or(u64::MAX),
+            age,
+            size: u64::MAX,
         };
         for deleted in retention.apply(&[])? {
             let _ = writeln!(out, "{deleted}");

@@ -31,22 +31,8 @@ pub(crate) struct Args {
     ///
     /// If the file exists, its samples are replaced and its limits are kept. If BASELINE ends with `/`, it is a
     /// folder, and gets a file for each scenario.
-    #[arg(long, conflicts_with = "format")]
+    #[arg(long)]
     save: bool,
-    /// Print the result in this format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
-enum Format {
-    /// For terminals
-    #[default]
-    Text,
-    /// For the summary page of a CI job
-    Markdown,
-    /// For programs
-    Json,
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
@@ -65,11 +51,7 @@ pub(crate) fn run(args: &Args) -> Exit {
     };
     let after = which::baseline(args.after.iter().map(String::as_str))?;
     let comparison = judge::compare(&before, file, &after)?;
-    let printed = crate::print_text(&match args.format {
-        Format::Text => regression::lines(&comparison).join("\n") + "\n",
-        Format::Markdown => regression::markdown(&comparison),
-        Format::Json => serde_json::to_string_pretty(&comparison)? + "\n",
-    })?;
+    let printed = crate::print_text(&(regression::lines(&comparison).join("\n") + "\n"))?;
     Ok(if comparison.regressed() {
         ExitCode::from(REGRESSED)
     } else if comparison.mismatch().is_some() {

@@ -15,7 +15,7 @@ use quorate_model::output;
 use quorate_model::record::Recorder;
 use quorate_reports::report::terminal::Mode;
 use quorate_reports::series::{Goal, Partition, Plan, Task};
-use quorate_runner::run::store::RunFolder;
+use quorate_runner::run::retention::Retention;
 use quorate_runner::run::{Options, Session};
 use quorate_runner::series;
 use quorate_runner::series::Series;
@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{BuildArgs, CLUSTER};
-use crate::{Exit, caretaker, retention};
+use crate::{Exit, caretaker};
 
 pub(super) const SERIES: &str = "Several runs";
 const OUTPUT: &str = "Output";
@@ -31,9 +31,6 @@ const OUTPUT: &str = "Output";
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct Args {
-    /// Go on with the series that the same command has begun, after Ctrl-C or a crash
-    #[arg(long, help_heading = SERIES)]
-    resume: bool,
     /// Do only one part of the work, such as 1/3. `quorate report --series` merges the parts
     #[arg(long, value_name = "N/M", help_heading = SERIES)]
     pub(super) partition: Option<Partition>,
@@ -47,32 +44,27 @@ pub(super) struct Args {
     pub(super) build: BuildArgs,
 
     /// Print only the verdict
-    #[arg(long, short, conflicts_with_all = ["verbose", "json"], help_heading = OUTPUT)]
+    #[arg(long, short, conflicts_with = "verbose", help_heading = OUTPUT)]
     quiet: bool,
     /// Print every task, and every change in the cluster
-    #[arg(long, short, conflicts_with = "json", help_heading = OUTPUT)]
+    #[arg(long, short, help_heading = OUTPUT)]
     verbose: bool,
-    /// Print the events as JSON lines
-    #[arg(long, help_heading = OUTPUT)]
-    pub(super) json: bool,
     /// Write a Markdown summary to this file
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     summary: Option<PathBuf>,
     /// Write a JUnit report to this file, with one test case per step
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     junit: Option<PathBuf>,
-
-    #[command(flatten, next_help_heading = "Old runs")]
-    retention: retention::Args,
 }
 
 impl Args {
     fn mode(&self) -> Mode {
-        match (self.quiet, self.verbose, self.json) {
-            (true, _, _) => Mode::Quiet,
-            (_, true, _) => Mode::Verbose,
-            (_, _, true) => Mode::Json,
-            _ => Mode::Normal,
+        if self.quiet {
+            Mode::Quiet
+        } else if self.verbose {
+            Mode::Verbose
+        } else {
+            Mode::Normal
         }
     }
 
@@ -85,8 +77,8 @@ impl Args {
         }
     }
 
-    /// Cleans up after earlier commands. Their reports must not pass for those of this one, and until a
-    /// series is resumed, machines of the user's may be off.
+    /// Empties the report files of an earlier command, so that they cannot be mistaken for new
+    /// results, and reverts the faults of killed consoles.
     pub(super) async fn clean_up(&self) -> Result<(), Box<dyn Error>> {
         for file in self
             .summary
@@ -97,26 +89,18 @@ impl Args {
             std::fs::write(file, "")
                 .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
         }
-        if self.resume {
-            // The cluster of a killed run may belong to a run of an earlier command.
-            series::clean_up(|it| !it.is_test()).await?;
-        }
         clean_up_after_consoles().await;
         Ok(())
     }
 
-    /// Starts a series, or finds the one to resume.
+    /// Creates the directories of the report files, and starts a series.
     pub(super) fn open(&self, plan: Plan, seed: Option<u64>) -> Result<Series, Box<dyn Error>> {
         let files = self.summary.iter().chain(&self.junit);
         for folder in files.filter_map(|file| file.parent()) {
             std::fs::create_dir_all(folder)
                 .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
         }
-        if self.resume {
-            Series::resume(&plan)
-        } else {
-            Series::start(plan, seed)
-        }
+        Series::start(plan, seed)
     }
 
     /// Builds the Vagrant boxes that the runs need: see [`crate::boxes::build_all`].
@@ -134,27 +118,30 @@ impl Args {
         mut series: Series,
         prepare: impl Fn(&Task) -> Result<(Scenario, Options), Box<dyn Error>>,
     ) -> Exit {
+        let retention = Retention::from_environment()?;
         let result = take_runs(&mut series, prepare, self.mode()).await;
         let reported = series.report(self.mode(), self.summary.as_deref(), self.junit.as_deref());
-        if let Err(error) = self.retention.apply() {
+        if let Err(error) = delete_old_runs(retention) {
             let _ = writeln!(output::stderr(), "warning: cannot delete old runs: {error}");
         }
         let is_interrupted = result?;
         let conclusion = reported.map_err(|error| format!("cannot write the report: {error}"))?;
         if is_interrupted && series.folder().is_some() {
-            let _ = writeln!(
-                output::stderr(),
-                "interrupted: to go on, repeat the command with --resume"
-            );
             return Ok(ExitCode::from(Verdict::Interrupted.exit_code()));
         }
         Ok(ExitCode::from(conclusion.exit_code()))
     }
 }
 
+/// Deletes old runs, and the series that have no runs left.
+fn delete_old_runs(retention: Retention) -> Result<(), Box<dyn Error>> {
+    retention.apply(&series::newest_runs())?;
+    Ok(series::tidy()?)
+}
+
 /// Reverts the faults of a console that was killed. If that fails, the command can still go on.
 pub(super) async fn clean_up_after_consoles() {
-    if let Err(error) = series::clean_up(RunFolder::is_by_hand).await {
+    if let Err(error) = series::clean_up_killed_consoles().await {
         let _ = writeln!(output::stderr(), "warning: {error}");
     }
 }

@@ -48,16 +48,24 @@ pub(crate) struct Args {
     #[arg(value_name = "SCENARIO")]
     scenario: Option<PathBuf>,
     /// Start no more runs after this time
-    #[arg(long = "for", value_name = "TIME", default_value = "8h", value_parser = crate::time, help_heading = SERIES)]
+    #[arg(long = "for", value_name = "TIME", default_value = "8h", value_parser = time_limit, help_heading = SERIES)]
     limit: Duration,
     /// Try the schedules in the order of an earlier search
-    #[arg(long, value_name = "NUMBER", conflicts_with = "resume", help_heading = SERIES)]
+    #[arg(long, value_name = "NUMBER", help_heading = SERIES)]
     seed: Option<u64>,
     /// Use this topology instead of the scenario's: a name or a file
     #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
     topology: Option<PathBuf>,
     #[command(flatten)]
     common: driver::Args,
+}
+
+/// Parses `--for`.
+fn time_limit(text: &str) -> Result<Duration, &'static str> {
+    let limit = quorate_runner::run::retention::age(text).ok();
+    limit
+        .filter(|limit| !limit.is_zero() && *limit != Duration::MAX)
+        .ok_or("write it as `30m` or `8h`")
 }
 
 pub(crate) async fn run(args: Args) -> Exit {

@@ -13,9 +13,9 @@ use quorate_machines::artifact::{
 };
 use quorate_machines::machine::site::VmBox;
 use quorate_machines::machine::{providers, vagrant};
+use quorate_model::KubernetesVersion;
 use quorate_model::event::{Phase, Verdict};
 use quorate_model::problem::Problem;
-use quorate_model::{KubernetesVersion, NetworkPlugin};
 use quorate_reports::report::terminal::Mode;
 use quorate_runner::run::software;
 
@@ -34,10 +34,10 @@ use crate::{Exit, fail};
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Prepare for these scenarios instead of the default cluster: names or files
-    #[arg(value_name = "SCENARIO", conflicts_with_all = ["suite", "network_plugin"])]
+    #[arg(value_name = "SCENARIO", conflicts_with = "suite")]
     scenarios: Vec<PathBuf>,
     /// Prepare for every scenario of `quorate run --suite`
-    #[arg(long, conflicts_with = "network_plugin")]
+    #[arg(long)]
     suite: bool,
     /// Use this topology instead of the scenarios': a name or a file
     #[arg(long, value_name = "TOPOLOGY")]
@@ -115,11 +115,6 @@ fn default_request(args: &Args) -> Result<SoftwareRequest, Box<dyn Error>> {
             from: Some(from),
             external_etcd: false,
         }),
-        calico: args
-            .software
-            .network_plugin
-            .clone()
-            .and_then(NetworkPlugin::into_calico),
         ..SoftwareRequest::default()
     })
 }
@@ -200,7 +195,7 @@ fn print(
     text.extend(software.crictl.iter().map(|crictl| line("crictl", crictl)));
     if let Some(Calico { programs, .. }) = &software.calico {
         text += &line("Calico", programs);
-        // Users need the checksum for `--network-plugin calico:VERSION@sha256:SUM`.
+        // Users need the checksum for `network-plugin: calico:VERSION@sha256:SUM`.
         text.extend(
             programs
                 .sha256

@@ -11,7 +11,6 @@ use std::error::Error;
 use std::fmt::Display;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use ipnet::Ipv4Net;
@@ -43,7 +42,6 @@ mod logs;
 mod machines;
 mod plan;
 mod report;
-mod retention;
 mod run;
 mod runs;
 mod scenarios;
@@ -102,13 +100,6 @@ fn provider(name: &str) -> Result<String, MachineError> {
 fn network(text: &str) -> Result<Ipv4Net, &'static str> {
     text.parse()
         .map_err(|_| "write an address and a prefix length, such as `172.27.12.0/24`")
-}
-
-/// Reads `--for`.
-fn time(text: &str) -> Result<Duration, &'static str> {
-    let time = quorate_runner::run::retention::age(text).ok();
-    time.filter(|it| !it.is_zero() && *it != Duration::MAX)
-        .ok_or("write it as `30m` or `8h`")
 }
 
 /// Runs the command with the arguments of the process.

@@ -22,7 +22,7 @@ use crate::{Exit, run};
 /// This takes the same options as `quorate run`.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
-#[command(after_long_help = "", mut_arg("json", |arg| arg.help(JSON)))]
+#[command(after_long_help = "")]
 pub(crate) struct Args {
     #[command(flatten)]
     run: run::Args,
@@ -31,8 +31,6 @@ pub(crate) struct Args {
 /// What remains open where the host has no fence of its own.
 const FENCE_OF_VMS: &str = ". Virtual machines have this fence only inside: it is missing during their first boot, \
                             `nft flush ruleset` removes it, and network plugins that use eBPF can bypass it";
-
-const JSON: &str = "Print one JSON document for each scenario or variant, which `quorate setup schema plan` describes";
 
 pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
     let Some(work) = args.work().await? else {
@@ -47,7 +45,6 @@ pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
         )
         .await?;
         match &work.plan.goal {
-            _ if args.common.json => crate::print(&outline, true),
             Goal::Variants(it) => crate::print_text(&format!("{}: {outline}\n", it.names[index])),
             _ => crate::print_text(&format!("{outline}\n")),
         }?;

@@ -25,7 +25,7 @@ use crate::cluster::CLUSTER;
 use crate::driver::SERIES;
 use crate::{Exit, driver, print_problems};
 
-/// How long variants are compared if the user does not say.
+/// The time limit of a comparison of variants without `--count`.
 const COMPARISON: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Run scenarios on a real cluster
@@ -58,7 +58,7 @@ pub(crate) struct Args {
     /// If the run fails, open the console while its faults are still active
     ///
     /// There you can correct the file and take the step again. The run stays failed.
-    #[arg(long, conflicts_with_all = ["suite", "count", "baseline", "json", "quiet"])]
+    #[arg(long, conflicts_with_all = ["suite", "count", "baseline", "quiet"])]
     console: bool,
     /// Repeat the random choices of an earlier run: its report shows the seed
     #[arg(long, value_name = "NUMBER")]
@@ -67,7 +67,7 @@ pub(crate) struct Args {
     /// Run each scenario or variant N times
     ///
     /// Default: once. With --baseline, as often as it takes to detect a regression. With variants,
-    /// until the answer is clear.
+    /// until the answer is clear, but for at most two hours.
     #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = SERIES)]
     count: Option<usize>,
     /// Compare the runs with this baseline, which `quorate compare --save` creates
@@ -78,9 +78,6 @@ pub(crate) struct Args {
     /// Compare variants that differ in one value of the topology or workload, such as load-balancer.fall=3,1
     #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = SERIES)]
     vary: Option<Override>,
-    /// Stop comparing variants after this time. Default: 2h
-    #[arg(long = "for", value_name = "TIME", value_parser = crate::time, help_heading = SERIES)]
-    limit: Option<Duration>,
 
     /// Use this topology instead of the scenario's: a name or a file
     ///
@@ -94,7 +91,9 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "cluster", help_heading = CLUSTER)]
     fresh: bool,
 
-    /// Start an upgrade from this Kubernetes version, instead of the minor release before --to
+    /// Start an upgrade from this Kubernetes version, instead of the previous minor release
+    ///
+    /// --kubernetes-version selects the version to upgrade to.
     #[arg(
         long,
         value_name = "VERSION",
@@ -102,14 +101,6 @@ pub(crate) struct Args {
         help_heading = "Software"
     )]
     from: Option<KubernetesVersion>,
-    /// Upgrade to this Kubernetes version (the same as --kubernetes-version)
-    #[arg(
-        long,
-        value_name = "VERSION",
-        conflicts_with = "cluster",
-        help_heading = "Software"
-    )]
-    to: Option<KubernetesVersion>,
 
     #[command(flatten)]
     pub(super) common: driver::Args,
@@ -136,7 +127,7 @@ struct Variant {
 }
 
 impl Args {
-    /// Fills in what `--suite` and `--to` stand for.
+    /// Expands `--suite`, and fails if no scenario is selected.
     fn complete(&mut self) -> Result<(), Problem> {
         if self.suite {
             self.scenarios = ShippedScenario::all()
@@ -148,8 +139,6 @@ impl Args {
             let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
             return Err(Problem::new("which scenario?", fix));
         }
-        let version = &mut self.common.build.software.kubernetes_version;
-        *version = self.to.take().or(version.take());
         Ok(())
     }
 
@@ -222,30 +211,20 @@ impl Args {
     }
 }
 
-/// Fails if an option would override a value that the command line sets, so that it has no effect.
+/// Fails if `--kubernetes-version` would silently override `--set` or `--vary`.
 fn check_overrides(load: &LoadOptions) -> Result<(), Problem> {
-    let options = [
-        (
-            "kubernetes.version",
-            load.kubernetes_version.is_some(),
-            "--kubernetes-version",
-        ),
-        (
-            "kubernetes.network-plugin",
-            load.network_plugin.is_some(),
-            "--network-plugin",
-        ),
-    ];
-    for (key, is_given, option) in options {
-        if is_given && load.overrides.iter().any(|it| it.key == key) {
-            let variable = format!("QUORATE{}", option[1..].replace('-', "_").to_uppercase());
-            return Err(Problem::new(
-                format!("{option} overrides `{key}`"),
-                format!("leave out that option, and unset {variable}"),
-            ));
-        }
+    if load.kubernetes_version.is_some() && is_overridden(load, "kubernetes.version") {
+        return Err(Problem::new(
+            "--kubernetes-version overrides `kubernetes.version`",
+            "remove that option, and unset QUORATE_KUBERNETES_VERSION",
+        ));
     }
     Ok(())
+}
+
+/// Whether `--set` or `--vary` changes this key of the topology.
+fn is_overridden(load: &LoadOptions, key: &str) -> bool {
+    load.overrides.iter().any(|change| change.key == key)
 }
 
 fn count(text: &str) -> Result<usize, &'static str> {
@@ -282,10 +261,6 @@ pub(crate) async fn run(mut args: Args) -> Exit {
 
 /// The scenarios in order. Each passes its cluster on to the next where possible.
 async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dyn Error>> {
-    if args.limit.is_some() {
-        let fix = "leave it out, or name variants with `--vary`";
-        return Err(Problem::new("`--for` only limits a comparison of variants", fix).into());
-    }
     let (files, skipped) = fitting(args, options).await?;
     let Some(mut scenarios) = load_all(files.iter().map(|file| (file, options))) else {
         return Ok(None);
@@ -390,7 +365,7 @@ fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Work>, Box<dyn
     Ok(Some(Work {
         plan,
         runs,
-        limit: args.limit.or(args.count.is_none().then_some(COMPARISON)),
+        limit: args.count.is_none().then_some(COMPARISON),
         baselines: Baselines::default(),
     }))
 }
@@ -472,7 +447,7 @@ async fn obstacle(
             .into_calico()
     });
     match calico {
-        Some(_) if is_users || options.network_plugin.is_some() => {
+        Some(_) if is_users || is_overridden(options, "kubernetes.network-plugin") => {
             return Ok(Some(
                 "it is about a cluster of its own, with Calico".to_owned(),
             ));

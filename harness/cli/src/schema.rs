@@ -3,7 +3,6 @@
 use clap::ValueEnum;
 use quorate_cluster::topology::attached::CLUSTER;
 use quorate_cluster::topology::schema as topology_schema;
-use quorate_engine::plan::outline::Outline;
 use quorate_engine::scenario::SCENARIO;
 use quorate_machines::machine::doctor::HostFindings;
 use quorate_reports::compare::baseline::Baseline;
@@ -25,8 +24,6 @@ pub(crate) enum SchemaKind {
     Series,
     /// Output of `quorate doctor --json`
     Doctor,
-    /// Output of `quorate plan --json`
-    Plan,
 }
 
 impl SchemaKind {
@@ -39,7 +36,6 @@ impl SchemaKind {
             Self::Baseline => derived::<Baseline>(),
             Self::Series => derived::<quorate_reports::series::Page>(),
             Self::Doctor => derived::<HostFindings>(),
-            Self::Plan => derived::<Outline>(),
         };
         schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
         schema["title"] = ("Quorate ".to_owned() + &format!("{self:?}").to_lowercase()).into();

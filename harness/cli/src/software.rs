@@ -3,30 +3,16 @@
 use ipnet::Ipv4Net;
 use quorate_cluster::topology::LoadOptions;
 use quorate_machines::artifact::Sources;
+use quorate_model::KubernetesVersion;
 use quorate_model::problem::Problem;
-use quorate_model::{KubernetesVersion, NetworkPlugin};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct SoftwareArgs {
     /// Use this Kubernetes version, such as 1.34.3, or 1.34 for its newest patch release
     ///
     /// Default: the version in the topology, or else 1.37, or 1.34 if it cannot be downloaded.
-    #[arg(
-        long,
-        env = "QUORATE_KUBERNETES_VERSION",
-        value_name = "VERSION"
-    )]
+    #[arg(long, env = "QUORATE_KUBERNETES_VERSION", value_name = "VERSION")]
     pub(super) kubernetes_version: Option<KubernetesVersion>,
-    /// Connect pods with this network plugin: bridge, calico or workload
-    ///
-    /// `calico:VERSION` selects a version, and `calico:VERSION@sha256:SUM` also verifies the
-    /// download. Default: the plugin in the topology, or else bridge.
-    #[arg(
-        long,
-        env = "QUORATE_NETWORK_PLUGIN",
-        value_name = "PLUGIN"
-    )]
-    pub(super) network_plugin: Option<NetworkPlugin>,
     /// Get software from here, such as kubernetes=upstream or etcd=cache,debian
     ///
     /// NAME is kubernetes, etcd, containerd, coredns, crictl or calico. A SOURCE is cache, upstream,
@@ -45,27 +31,19 @@ impl SoftwareArgs {
     /// The options for loading a scenario or topology. `network` replaces the one in the topology.
     pub(super) fn load_options(&self, network: Option<Ipv4Net>) -> LoadOptions {
         let kubernetes_version = self.kubernetes_version.clone();
-        let network_plugin = self.network_plugin.clone();
         LoadOptions {
             network,
             kubernetes_version,
-            network_plugin,
             ..LoadOptions::default()
         }
     }
 
     /// Each option with its value, if it has one.
     pub(super) fn written(&self) -> Result<Vec<(&'static str, Option<String>)>, Problem> {
-        let mut options = vec![
-            (
-                "--kubernetes-version",
-                self.kubernetes_version.as_ref().map(ToString::to_string),
-            ),
-            (
-                "--network-plugin",
-                self.network_plugin.as_ref().map(ToString::to_string),
-            ),
-        ];
+        let mut options = vec![(
+            "--kubernetes-version",
+            self.kubernetes_version.as_ref().map(ToString::to_string),
+        )];
         let sources = self.sources()?.into_options();
         options.extend(sources.into_iter().map(|it| ("--source", Some(it))));
         Ok(options)

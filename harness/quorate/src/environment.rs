@@ -7,8 +7,8 @@ use std::str::FromStr;
 use quorate_cluster::topology::LoadOptions;
 use quorate_machines::artifact::Sources;
 use quorate_model::slowness;
+use quorate_runner::run::Options;
 use quorate_runner::run::retention::Retention;
-use quorate_runner::run::{Options, retention};
 
 use crate::error::{Error, Result};
 
@@ -28,7 +28,6 @@ impl Environment {
         let load = LoadOptions {
             network: variable("QUORATE_NETWORK")?,
             kubernetes_version: variable("QUORATE_KUBERNETES_VERSION")?,
-            network_plugin: variable("QUORATE_NETWORK_PLUGIN")?,
             cluster: variable("QUORATE_CLUSTER")?,
             ..LoadOptions::default()
         };
@@ -39,45 +38,21 @@ impl Environment {
             seed: variable("QUORATE_SEED")?,
             ..Options::default()
         };
-        let retention = Retention {
-            age: parsed_or("QUORATE_KEEP_AGE", retention::AGE, retention::age)?,
-            size: parsed_or("QUORATE_KEEP_SIZE", retention::SIZE, retention::size)?,
-        };
         Ok(Self {
             load,
             options,
-
             summaries: variable("QUORATE_SUMMARIES")?,
-            retention,
+            retention: Retention::from_environment().map_err(Error::broken)?,
         })
     }
 }
 
-fn variable<T: FromStr<Err: Display>>(name: &str) -> Result<Option<T>> {
-    parsed(name, str::parse)
-}
-
 /// The value of a variable, unless it is empty or not set.
-fn parsed<T, E: Display>(
-    name: &str,
-    parse: impl FnOnce(&str) -> Result<T, E>,
-) -> Result<Option<T>> {
+fn variable<T: FromStr<Err: Display>>(name: &str) -> Result<Option<T>> {
     let Some(text) = std::env::var_os(name).filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
     let text = text.to_string_lossy();
-    let invalid = |error| Error::broken(format!("{name} is `{text}`: {error}"));
-    parse(&text).map(Some).map_err(invalid)
-}
-
-/// The value of a variable, or else of its default.
-fn parsed_or<T, E: Display>(
-    name: &str,
-    default: &str,
-    parse: fn(&str) -> Result<T, E>,
-) -> Result<T> {
-    match parsed(name, parse)? {
-        Some(value) => Ok(value),
-        None => parse(default).map_err(Error::broken),
-    }
+    let invalid = |error: T::Err| Error::broken(format!("{name} is `{text}`: {error}"));
+    text.parse().map(Some).map_err(invalid)
 }

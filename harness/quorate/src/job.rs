@@ -127,7 +127,7 @@ impl Job {
         {
             say(&format!("warning: {}", error.reason()));
         }
-        if let Err(error) = series::clean_up(RunFolder::is_by_hand).await {
+        if let Err(error) = series::clean_up_killed_consoles().await {
             say(&format!("warning: {error}"));
         }
         if self.ending() == Ending::Remove {

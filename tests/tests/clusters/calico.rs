@@ -14,7 +14,7 @@ crate::case::cases! {
 
 fn calico_connects_pods_with_and_without_an_api(bench: Bench) {
     let file = workspace().join("scenarios/pods-without-api.yaml");
-    let run = bench.run(&file, &["--network-plugin", "calico"]);
+    let run = bench.run(&file, &["--set", "kubernetes.network-plugin=calico"]);
     run.assert(Verdict::Passed).assert_clean(&bench);
 }
 

@@ -1,13 +1,10 @@
-//! Runs series on real clusters: after `kill -9`, as variants, and as an exploration.
+//! Runs series on real clusters: as a list, as variants, and as an exploration.
 
-use quorate_model::event::EventKind;
-use quorate_model::history::log::read as read_log;
 use quorate_scenarios::{Bench, fixture, workspace};
-use rustix::process::Signal;
 use serde_json::{Value, json};
 
 crate::case::cases! {
-    Lifecycle, OwnSmall: a_series_goes_on_after_it_was_killed;
+    Lifecycle, OwnSmall: a_series_continues_after_a_failed_run;
     Lifecycle, OwnLarge: variants_get_their_own_settings;
     Lifecycle, OwnLarge: an_exploration_writes_a_scenario_that_fails_again;
 }
@@ -29,31 +26,18 @@ fn results(page: &Value) -> Value {
         .collect()
 }
 
-fn a_series_goes_on_after_it_was_killed(bench: Bench) {
+fn a_series_continues_after_a_failed_run(bench: Bench) {
     let first = fixture("leader-in-spite-of-all.yaml");
     let second = fixture("container-killed.yaml");
-    let args = [second.to_str().unwrap()];
-    let mut killed = bench.start(&first, &args);
-    killed.wait_for("the second run had begun its steps", || {
-        let log = read_log(&bench.runs().get(1)?.join("events.jsonl")).ok()?;
-        let is_step =
-            |what: &EventKind| matches!(what, EventKind::SpanStarted { step: Some(_), .. });
-        log.events.iter().any(|it| is_step(&it.what)).then_some(())
-    });
-    killed.signal(Signal::KILL);
-    killed.finish();
-    assert!(bench.ls().contains("orphaned"), "{}", bench.ls());
-
-    let resumed = bench.run(&first, &[&args[..], &["--resume"]].concat());
-    resumed.assert_clean(&bench);
-    assert_eq!(resumed.exit_code(), Some(1), "{}", resumed.details());
-    assert_eq!(bench.runs().len(), 3, "the first run was repeated");
+    let series = bench.run(&first, &[second.to_str().unwrap()]);
+    series.assert_clean(&bench);
+    assert_eq!(series.exit_code(), Some(1), "{}", series.details());
     let page = page(&bench);
     let expected = json!([
         ["leader-in-spite-of-all", "failed"],
         ["container-killed", "passed"]
     ]);
-    assert_eq!(results(&page), expected, "{}", resumed.details());
+    assert_eq!(results(&page), expected, "{}", series.details());
     let why = page["rows"][0]["why"].as_str().unwrap();
     assert!(why.contains("the etcd member on master1 leads"), "{why}");
 }

@@ -42,9 +42,6 @@ pub(crate) struct Args {
     /// Print the report in this format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
-    /// The same as --format json
-    #[arg(long, conflicts_with = "format")]
-    json: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -64,14 +61,13 @@ enum Format {
 
 /// The exit code does not depend on the verdict of the run.
 pub(crate) fn run(args: &Args) -> Exit {
-    let format = if args.json { Format::Json } else { args.format };
     if !args.series.is_empty() {
-        return series::show(&args.series, format, args.out.as_deref());
+        return series::show(&args.series, args.format, args.out.as_deref());
     }
     let folder = which::find(&args.run)?;
     let log = log::read(&folder.join(EVENTS))?;
     let mut out = output::stdout();
-    match format {
+    match args.format {
         Format::Json => json::write(&Summary::of(&log.events), &mut out)?,
         Format::Junit => junit::write(&[(&Summary::of(&log.events), &folder)], &mut out)?,
         Format::Html => out.write_all(html::html(&log)?.as_bytes())?,

@@ -116,9 +116,6 @@ fn only_a_regression_exits_with_three() {
             .output(&["compare", &before.join(","), &slower.join(",")], 3)
             .contains("REGRESSED  bring-up")
     );
-    let json = state.quorate(&["compare", "--format", "json", "b.yaml", &slower.join(",")]);
-    let json: serde_json::Value = serde_json::from_slice(&json.stdout).unwrap();
-    assert_eq!(json["findings"][0]["judgement"], "regressed");
 }
 
 #[test]
@@ -191,6 +188,20 @@ fn clean_deletes_old_runs_only_on_request() {
             .output(&["clean", "--older-than", "1"], 2)
             .contains("write it as `30d`")
     );
+}
+
+#[test]
+fn run_rejects_an_invalid_retention_limit_before_the_first_run() {
+    let state = State::new();
+    let output = common::command_with_path("/nowhere", ["run", "single"])
+        .env("QUORATE_STATE", state.0.path())
+        .env("QUORATE_KEEP_AGE", "soon")
+        .run()
+        .unwrap();
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    assert!(printed.contains("QUORATE_KEEP_AGE is `soon`"), "{printed}");
+    assert!(state.output(&["runs"], 0).contains("no runs yet"));
 }
 
 /// The test that `quorate init` writes relies on this. Without programs on the PATH, each run is

@@ -59,12 +59,9 @@ pub(super) fn decode(
     };
     let default = Ipv4Net::new_assert(Ipv4Addr::new(10, 244, 0, 0), 16);
     let pod_subnet = fields.read("pod-subnet", problems, |n, p| network::decode(n, 24, p));
-    let network_plugin = match &options.network_plugin {
-        Some(plugin) => plugin.clone(),
-        None => fields
-            .read("network-plugin", problems, network_plugin::decode)
-            .unwrap_or(NetworkPlugin::Bridge),
-    };
+    let network_plugin = fields
+        .read("network-plugin", problems, network_plugin::decode)
+        .unwrap_or(NetworkPlugin::Bridge);
     let nodes = machines
         .iter()
         .filter(|it| matches!(it.role, Role::Master | Role::Worker));

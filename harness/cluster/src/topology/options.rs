@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use ipnet::Ipv4Net;
-use quorate_model::{KubernetesVersion, NetworkPlugin};
+use quorate_model::KubernetesVersion;
 
 use super::overrides::Override;
 
@@ -16,8 +16,6 @@ pub struct LoadOptions {
     pub kubernetes_version: Option<KubernetesVersion>,
     /// The Kubernetes version before an upgrade.
     pub upgraded_from: Option<KubernetesVersion>,
-    /// Replaces the network plugin of the topology.
-    pub network_plugin: Option<NetworkPlugin>,
     /// The file of a cluster that somebody else built, to run on instead of the topology.
     pub cluster: Option<PathBuf>,
     /// The name or the file of a topology, to run on instead of the scenario's.

@@ -1,4 +1,4 @@
-//! The output of `quorate plan`, as text and as JSON.
+//! The output of `quorate plan`.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,14 +8,11 @@ use quorate_model::text::{format_duration, format_size};
 use quorate_model::{Adaptation, LoadBalancer, Topology};
 use quorate_steps::fault;
 use quorate_steps::fault::{Changes, FaultActionExt};
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use crate::scenario::{Action, Scenario, Step};
 
 /// What a run of a scenario would do.
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Outline {
     /// The scenario's name.
     pub scenario: String,
@@ -26,39 +23,31 @@ pub struct Outline {
     /// All machines, in the order of the topology.
     pub machines: Vec<MachineOutline>,
     /// What Quorate installs on them, unless somebody else built the cluster.
-    #[serde(flatten)]
     pub recipe: Option<RecipeOutline>,
     /// What keeps the cluster busy meanwhile.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub load: String,
     /// In a cluster that somebody else built: the objects that the run creates, and the data that it
     /// writes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub creates: Vec<String>,
     /// The invariants, which must hold from the first step to the end.
     pub always: Vec<LineOutline>,
     /// The steps, in order.
     pub steps: Vec<StepOutline>,
     /// The steps that run at the end, whatever has happened.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub finally: Vec<LineOutline>,
 }
 
 /// What Quorate installs on the machines.
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq)]
 pub struct RecipeOutline {
     /// The requested version of Kubernetes. If absent, a run uses the default version.
     pub kubernetes: Option<String>,
     /// Whether the cluster starts with an older version, and steps upgrade it to this one.
     pub upgrades: bool,
     /// That older version. If absent, it is the minor release before.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub upgraded_from: Option<String>,
     /// What connects the pods.
     pub network_plugin: String,
-    /// The memory of all machines together, in bytes.
-    pub memory: u64,
     /// The load balancer's program, settings and template files.
     pub load_balancer: String,
     /// What runs on the cluster.
@@ -66,13 +55,11 @@ pub struct RecipeOutline {
     /// What machines and pods can reach outside of the cluster.
     pub fence: String,
     /// What Quorate takes, replaces and leaves out of the user's own files.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub adaptations: Vec<Adaptation>,
 }
 
 /// A machine.
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq)]
 pub struct MachineOutline {
     /// Its name.
     pub name: String,
@@ -87,8 +74,7 @@ pub struct MachineOutline {
 }
 
 /// A line of the scenario.
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq)]
 pub struct LineOutline {
     /// Its title.
     pub title: String,
@@ -97,16 +83,13 @@ pub struct LineOutline {
 }
 
 /// A step.
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq)]
 pub struct StepOutline {
     /// Its title.
     pub title: String,
     /// Its line in the scenario file, from 1.
     pub line: u32,
-    /// Its time limit in seconds.
-    #[serde(with = "quorate_model::seconds")]
-    #[schemars(with = "f64")]
+    /// Its time limit.
     pub deadline: Duration,
     /// The step that reverts it. Quorate does it at the end of the run, if the scenario does not.
     pub reverted_by: Option<String>,
@@ -168,7 +151,6 @@ impl Outline {
                 .as_ref()
                 .map(ToString::to_string),
             network_plugin: recipe.kubernetes.network_plugin.to_string(),
-            memory: topology.memory(),
             load_balancer: load_balancer(&recipe.load_balancer),
             workload: match &scenario.workload {
                 own if own.parts.is_empty() => recipe.workload.to_string(),
@@ -348,13 +330,5 @@ mod tests {
         let scenario = load(&file, &LoadOptions::default()).unwrap().scenario;
         let outline = Outline::of(&scenario);
         insta::assert_snapshot!("outline", outline.to_string());
-        let json = serde_json::to_value(&outline).unwrap();
-        let memory: Vec<u64> = json["machines"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|it| it["memory"].as_u64().unwrap())
-            .collect();
-        assert_eq!(json["memory"].as_u64(), Some(memory.iter().sum()));
     }
 }

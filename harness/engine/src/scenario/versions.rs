@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn the_file_and_the_options_choose_both_versions() {
-        // The topology's version, `to` of two steps, `--from` and `--to`.
+        // The topology's version, `to` of two steps, `--from` and `--kubernetes-version`.
         for (given, expected) in [
             (["", "", "", "", ""], " to "),
             (["1.33", "", "", "", ""], " to 1.33"),

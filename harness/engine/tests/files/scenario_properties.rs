@@ -75,7 +75,7 @@ fn a_network_that_is_asked_for_moves_every_machine() {
     let options = LoadOptions {
         network: Some("10.9.8.0/24".parse().unwrap()),
         kubernetes_version: Some("v1.30.2".parse().unwrap()),
-        network_plugin: Some("calico:3.30.0".parse().unwrap()),
+        overrides: vec!["kubernetes.network-plugin=calico:3.30.0".parse().unwrap()],
         ..LoadOptions::default()
     };
     let topology = load(Path::new("../../scenarios/kill-master2.yaml"), &options)

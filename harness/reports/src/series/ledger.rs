@@ -17,16 +17,10 @@ pub const LEDGER: &str = "series.json";
 pub struct Ledger {
     /// What it does.
     pub plan: Plan,
-    /// Identifies the plan, which is stored without its secrets.
-    #[serde(default)]
-    pub digest: String,
     /// The seed of its random choices.
     pub seed: u64,
     /// The id of each run, with its task.
     pub runs: Vec<(String, Task)>,
-    /// How many runs it had begun when it was last resumed.
-    #[serde(default)]
-    pub resumed: usize,
 }
 
 impl Ledger {
@@ -52,19 +46,13 @@ impl Ledger {
         self.runs.iter().map(path).collect()
     }
 
-    /// The runs that count. The others were interrupted, killed or deleted, or they were broken
-    /// before the series was resumed.
-    pub fn done(&self, folder: &Path) -> Vec<CompletedTask> {
-        let runs = self.folders(folder).into_iter().zip(&self.runs).enumerate();
-        let done = runs.filter_map(|(index, (folder, (_, task)))| {
+    /// The runs that have a result. The others were interrupted, killed or deleted.
+    pub(super) fn done(&self, folder: &Path) -> Vec<CompletedTask> {
+        let runs = self.folders(folder).into_iter().zip(&self.runs);
+        let done = runs.filter_map(|(folder, (_, task))| {
             let run = Finished::read(&folder).ok()?;
-            let counts = match run.summary.verdict {
-                Verdict::Passed | Verdict::Failed => true,
-                Verdict::Broken => index >= self.resumed,
-                Verdict::Interrupted => false,
-            };
             let task = task.clone();
-            counts.then_some(CompletedTask { task, run })
+            (run.summary.verdict != Verdict::Interrupted).then_some(CompletedTask { task, run })
         });
         done.collect()
     }

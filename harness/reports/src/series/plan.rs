@@ -1,5 +1,4 @@
-//! What a series is for, and which run comes next. That depends only on the runs so far, so a
-//! series can go on after it was killed.
+//! What a series is for, and which run comes next. The choice depends only on the runs so far.
 
 use std::fmt;
 use std::str::FromStr;
@@ -80,11 +79,6 @@ impl Plan {
             hash.update(format!("{} {:?} {:?}", it.text, it.topology, it.workload));
         }
         format!("{:.16x}", hash.finalize())
-    }
-
-    /// A hash that is the same for equal plans.
-    pub fn digest(&self) -> String {
-        format!("{:.16x}", Sha256::digest(format!("{self:?}")))
     }
 
     /// The number of its runs, if that does not depend on their results.

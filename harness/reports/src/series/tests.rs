@@ -146,14 +146,12 @@ fn runs_that_are_missing_or_broken_are_no_good_news() {
 /// Writes the state folder of a host that has begun to run a part of a list.
 fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
     let mut ledger = Ledger {
-        digest: String::new(),
         plan: Plan {
             partition: partition.parse().unwrap(),
             ..Plan::new(Goal::List(vec!["kill".to_owned(); logs.len()]))
         },
         seed: 1,
         runs: Vec::new(),
-        resumed: 0,
     };
     for (index, events) in logs.iter().enumerate() {
         let run = folder.join(format!("runs/{index}"));
@@ -214,19 +212,14 @@ fn an_old_split_series_hides_no_newer_one() {
 }
 
 #[test]
-fn a_broken_run_counts_until_its_series_is_resumed() {
+fn ledger_counts_broken_runs_but_not_interrupted_ones() {
     let folder = tempfile::tempdir().unwrap();
-    host(
-        folder.path(),
-        "1",
-        "1/1",
-        &[&testing::broken(), &testing::failed()],
-    );
+    let logs: [&[Event]; 2] = [&testing::broken(), &testing::interrupted()];
+    host(folder.path(), "1", "1/1", &logs);
     let series = folder.path().join("series/1");
-    let mut ledger = Ledger::read(&series).unwrap();
-    assert_eq!(ledger.done(&series).len(), 2);
-    ledger.resumed = 2;
-    assert_eq!(ledger.done(&series).len(), 1);
+    let done = Ledger::read(&series).unwrap().done(&series);
+    let tasks = Vec::from_iter(done.into_iter().map(|completed| completed.task));
+    assert_eq!(tasks, [Task::Listed(0)]);
 }
 
 #[test]

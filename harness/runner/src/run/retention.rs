@@ -2,6 +2,7 @@
 //!
 //! The newest run, runs in progress and runs that left something on the host are kept.
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,9 +12,9 @@ use quorate_syntax::size::parse_size;
 use super::store::{RunFolder, StoreError, runs};
 
 /// The default limit for the age of a run, as [`age`] reads it.
-pub const AGE: &str = "90d";
+const AGE: &str = "90d";
 /// The default limit for the size of all runs, as [`size`] reads it.
-pub const SIZE: &str = "4GiB";
+const SIZE: &str = "4GiB";
 
 /// Which runs are kept.
 #[derive(Debug, Clone, Copy)]
@@ -25,10 +26,33 @@ pub struct Retention {
 }
 
 impl Retention {
+    /// Reads the limits from `QUORATE_KEEP_AGE` and `QUORATE_KEEP_SIZE`.
+    ///
+    /// # Errors
+    /// If a variable has an invalid value.
+    pub fn from_environment() -> Result<Self, String> {
+        Ok(Self {
+            age: limit("QUORATE_KEEP_AGE", AGE, age)?,
+            size: limit("QUORATE_KEEP_SIZE", SIZE, size)?,
+        })
+    }
+
     /// Deletes the other runs, unless their folders are `needed`. Returns a sentence for each.
     pub fn apply(self, needed: &[PathBuf]) -> Result<Vec<String>, StoreError> {
         tidy_in(&runs(), self.age, self.size, needed, Timestamp::now())
     }
+}
+
+/// Parses an environment variable, or `default` if the variable is empty or not set.
+fn limit<T, E: Display>(
+    variable: &str,
+    default: &str,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<T, String> {
+    let value = std::env::var_os(variable).filter(|value| !value.is_empty());
+    let value = value.unwrap_or_else(|| default.into());
+    let text = value.to_string_lossy();
+    parse(&text).map_err(|error| format!("{variable} is `{text}`: {error}"))
 }
 
 /// Parses an age such as `90d`, `2w` or `12h`. `off` is older than anything.
@@ -44,7 +68,7 @@ pub fn age(text: &str) -> Result<Duration, &'static str> {
 }
 
 /// Parses a size such as `4GiB`. `off` is larger than anything.
-pub fn size(text: &str) -> Result<u64, String> {
+fn size(text: &str) -> Result<u64, String> {
     if text == "off" {
         Ok(u64::MAX)
     } else {

@@ -293,7 +293,7 @@ impl RunFolder {
     }
 
     /// Whether the run has a console, or is that of `quorate up`.
-    pub fn is_by_hand(&self) -> bool {
+    pub(crate) fn is_by_hand(&self) -> bool {
         self.path.join(BY_HAND).exists()
     }
 

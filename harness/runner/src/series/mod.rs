@@ -47,40 +47,18 @@ impl Series {
     pub fn start(plan: Plan, seed: Option<u64>) -> Result<Self, Box<dyn Error>> {
         let store = plan.has_several_runs().then(Store::create).transpose()?;
         let ledger = Ledger {
-            digest: plan.digest(),
             plan,
             seed: seed.unwrap_or_else(|| rand::random_range(0..1_000_000)),
             runs: Vec::new(),
-            resumed: 0,
         };
         store.iter().try_for_each(|store| store.save(&ledger))?;
-        Ok(Self::new(ledger, store, Vec::new()))
-    }
-
-    /// Goes on with the newest series that has this plan. Runs without a verdict about the cluster
-    /// are repeated. Call [`clean_up`] first.
-    pub fn resume(plan: &Plan) -> Result<Self, Box<dyn Error>> {
-        let store = Store::find(plan)?;
-        let mut ledger = Ledger::read(&store.folder)?;
-        // The stored one lacks its secrets.
-        ledger.plan = plan.clone();
-        ledger.resumed = ledger.runs.len();
-        store.save(&ledger)?;
-        let done = ledger.done(&store.folder);
-        for CompletedTask { run, .. } in &done {
-            write_reports(&run.folder)?;
-        }
-        Ok(Self::new(ledger, Some(store), done))
-    }
-
-    fn new(ledger: Ledger, store: Option<Store>, done: Vec<CompletedTask>) -> Self {
-        Self {
+        Ok(Self {
             ledger,
             store,
-            done,
+            done: Vec::new(),
             baselines: Baselines::default(),
             limit: None,
-        }
+        })
     }
 
     /// Its folder, unless it has only one run.
@@ -159,9 +137,7 @@ impl Series {
             let run = folder.file_name().unwrap_or_default().display();
             self.ledger.runs.push((run.to_string(), task.clone()));
             store.save(&self.ledger)?;
-            if mode != Mode::Json {
-                say(&format!("\n{}", self.progress(&task)));
-            }
+            say(&format!("\n{}", self.progress(&task)));
         }
         let terminal = Terminal::new(mode).follow(&session.recorder);
         *cluster = session.run(cluster.take()).await;
@@ -296,15 +272,6 @@ impl Series {
         page: Option<&Page>,
         comparisons: &[Comparison],
     ) -> Result<(), Box<dyn Error>> {
-        if mode == Mode::Json {
-            for comparison in comparisons {
-                let event = EventKind::Compared {
-                    comparison: comparison.clone(),
-                };
-                writeln!(output::stdout(), "{}", serde_json::to_string(&event)?)?;
-            }
-            return Ok(());
-        }
         let mut lines = Vec::new();
         if let Some((page, folder)) = page.zip(self.folder()) {
             lines.push(String::new());
@@ -328,10 +295,10 @@ impl Series {
     }
 }
 
-/// Reverts the faults of these runs if they were killed, and removes their machines.
-pub async fn clean_up(is_meant: impl Fn(&RunFolder) -> bool) -> Result<(), Box<dyn Error>> {
+/// Reverts the faults of console sessions that were killed, and removes their machines.
+pub async fn clean_up_killed_consoles() -> Result<(), Box<dyn Error>> {
     for folder in RunFolder::all()? {
-        if is_meant(&folder) && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
+        if folder.is_by_hand() && folder.owner().is_ok_and(|it| it == Owner::Orphaned) {
             say(&format!("cleaning up after run {}", folder.run()));
             folder.remove_orphan().await?.iter().for_each(|it| say(it));
         }

@@ -8,16 +8,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
 use jiff::Timestamp;
-use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_model::{paths, secret};
-use quorate_reports::series::{LEDGER, Ledger, Plan};
+use quorate_reports::series::{LEDGER, Ledger};
 
 /// The folder of a series that this process works on.
 #[derive(Debug)]
 pub(super) struct Store {
     pub(super) folder: PathBuf,
-    /// The kernel releases it even if the process is killed.
+    /// Keeps [`tidy`] from deleting a running series. The kernel releases it even if the process is killed.
     _lock: File,
 }
 
@@ -33,27 +32,9 @@ impl Store {
         Self::lock(folder)
     }
 
-    /// The newest series with this plan.
-    pub(super) fn find(plan: &Plan) -> Result<Self, Box<dyn Error>> {
-        let digest = plan.digest();
-        let has_plan = |folder: &PathBuf| Ledger::read(folder).is_ok_and(|it| it.digest == digest);
-        let folder = all().into_iter().rfind(has_plan).ok_or_else(|| {
-            Problem::new(
-                "there is no series to resume: none had these options and these files",
-                "repeat the earlier command exactly, or leave out `--resume` to start a new series",
-            )
-        })?;
-        Self::lock(folder)
-    }
-
     fn lock(folder: PathBuf) -> Result<Self, Box<dyn Error>> {
         let lock = File::create(folder.join("lock"))?;
-        lock.try_lock().map_err(|_| {
-            Problem::new(
-                format!("the series in {} is still running", folder.display()),
-                "wait for it, or stop it with Ctrl-C",
-            )
-        })?;
+        lock.try_lock()?;
         Ok(Self {
             folder,
             _lock: lock,
@@ -87,7 +68,7 @@ pub fn all() -> Vec<PathBuf> {
     folders
 }
 
-/// The folders of the runs of the newest series. `--resume` would forget any that is deleted.
+/// The folders of the runs of the newest series. Retention keeps them, because its report links to them.
 pub fn newest_runs() -> Vec<PathBuf> {
     let runs = |folder: PathBuf| Some(Ledger::read(&folder).ok()?.folders(&folder));
     all().pop().and_then(runs).unwrap_or_default()

@@ -35,23 +35,11 @@ pub(super) fn text(scenario: &Scenario, diary: &Diary, folder: &Path) -> String 
 /// Writes what the command line has changed into the topology.
 fn add_options(topology: &mut Node, scenario: &Scenario) {
     let options = &scenario.options;
-    let software = [
-        (
-            "kubernetes.version",
-            options.kubernetes_version.as_ref().map(ToString::to_string),
-        ),
-        (
-            "kubernetes.network-plugin",
-            options.network_plugin.as_ref().map(ToString::to_string),
-        ),
-    ];
-    let software = software.into_iter().filter_map(|(key, value)| {
-        Some(Override {
-            key: key.to_owned(),
-            value: value?,
-        })
+    let version = options.kubernetes_version.as_ref().map(|version| Override {
+        key: "kubernetes.version".to_owned(),
+        value: version.to_string(),
     });
-    for change in options.overrides.iter().cloned().chain(software) {
+    for change in options.overrides.iter().cloned().chain(version) {
         *topology = topology.or_value_of("extends");
         // The saved file is checked as a whole.
         change.apply(topology, &mut Problems::default());

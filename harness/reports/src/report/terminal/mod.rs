@@ -31,13 +31,10 @@ pub enum Mode {
     Normal,
     /// All work, and every change in the cluster.
     Verbose,
-    /// The events as lines of JSON on standard output.
-    Json,
 }
 
 /// Shows the events of a run.
 pub struct Terminal {
-    mode: Mode,
     /// The columns of standard error, if it is a terminal.
     width: Option<usize>,
     out: Box<dyn Write + Send>,
@@ -48,15 +45,11 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Writes to standard error, or with [`Mode::Json`] to standard output.
+    /// Writes to standard error.
     pub fn new(mode: Mode) -> Self {
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         let size = console::Term::stderr().size_checked().filter(|_| !dumb);
-        let out: Box<dyn Write + Send> = if mode == Mode::Json {
-            Box::new(std::io::stdout())
-        } else {
-            Box::new(output::stderr())
-        };
+        let out = Box::new(output::stderr());
         Self::on(mode, size.map(|(_, columns)| columns.into()), out)
     }
 
@@ -65,7 +58,6 @@ impl Terminal {
         let progress = matches!(mode, Mode::Normal | Mode::Verbose)
             .then(|| Progress::new(mode == Mode::Verbose, width.is_some()));
         Self {
-            mode,
             width,
             out,
             progress,
@@ -100,10 +92,6 @@ impl Terminal {
     /// Shows an event.
     fn event(&mut self, event: &Event) {
         self.guarded(|terminal| {
-            if terminal.mode == Mode::Json {
-                writeln!(terminal.out, "{}", serde_json::to_string(event)?)?;
-                return terminal.out.flush();
-            }
             terminal.events.push(event.clone());
             terminal
                 .progress

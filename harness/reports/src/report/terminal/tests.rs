@@ -58,12 +58,6 @@ fn quiet_shows_only_the_verdict() {
 }
 
 #[test]
-fn json_is_the_event_log() {
-    let events = testing::failed();
-    assert!(output(Mode::Json, &events).as_bytes() == testing::jsonl(&events));
-}
-
-#[test]
 fn the_verdict_names_the_report() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("report.html"), "").unwrap();
