@@ -1,4 +1,4 @@
-# Lints and tests Quorate's own code. failover.yml tests its release and its Action.
+# Lints and tests Quorate's own code.
 name: check
 
 on:

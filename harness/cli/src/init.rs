@@ -1,6 +1,4 @@
-//! `quorate init`: creates scenarios and a pipeline in the user's own repository.
-//!
-//! The files of the pipeline are links to those that this project uses itself.
+//! `quorate init`: creates scenarios and a GitHub Actions workflow in the user's repository.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -18,47 +16,29 @@ const FIRST: &str = "kill-one-master";
 /// The topology that the user makes look like their cluster.
 const TOPOLOGY: &str = "failover/scenarios/topologies/replica.yaml";
 
+/// The workflow that runs the scenarios.
+const WORKFLOW: &str = ".github/workflows/failover.yml";
+
 /// Where Quorate's releases are. It is empty until there is such a place.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 
 /// Set up scenarios in your own repository
 ///
-/// You get a first scenario, a topology, and a pipeline that runs your scenarios for every push
-/// and every night. If one of the files exists, nothing is written.
+/// Writes a first scenario, a topology, and a GitHub Actions workflow that runs your scenarios for
+/// every push and every night. If one of the files exists, nothing is written.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Folder of the repository
     #[arg(value_name = "FOLDER", default_value = ".")]
     folder: PathBuf,
-    /// Write the pipeline for this system
-    #[arg(long, value_name = "SYSTEM", default_value = "github")]
-    ci: System,
-    /// Let the pipeline install Quorate from here
-    ///
-    /// This is the address of a release, or its folder as seen from the top of the repository.
-    #[arg(long, value_name = "PATH_OR_URL")]
+    /// The https:// URL of the Quorate release that the workflow installs
+    #[arg(long, value_name = "URL")]
     from: Option<String>,
     /// Also write tests in Rust, which use the library in this checkout of Quorate
     ///
     /// After an earlier `quorate init`, this adds only the tests.
     #[arg(long, value_name = "CHECKOUT")]
     rust: Option<PathBuf>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum System {
-    Github,
-    Gitlab,
-}
-
-impl System {
-    /// The path of its recipe in the repository.
-    fn recipe(self) -> &'static str {
-        match self {
-            Self::Github => ".github/workflows/failover.yml",
-            Self::Gitlab => ".gitlab/failover.yml",
-        }
-    }
 }
 
 /// A path in the repository, and the text of that file.
@@ -69,11 +49,19 @@ fn file(path: &str, text: &str) -> File {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
+    let release = args.from.as_deref().map(release_url).transpose()?;
     let only_adds_rust = args.rust.is_some() && args.folder.join(TOPOLOGY).is_file();
+    if only_adds_rust && release.is_some() {
+        return Err(Problem::new(
+            "`--from` has no effect, because `--rust` only adds tests to an initialized repository",
+            format!("remove `--from`, and edit QUORATE_RELEASE in {WORKFLOW}"),
+        )
+        .into());
+    }
     let mut files = Vec::new();
     if !only_adds_rust {
         files.extend(scenarios());
-        files.extend(pipeline(args.ci, args.from.as_deref().unwrap_or_default()));
+        files.push(workflow(release.unwrap_or(&default_release())));
     }
     if let Some(checkout) = &args.rust {
         files.extend(package(&library(checkout, &args.folder)?));
@@ -96,12 +84,8 @@ fn next_steps(args: &Args, only_adds_rust: bool) -> String {
     let mut text = format!(
         "Next steps:\n  {enter}\n  quorate doctor scenarios/{FIRST}.yaml\n  quorate run scenarios/{FIRST}.yaml\n"
     );
-    let recipe = args.ci.recipe();
     if args.from.is_none() && REPOSITORY.is_empty() {
-        text += &format!("\nSet QUORATE_FROM in {recipe} to the folder or address of a release.\n");
-    }
-    if args.ci == System::Gitlab {
-        text += &format!("\nAdd this line to .gitlab-ci.yml:\n  include: {recipe}\n");
+        text += &format!("\nSet QUORATE_RELEASE in {WORKFLOW} to the URL of a Quorate release.\n");
     }
     text
 }
@@ -121,36 +105,45 @@ fn scenarios() -> Vec<File> {
     first.chain(others).collect()
 }
 
-/// The recipe, and in `.quorate` what it needs from a checkout of Quorate.
-fn pipeline(system: System, from: &str) -> Vec<File> {
-    let recipe = match system {
-        System::Github => {
-            include_str!("init/github.yml").replace("uses: ./\n", "uses: ./.quorate\n")
-        }
-        System::Gitlab => {
-            include_str!("init/gitlab.yml").replace("ci/pipeline", ".quorate/ci/pipeline")
-        }
-    };
-    let recipe = recipe
-        .replace("kill-master2", "failover/scenarios/*.yaml")
-        .replace("--suite", "failover/scenarios/*.yaml")
-        .replace("FROM: \".\"", &format!("FROM: {}", quoted(from)));
-    let mut files = vec![
-        file(system.recipe(), &recipe),
-        file(".quorate/install.sh", &installer()),
-        file(".quorate/ci/pipeline", include_str!("init/pipeline")),
-    ];
-    if system == System::Github {
-        files.push(file(".quorate/action.yml", include_str!("init/action.yml")));
+/// Validates `--from`, and returns the URL without a trailing slash.
+fn release_url(from: &str) -> Result<&str, Problem> {
+    let url = from.trim_end_matches('/');
+    let is_vagrantfile = url.ends_with("Vagrantfile");
+    let is_https = url.starts_with("https://") && !url.contains(char::is_whitespace);
+    if is_https && !is_vagrantfile {
+        return Ok(url);
     }
-    files
+    let fix = if is_vagrantfile || Path::new(from).join("Vagrantfile").is_file() {
+        "to test the cluster of a Vagrantfile, run `vagrant up` and then `quorate attach` in its directory"
+            .to_owned()
+    } else {
+        format!(
+            "write for example `--from https://example.com/quorate/0.1.0`. To describe your cluster, \
+             run `quorate init` without `--from` and edit {TOPOLOGY}"
+        )
+    };
+    Err(Problem::new(
+        format!("`--from` needs the https:// URL of a Quorate release, but got `{from}`"),
+        fix,
+    ))
 }
 
-/// `install.sh` as it is in a release: without `--from`, it installs this version of Quorate.
-fn installer() -> String {
-    include_str!("init/install.sh")
-        .replace("$(setting repository)", &format!("'{REPOSITORY}'"))
-        .replace("$(setting version)", env!("CARGO_PKG_VERSION"))
+/// The URL of this version's release, or an empty string if the project has no public address.
+fn default_release() -> String {
+    if REPOSITORY.is_empty() {
+        return String::new();
+    }
+    let version = env!("CARGO_PKG_VERSION");
+    format!("{REPOSITORY}/releases/download/v{version}")
+}
+
+/// The workflow, which installs Quorate from the URL `release`.
+fn workflow(release: &str) -> File {
+    let text = include_str!("init/workflow.yml").replace(
+        "QUORATE_RELEASE: \"\"",
+        &format!("QUORATE_RELEASE: {}", quoted(release)),
+    );
+    file(WORKFLOW, &text)
 }
 
 /// A Rust package with tests of its own, which also runs the scenarios.

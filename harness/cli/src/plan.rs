@@ -1,5 +1,6 @@
 //! `quorate plan`: shows what a run would do.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::Write;
 use std::process::ExitCode;
@@ -38,18 +39,41 @@ pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
     };
     let mut scenarios: Vec<_> = work.runs.iter().map(|(scenario, _)| scenario).collect();
     scenarios.dedup_by(|a, b| Rc::ptr_eq(a, b));
+    let mut versions = BTreeSet::new();
     for (index, scenario) in scenarios.into_iter().enumerate() {
         let outline = outline(
             Scenario::clone(scenario),
             args.common.build.provider.as_deref(),
         )
         .await?;
+        if let Some(recipe) = &outline.recipe {
+            versions.insert(recipe.kubernetes.clone());
+        }
         match &work.plan.goal {
             Goal::Variants(it) => crate::print_text(&format!("{}: {outline}\n", it.names[index])),
             _ => crate::print_text(&format!("{outline}\n")),
         }?;
     }
+    // An existing cluster has neither a provider nor a version to choose.
+    if !versions.is_empty() {
+        crate::print_text(&pins(args.common.build.provider.as_deref(), &versions))?;
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Names the provider and the Kubernetes versions of the runs. `None` means that the choice is left
+/// to the host, so it can change between runs.
+fn pins(provider: Option<&str>, versions: &BTreeSet<Option<String>>) -> String {
+    let provider = provider.unwrap_or("not pinned (set --provider or QUORATE_PROVIDER)");
+    let unpinned = "not pinned (set --kubernetes-version or QUORATE_KUBERNETES_VERSION)";
+    let versions: Vec<&str> = versions
+        .iter()
+        .map(|version| version.as_deref().unwrap_or(unpinned))
+        .collect();
+    format!(
+        "Provider: {provider}\nKubernetes: {}\n",
+        versions.join(", ")
+    )
 }
 
 /// The plan of one scenario. Fails if the chosen provider or cluster cannot take its steps.

@@ -5,7 +5,7 @@ machines:
   master1:  { role: master }        # also: ip, memory, cpus, labels, taints
   master2:  { role: master }
   master3:  { role: master }
-# kubernetes: { version: "1.34" }   # default: 1.37, or 1.34 if it cannot be downloaded
+# kubernetes: { version: "1.34" }   # in CI, QUORATE_KUBERNETES_VERSION in the workflow overrides this
 load-balancer:                      # how the balancer checks the API servers; or `haproxy: FILE` with your own configuration
   check: tcp
   fall: 3

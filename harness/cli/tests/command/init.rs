@@ -9,6 +9,8 @@ use tempfile::TempDir;
 
 use crate::common;
 
+const WORKFLOW: &str = ".github/workflows/failover.yml";
+
 fn quorate(folder: &Path, args: &[&str]) -> Output {
     common::command(args).dir(folder).run().unwrap()
 }
@@ -93,38 +95,40 @@ fn the_default_project_needs_no_rust_and_no_checkout() {
 }
 
 #[test]
-fn the_workflow_runs_the_users_scenarios_with_the_copy_of_the_action() {
-    let from = "https://example.com/a \"release\": #1";
-    let repository = init(&["--from", from]);
-    let workflow = yaml(repository.path(), ".github/workflows/failover.yml");
+fn workflow_jobs_run_the_scenarios_with_a_pinned_provider_and_version() {
+    let repository = init(&["--from", "https://example.com/releases/v1/"]);
+    let workflow = yaml(repository.path(), WORKFLOW);
+    let variables = &workflow["env"];
     assert_eq!(
-        workflow["env"],
-        json!({ "NIGHTLY_OPTIONS": "", "NIGHTLY_SCENARIOS": "failover/scenarios/*.yaml",
-            "QUORATE_FROM": from, "QUORATE_SCENARIOS": "failover/scenarios/*.yaml" })
+        variables["QUORATE_RELEASE"],
+        "https://example.com/releases/v1"
     );
-    for job in workflow["jobs"].as_object().unwrap().values() {
-        assert_eq!(job["steps"][1]["uses"], "./.quorate");
-    }
-    for name in ["action.yml", "ci/pipeline"] {
-        let copy = std::fs::read(repository.path().join(".quorate").join(name)).unwrap();
-        assert_eq!(
-            copy,
-            std::fs::read(checkout().join(name)).unwrap(),
-            "{name}"
-        );
+    let version = variables["QUORATE_KUBERNETES_VERSION"].as_str().unwrap();
+    for (name, provider) in [("containers", "docker"), ("nightly", "virtualbox")] {
+        let job = &workflow["jobs"][name];
+        assert_eq!(job["env"]["QUORATE_PROVIDER"], provider);
+        // `plan` takes the same arguments as `run`.
+        let steps = job["steps"].as_array().unwrap();
+        let arguments = steps
+            .iter()
+            .find_map(|step| step["run"].as_str()?.strip_prefix("quorate run "))
+            .unwrap();
+        let script = format!("\"$0\" plan {arguments}");
+        let printed = duct::cmd!("bash", "-c", script, env!("CARGO_BIN_EXE_quorate"))
+            .dir(repository.path())
+            .env("GITHUB_STEP_SUMMARY", "summary.md")
+            .env("QUORATE_PROVIDER", provider)
+            .env("QUORATE_KUBERNETES_VERSION", version)
+            .read()
+            .unwrap();
+        let pins = format!("Provider: {provider}\nKubernetes: {version}\n");
+        assert!(printed.contains(&pins), "{printed}");
     }
 }
 
 #[test]
-fn the_copy_of_the_installer_knows_its_release_without_a_checkout() {
-    let installer = std::fs::read_to_string(init(&[]).path().join(".quorate/install.sh")).unwrap();
-    assert!(!installer.contains("$(setting "));
-    assert!(installer.contains(concat!("version=", env!("CARGO_PKG_VERSION"))));
-}
-
-#[test]
-fn the_workflow_is_safe_for_pull_requests_and_its_nights_do_not_run_in_forks() {
-    let workflow = yaml(init(&[]).path(), ".github/workflows/failover.yml");
+fn workflow_keeps_pull_requests_and_root_off_the_self_hosted_runner() {
+    let workflow = yaml(init(&[]).path(), WORKFLOW);
     let mut triggers: Vec<_> = workflow["on"].as_object().unwrap().keys().collect();
     triggers.sort();
     assert_eq!(
@@ -133,56 +137,61 @@ fn the_workflow_is_safe_for_pull_requests_and_its_nights_do_not_run_in_forks() {
     );
     assert_eq!(workflow["permissions"], json!({ "contents": "read" }));
     assert!(!workflow.to_string().contains("secrets"));
-    for job in workflow["jobs"].as_object().unwrap().values() {
-        assert!(job["runs-on"].as_str().unwrap().starts_with("ubuntu-"));
-        assert_eq!(job["steps"][0]["with"]["persist-credentials"], false);
-    }
-    let night = workflow["jobs"]["virtual-machines"]["if"].as_str().unwrap();
-    assert!(night.contains("'schedule' && !github.event.repository.fork"));
+    assert_eq!(workflow["jobs"]["containers"]["runs-on"], "ubuntu-24.04");
+    let nightly = &workflow["jobs"]["nightly"];
+    assert!(nightly["if"].as_str().unwrap().ends_with(
+        "&& (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')"
+    ));
+    let steps = nightly["steps"].to_string();
+    assert!(!steps.contains("sudo") && !steps.contains("quorate setup"));
 }
 
 #[test]
-fn no_input_of_the_action_becomes_shell_code() {
-    let action = yaml(&checkout(), "action.yml");
-    let steps = action["runs"]["steps"].as_array().unwrap();
-    let scripts: Vec<_> = steps.iter().filter_map(|it| it["run"].as_str()).collect();
-    assert!(!scripts.is_empty());
-    for script in scripts {
-        assert!(!script.contains("${{"), "{script}");
-    }
-}
-
-#[test]
-fn the_recipe_for_gitlab_runs_the_users_scenarios_with_the_copy_of_the_script() {
-    let repository = init(&["--ci", "gitlab", "--from", "tools/quorate"]);
-    let recipe = yaml(repository.path(), ".gitlab/failover.yml");
-    let job = &recipe[".failover"];
-    assert_eq!(job["variables"]["QUORATE_FROM"], "tools/quorate");
-    assert_eq!(
-        job["variables"]["QUORATE_SCENARIOS"],
-        "failover/scenarios/*.yaml"
-    );
-    assert_eq!(job["script"][0], "bash .quorate/ci/pipeline install");
-    assert!(repository.path().join(".quorate/ci/pipeline").is_file());
-    assert!(!repository.path().join(".github").exists());
-}
-
-#[test]
-fn what_the_pipeline_still_needs_is_named() {
+fn init_asks_for_a_release_url_only_if_it_has_none() {
     let has_no_address = env!("CARGO_PKG_REPOSITORY").is_empty();
-    for (args, hint, is_shown) in [
-        (
-            &["init"][..],
-            "Set QUORATE_FROM in .github/",
-            has_no_address,
-        ),
-        (&["init", "--from", "dist"], "QUORATE_FROM", false),
-        (&["init", "--ci", "gitlab"], "include: .gitlab/", true),
+    for (args, is_shown) in [
+        (&["init"][..], has_no_address),
+        (&["init", "--from", "https://example.com/v1"], false),
     ] {
         let repository = tempfile::tempdir().unwrap();
         let printed = String::from_utf8(quorate(repository.path(), args).stdout).unwrap();
-        assert_eq!(printed.contains(hint), is_shown, "{printed}");
+        assert_eq!(
+            printed.contains("Set QUORATE_RELEASE"),
+            is_shown,
+            "{printed}"
+        );
     }
+}
+
+#[test]
+fn from_rejects_everything_but_a_release_url() {
+    let repository = tempfile::tempdir().unwrap();
+    std::fs::write(repository.path().join("Vagrantfile"), "").unwrap();
+    for (from, fix) in [
+        ("Vagrantfile", "`quorate attach`"),
+        (".", "`quorate attach`"),
+        ("https://example.com/Vagrantfile", "`quorate attach`"),
+        ("kubeadm.yaml", "edit failover/scenarios/topologies"),
+        ("http://example.com/v1", "`--from https://"),
+        ("https://", "`--from https://"),
+    ] {
+        let output = quorate(repository.path(), &["init", "--from", from]);
+        let printed = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{from}: {printed}");
+        assert!(printed.contains(fix), "{from}: {printed}");
+        assert_eq!(files(repository.path()).len(), 1, "{from}");
+    }
+}
+
+#[test]
+fn from_is_rejected_if_no_workflow_is_written() {
+    let repository = init(&[]);
+    let checkout = checkout();
+    let rust = checkout.to_str().unwrap();
+    let args = ["init", "--rust", rust, "--from", "https://example.com/v1"];
+    let output = quorate(repository.path(), &args);
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert!(!repository.path().join("failover/Cargo.toml").exists());
 }
 
 #[test]
@@ -218,7 +227,7 @@ fn an_existing_file_is_named_and_nothing_is_written() {
             .status
             .success()
     );
-    let kept = Path::new(folder).join(".quorate/ci/pipeline");
+    let kept = Path::new(folder).join(WORKFLOW);
     std::fs::write(&kept, "mine").unwrap();
     for path in files(Path::new(folder))
         .keys()
@@ -230,7 +239,7 @@ fn an_existing_file_is_named_and_nothing_is_written() {
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{printed}");
     assert!(
-        printed.contains(".quorate/ci/pipeline, so nothing was written: File exists"),
+        printed.contains("failover.yml, so nothing was written: File exists"),
         "{printed}"
     );
     assert_eq!(

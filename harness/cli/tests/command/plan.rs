@@ -51,3 +51,31 @@ fn the_options_of_run_change_the_plan() {
         assert!(printed.contains(text), "`{text}` is missing in {printed}");
     }
 }
+
+#[test]
+fn plan_prints_the_provider_and_version_that_the_nightly_timer_pins() {
+    let unit = std::fs::read_to_string("../../packaging/quorate-nightly@.service").unwrap();
+    let variables = unit
+        .lines()
+        .filter_map(|line| line.strip_prefix("Environment=")?.split_once('='));
+    let command = variables.fold(
+        common::command(["plan", "kill-master2"]),
+        |command, (name, value)| command.env(name, value),
+    );
+    let printed = String::from_utf8(command.run().unwrap().stdout).unwrap();
+    assert!(
+        printed.contains("Provider: virtualbox\nKubernetes: 1."),
+        "{printed}"
+    );
+}
+
+#[test]
+fn plan_reports_a_provider_and_version_that_are_not_pinned() {
+    let command = common::command(["plan", "kill-master2"])
+        .env_remove("QUORATE_PROVIDER")
+        .env_remove("QUORATE_KUBERNETES_VERSION");
+    let printed = String::from_utf8(command.run().unwrap().stdout).unwrap();
+    for text in ["Provider: not pinned", "Kubernetes: not pinned"] {
+        assert!(printed.contains(text), "`{text}` is missing in {printed}");
+    }
+}
