@@ -25,7 +25,7 @@ pub struct Release {
 }
 
 /// The supported releases, oldest first. Each says what changed since the one before. To support a
-/// new one, add it here and run `ci/versions`.
+/// new one, add it here, test it, and record the result in docs/reference/support.md.
 pub static RELEASES: [Release; 9] = [V30, V31, V32, V33, V34, V35, V36, V37, V38];
 
 /// The newest release that was tested successfully: see docs/reference/support.md.
