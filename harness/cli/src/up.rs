@@ -16,7 +16,8 @@ use crate::{Exit, driver, print_text};
 /// Build a cluster that stays, or update its workload
 ///
 /// Runs, Rust tests and the console use this cluster if they need the same one. Run the command again
-/// after you have changed a manifest or rebuilt an image, and after a reboot of this host.
+/// after you have changed a manifest or rebuilt an image. If the cluster is unhealthy, or this host has
+/// rebooted, run `quorate down` first.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:

@@ -35,8 +35,8 @@ const INSTALLERS: [Installer; 6] = [
             "kube_", "kubelet_", "kubeadm_", "etcd_", "calico_", "cilium_", "containerd_", "container_manager:",
             "loadbalancer_apiserver", "bin_dir:", "helm_enabled:", "[kube_", "[kube-", "all: kube_", "all: kube-",
         ],
-        fix: "copy `/etc/kubernetes/kubeadm-config.yaml` from your first master, and name it in \
-              `kubernetes: { kubeadm: FILE }`. Or test the cluster itself with `quorate attach`",
+        fix: "copy the settings to test from `/etc/kubernetes/kubeadm-config.yaml` on a master into \
+              `kubernetes.kubeadm`. Or test the cluster itself with `quorate attach`",
     },
     Installer {
         name: "Ansible",

@@ -1,4 +1,4 @@
-//! The settings that Quorate takes from the user's kubeadm configuration.
+//! The user's patches for the kubeadm configuration, and the values that Quorate reads from them.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -8,12 +8,10 @@ use jiff::SignedDuration;
 use semver::Version;
 use serde_json::Value as Json;
 
-use crate::named::named;
-use crate::source::Place;
 use crate::{KubernetesVersion, Role};
 
-/// What is left of the user's kubeadm configuration without its addresses, names and tokens. The
-/// documents have the form of v1beta4, and are `null` if the user has none.
+/// Patches for the generated kubeadm configuration, merged by kind. Each has the shape of v1beta4,
+/// or is `null` if the user wrote none.
 #[derive(Debug, Clone, Default)]
 pub struct Kubeadm {
     /// The ClusterConfiguration.
@@ -27,11 +25,9 @@ pub struct Kubeadm {
     /// The JoinConfiguration of workers.
     pub workers: Json,
     /// The files that flags refer to, by their path on the masters.
-    pub files: Vec<BroughtFile>,
-    /// The patches, by their file name.
-    pub patches: Vec<BroughtFile>,
-    /// Where the settings are written, for the errors of the programs that read them.
-    pub settings: Vec<WrittenSetting>,
+    pub files: Vec<UploadedFile>,
+    /// The static pod patches, by their file name.
+    pub patches: Vec<UploadedFile>,
     /// The versions that the user's own cluster has.
     pub versions: WrittenVersions,
 }
@@ -39,7 +35,7 @@ pub struct Kubeadm {
 /// The versions in a kubeadm configuration. A run that cannot get them uses others, and says so.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WrittenVersions {
-    /// Such as `1.33.4` or `1.33`. Quorate may not support it.
+    /// Such as `1.33.4` or `1.33`.
     pub kubernetes: Option<String>,
     /// The version in the tag of etcd's image.
     pub etcd: Option<Version>,
@@ -75,48 +71,13 @@ impl WrittenVersions {
     }
 }
 
-/// A file of the user's that is copied to machines. It may contain keys.
+/// A user's file that is copied to machines. It may contain keys.
 #[derive(Debug, Clone)]
-pub struct BroughtFile {
-    /// Where it goes.
+pub struct UploadedFile {
+    /// The destination: an absolute path, or the file name of a static pod patch.
     pub path: String,
-    /// Its text.
+    /// The text of the file.
     pub content: String,
-    /// The program and the flag that name it, unless it is a patch.
-    pub flag: Option<(Program, &'static str)>,
-    /// The file itself and then its fields, each as `PATH VALUE`. The values of keys are left out.
-    pub fields: Vec<WrittenSetting>,
-}
-
-/// A setting in a file.
-#[derive(Debug, Clone)]
-pub struct WrittenSetting {
-    /// The program that reads it.
-    pub program: Program,
-    /// `NAME: VALUE`, or only its name if the value may be a secret.
-    pub words: String,
-    /// Where it is written.
-    pub place: Place,
-}
-
-named! {
-    /// A program that a kubeadm file configures.
-    pub enum Program {
-        /// kubeadm itself.
-        Kubeadm = "kubeadm",
-        /// The API server.
-        ApiServer = "kube-apiserver",
-        /// The controller manager.
-        ControllerManager = "kube-controller-manager",
-        /// The scheduler.
-        Scheduler = "kube-scheduler",
-        /// etcd.
-        Etcd = "etcd",
-        /// kubelet.
-        Kubelet = "kubelet",
-        /// kube-proxy.
-        Proxy = "kube-proxy",
-    }
 }
 
 impl Kubeadm {
@@ -130,28 +91,16 @@ impl Kubeadm {
         }
     }
 
-    /// The value of a flag of the control plane or of etcd, if the user sets it.
-    pub fn flag(&self, program: Program, name: &str) -> Option<&str> {
-        let mut flags = self.flags(program, Role::Master);
-        flags.rfind(|flag| flag.0 == name).map(|flag| flag.1)
-    }
-
-    /// The names and values of the user's flags for a program on the machines of a role.
-    pub fn flags(
-        &self,
-        program: Program,
-        role: Role,
-    ) -> impl DoubleEndedIterator<Item = (&str, &str)> {
-        let list = match program {
-            Program::ApiServer => &self.cluster["apiServer"]["extraArgs"],
-            Program::ControllerManager => &self.cluster["controllerManager"]["extraArgs"],
-            Program::Scheduler => &self.cluster["scheduler"]["extraArgs"],
-            Program::Etcd => &self.cluster["etcd"]["local"]["extraArgs"],
-            Program::Kubelet => &self.node(role)["nodeRegistration"]["kubeletExtraArgs"],
-            Program::Kubeadm | Program::Proxy => &Json::Null,
-        };
-        let flags = list.as_array().into_iter().flatten();
-        flags.filter_map(|flag| Some((flag["name"].as_str()?, flag["value"].as_str()?)))
+    /// Every patch, with the kind of document that it applies to. `InitConfiguration` stands for
+    /// masters and `JoinConfiguration` for workers.
+    pub fn documents(&self) -> [(&'static str, &Json); 5] {
+        [
+            ("ClusterConfiguration", &self.cluster),
+            ("InitConfiguration", &self.masters),
+            ("JoinConfiguration", &self.workers),
+            ("KubeletConfiguration", &self.kubelet),
+            ("KubeProxyConfiguration", &self.proxy),
+        ]
     }
 
     /// The DNS domain of Services.
@@ -186,7 +135,7 @@ impl Kubeadm {
 }
 
 /// Reads a duration as programs in Go write it, such as `1m30s`.
-pub fn go_duration(text: &str) -> Option<Duration> {
+fn go_duration(text: &str) -> Option<Duration> {
     text.parse::<SignedDuration>().ok()?.try_into().ok()
 }
 
@@ -222,45 +171,11 @@ pub fn exceeds(resource: &str, amount: &str, memory: u64, cpus: u32) -> bool {
     }
 }
 
-/// Puts one of kubeadm's documents over another. Mappings are merged by key, and lists of
-/// arguments by name. All other values are replaced.
-pub fn merge_documents(base: &mut Json, over: &Json) {
-    let Json::Object(entries) = over else {
-        if !over.is_null() {
-            base.clone_from(over);
-        }
-        return;
-    };
-    if !base.is_object() {
-        base.clone_from(over);
-        return;
-    }
-    for (key, value) in entries {
-        match (&mut base[key], value) {
-            (Json::Array(below), Json::Array(above)) if key.ends_with("xtraArgs") => {
-                below.retain(|old| above.iter().all(|new| new["name"] != old["name"]));
-                below.extend_from_slice(above);
-            }
-            (below, _) => merge_documents(below, value),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn arguments_are_merged_by_name_and_other_lists_are_replaced() {
-        let flag = |name, value| json!({ "name": name, "value": value });
-        let mut base = json!({ "extraArgs": [flag("a", 1), flag("b", 2)], "list": [1], "own": 1 });
-        let over = json!({ "extraArgs": [flag("b", 3), flag("b", 4)], "list": [2] });
-        merge_documents(&mut base, &over);
-        let flags = [flag("a", 1), flag("b", 3), flag("b", 4)];
-        assert_eq!(base, json!({ "extraArgs": flags, "list": [2], "own": 1 }));
-    }
 
     #[test]
     fn a_shutdown_is_graceful_only_if_it_has_time() {

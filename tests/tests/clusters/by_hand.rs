@@ -10,7 +10,7 @@ use rustix::process::{Signal, kill_process};
 
 crate::case::cases! {
     Ci, OwnSmall, Images, Tmux: a_cluster_stays_until_down_even_if_its_console_is_killed;
-    Lifecycle, OwnSmall, Images, Tmux: work_goes_on_after_a_failed_step_a_closed_console_and_a_reboot;
+    Lifecycle, OwnSmall, Images, Tmux: a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_reboot;
     Lifecycle, OwnSmall: pods_get_their_new_configuration_even_after_an_up_that_failed;
 }
 
@@ -30,13 +30,12 @@ fn a_cluster_stays_until_down_even_if_its_console_is_killed(bench: Bench) {
     desk.0.down();
 }
 
-fn work_goes_on_after_a_failed_step_a_closed_console_and_a_reboot(bench: Bench) {
+fn a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_reboot(bench: Bench) {
     let registry = Registry::start();
     let desk = Desk::with_shop(bench, &registry);
     desk.a_failed_run_goes_on_after_a_correction();
     desk.faults_end_with_the_console();
-    desk.use_image_of_registry();
-    desk.up_starts_the_machines_after_a_reboot();
+    desk.up_asks_for_a_rebuild_after_a_reboot();
     desk.0.down();
 }
 
@@ -125,9 +124,6 @@ impl Desk {
     fn up_applies_changes(&self) {
         busybox(self.0.folder(), IMAGE, "new");
         self.edit("pods.yaml", "first", "second");
-        self.kubectl(&format!(
-            "run once --rm --attach --restart Never --image {LATER} --command -- busybox true"
-        ));
         let up = self.0.quorate(&["up"]);
         let printed = String::from_utf8_lossy(&up.stderr);
         for eval in [r#"eval "$(cat)""#, "eval $(cat)"] {
@@ -136,19 +132,13 @@ impl Desk {
             let ended = shell.stdin_bytes(up.stdout.clone()).run();
             assert!(ended.is_ok(), "{eval}: {up:?}");
         }
-        let images = self
-            .0
-            .succeed(&["ssh", "master1", "sudo ctr --namespace k8s.io images list"]);
+        // Only the user deletes objects that the workload has dropped.
         assert!(
-            images.contains(IMAGE) && !images.contains(LATER),
-            "{images}"
-        );
-        // It may hold data, so only the user deletes it.
-        assert!(
-            printed.contains("the ConfigMap `default/first` is new"),
+            printed.contains("the workload no longer has")
+                && printed.contains("the ConfigMap `default/first` is new"),
             "{printed}"
         );
-        self.kubectl("delete configmap first");
+        self.kubectl("delete configmap/first service/first");
         assert!(
             self.kubectl("exec deployment/shop -- busybox cat /www/index.html")
                 .contains("new")
@@ -283,7 +273,7 @@ impl Desk {
         }
     }
 
-    fn up_starts_the_machines_after_a_reboot(&self) {
+    fn up_asks_for_a_rebuild_after_a_reboot(&self) {
         let built = &self.0.runs()[0];
         let state = built.ancestors().nth(2).unwrap();
         for (process, _) in host::processes_with(&format!("QUORATE_STATE={}", state.display())) {
@@ -293,8 +283,11 @@ impl Desk {
             host::output("docker", &["kill", &container]);
         }
         std::fs::remove_dir_all(format!("/tmp/{}", label(built))).unwrap();
-        let printed = self.0.succeed(&["up"]);
-        assert!(printed.contains("started master1"), "{printed}");
-        assert!(self.kubectl("get deployment/shop -o wide").contains(IMAGE));
+        let up = self.0.quorate(&["up"]);
+        let printed = String::from_utf8_lossy(&[&up.stdout[..], &up.stderr].concat()).into_owned();
+        assert!(
+            !up.status.success() && printed.contains("run `quorate down` and then `quorate up`"),
+            "{printed}"
+        );
     }
 }

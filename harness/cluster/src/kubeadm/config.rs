@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use minijinja::{Value, context};
 use quorate_machines::template::render;
-use quorate_model::{Machine, Role, merge_documents};
+use quorate_model::{Machine, Role};
 use serde_json::Value as Json;
 
 use super::documents;
@@ -46,12 +46,12 @@ pub(super) fn skipped(provisioner: &Provisioner) -> &'static str {
 /// Adds the user's settings to Quorate's own documents, and then what containers need.
 fn complete(provisioner: &Provisioner, own: &str, role: Role) -> Result<String> {
     let user = &provisioner.recipe.kubernetes.kubeadm;
-    let mut documents = documents::merged(own, user, role, PATCHES)?;
+    let mut documents = documents::patched(own, user, role, PATCHES)?;
     if provisioner.fleet.in_containers() {
         let needed: Json = serde_saphyr::from_str(include_str!("in-container.yaml"))?;
         for document in &mut documents {
             let kind = document["kind"].as_str().unwrap_or_default();
-            merge_documents(document, &needed[kind]);
+            documents::merge(document, &needed[kind]);
         }
     }
     documents::text(documents, provisioner.release())
@@ -204,9 +204,7 @@ mod tests {
                 join(&provisioner, masters[1], "sha256:0123456789abcdef").unwrap(),
                 etcd(&provisioner, member).unwrap(),
             ];
-            let text = parts.join("======\n");
-            assert!(!text.contains("192.0.2.") && !text.contains("corp.example"));
-            insta::assert_snapshot!(format!("settings-{version}"), text);
+            insta::assert_snapshot!(format!("settings-{version}"), parts.join("======\n"));
         }
     }
 

@@ -1,50 +1,76 @@
-//! Puts the user's settings into kubeadm's documents, and writes them for one release of Kubernetes.
-//! Until then, all documents have the form of v1beta4.
+//! Merges the user's patches into the generated kubeadm documents, and serializes the result for one
+//! release of Kubernetes. Until then, all documents have the shape of v1beta4.
 
-use quorate_model::{Kubeadm, Release, Role, merge_documents};
+use quorate_model::{Kubeadm, Release, Role};
 use serde_json::{Map, Value as Json, json};
 
 use crate::provisioner::Result;
 
-/// The fields that v1beta4 added, with the values that older versions always have.
-const IMPLIED_BEFORE_V1BETA4: [(&str, &str); 3] = [
-    ("encryptionAlgorithm", "RSA-2048"),
-    ("certificateValidityPeriod", "8760h0m0s"),
-    ("caCertificateValidityPeriod", "87600h0m0s"),
-];
+/// Merges `patch` into `base`. Mappings are merged by key and `extraArgs` lists by name. Any other
+/// value, including any other list, is replaced. A `null` patch changes nothing.
+pub(super) fn merge(base: &mut Json, patch: &Json) {
+    let Json::Object(entries) = patch else {
+        if !patch.is_null() {
+            base.clone_from(patch);
+        }
+        return;
+    };
+    if !base.is_object() {
+        base.clone_from(patch);
+        return;
+    }
+    for (key, value) in entries {
+        match (&mut base[key], value) {
+            (Json::Array(old_flags), Json::Array(new_flags)) if is_flag_list(key) => {
+                old_flags.retain(|old| new_flags.iter().all(|new| new["name"] != old["name"]));
+                old_flags.extend_from_slice(new_flags);
+            }
+            (old, _) => merge(old, value),
+        }
+    }
+}
 
-/// Reads Quorate's own documents, and adds the user's settings for a machine with this role.
-/// `patches` is the folder that has the user's patches.
-pub(super) fn merged(own: &str, user: &Kubeadm, role: Role, patches: &str) -> Result<Vec<Json>> {
-    let mut documents: Vec<Json> = serde_saphyr::from_multiple(own)?;
+/// Whether a field with this name holds command-line flags.
+pub(super) fn is_flag_list(key: &str) -> bool {
+    matches!(key, "extraArgs" | "kubeletExtraArgs")
+}
+
+/// Parses the `generated` YAML documents and applies the user's patches for a machine with this
+/// role. `patch_directory` is where the machine keeps the user's static pod patches.
+pub(super) fn patched(
+    generated: &str,
+    user: &Kubeadm,
+    role: Role,
+    patch_directory: &str,
+) -> Result<Vec<Json>> {
+    let mut documents: Vec<Json> = serde_saphyr::from_multiple(generated)?;
     for document in &mut documents {
         match document["kind"].as_str().unwrap_or_default() {
             "InitConfiguration" | "JoinConfiguration" => {
                 // The kubelet of an etcd machine is not in the cluster.
                 if role != Role::Etcd {
-                    merge_documents(document, user.node(role));
+                    merge(document, user.node(role));
                 }
                 if role != Role::Worker && !user.patches.is_empty() {
-                    document["patches"] = json!({ "directory": patches });
+                    document["patches"] = json!({ "directory": patch_directory });
                 }
             }
             "ClusterConfiguration" => {
-                merge_documents(document, &user.cluster);
+                merge(document, &user.cluster);
+                // `etcd.local` then applies to the etcd machines instead.
                 if document["etcd"].get("external").is_some() {
                     remove(&mut document["etcd"], "local");
                 }
             }
-            "KubeletConfiguration" if role != Role::Etcd => {
-                merge_documents(document, &user.kubelet);
-            }
-            "KubeProxyConfiguration" => merge_documents(document, &user.proxy),
+            "KubeletConfiguration" if role != Role::Etcd => merge(document, &user.kubelet),
+            "KubeProxyConfiguration" => merge(document, &user.proxy),
             _ => {}
         }
     }
     Ok(documents)
 }
 
-/// The text of a file with these documents.
+/// Serializes the documents as one YAML file, in the API version that the release reads.
 pub(super) fn text(mut documents: Vec<Json>, release: &Release) -> Result<String> {
     if release.kubeadm_api != "v1beta4" {
         let own = |document: &&mut Json| document["apiVersion"] == "kubeadm.k8s.io/v1beta4";
@@ -58,19 +84,12 @@ pub(super) fn text(mut documents: Vec<Json>, release: &Release) -> Result<String
         .join("---\n"))
 }
 
-/// Converts a document to an older version. Fields that it cannot have stay, so that kubeadm
-/// reports them.
+/// Converts a document to v1beta3. Fields that only v1beta4 has stay, so that kubeadm reports them.
 fn downgrade(document: &mut Json, version: &str) {
     document["apiVersion"] = format!("kubeadm.k8s.io/{version}").into();
-    for (field, implied) in IMPLIED_BEFORE_V1BETA4 {
-        if document[field] == implied {
-            remove(document, field);
-        }
-    }
-    // Skipped phases do the same.
-    remove(document, "proxy");
-    if let Some(dns) = document.get_mut("dns") {
-        remove(dns, "disabled");
+    // `--skip-phases` has the same effect.
+    if document["proxy"] == json!({ "disabled": true }) {
+        remove(document, "proxy");
     }
     for list in [
         "/apiServer/extraArgs",
@@ -85,11 +104,11 @@ fn downgrade(document: &mut Json, version: &str) {
     }
 }
 
-/// A list of flags as a mapping. Flags that may be repeated also take values with commas.
+/// Converts a list of flags to a mapping. The values of a repeated flag are joined with commas.
 fn by_name(flags: &Json) -> Map<String, Json> {
     let mut by_name = Map::new();
     for flag in flags.as_array().into_iter().flatten() {
-        let [name, value] = ["name", "value"].map(|it| flag[it].as_str().unwrap_or_default());
+        let [name, value] = ["name", "value"].map(|key| flag[key].as_str().unwrap_or_default());
         let value = match by_name.get(name).and_then(Json::as_str) {
             Some(earlier) => format!("{earlier},{value}"),
             None => value.to_owned(),
@@ -102,5 +121,20 @@ fn by_name(flags: &Json) -> Map<String, Json> {
 fn remove(mapping: &mut Json, field: &str) {
     if let Some(mapping) = mapping.as_object_mut() {
         mapping.remove(field);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn merge_combines_flags_by_name_and_replaces_other_lists() {
+        let flag = |name, value| json!({ "name": name, "value": value });
+        let mut base = json!({ "extraArgs": [flag("a", 1), flag("b", 2)], "list": [1], "own": 1 });
+        let patch = json!({ "extraArgs": [flag("b", 3), flag("b", 4)], "list": [2] });
+        merge(&mut base, &patch);
+        let flags = [flag("a", 1), flag("b", 3), flag("b", 4)];
+        assert_eq!(base, json!({ "extraArgs": flags, "list": [2], "own": 1 }));
     }
 }

@@ -1,7 +1,8 @@
-//! All that depends on kubeadm.
+//! Everything that depends on kubeadm.
 //!
-//! [`settings`] reads the user's configuration, and [`rehearsal`] lets kubeadm check it on this host.
-//! [`config`] writes the files for each machine. The other modules run kubeadm's commands there.
+//! [`patch`] reads the user's settings, [`config`] merges them into the configuration that Quorate
+//! generates for each machine, and [`validate`] lets kubeadm check the result. The other modules run
+//! kubeadm's commands on the machines.
 
 pub(crate) mod config;
 pub(crate) mod dns;
@@ -9,8 +10,6 @@ mod documents;
 pub(crate) mod etcd;
 pub(crate) mod init;
 pub(crate) mod join;
-mod rehearsal;
-pub(crate) mod settings;
+pub(crate) mod patch;
 pub(crate) mod shortcuts;
-
-pub use rehearsal::rehearse;
+pub(crate) mod validate;

@@ -5,7 +5,7 @@ mod balancer;
 mod calico;
 use crate::kubeadm::{dns, etcd};
 mod etcd_disk;
-use crate::kubeadm::{init, join};
+use crate::kubeadm::{init, join, validate};
 mod fence;
 mod labels;
 mod network;
@@ -28,6 +28,7 @@ impl Provisioner {
             etcd_disk::create(self),
         )
         .await?;
+        validate::validate(self, &driver).await?;
         etcd::start(self, &driver).await?;
         balancer::hold_address(self).await?;
         let ca_hash = init::init(self, &driver).await?;

@@ -4,14 +4,14 @@ use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
 use quorate_model::problem::Problem;
-use quorate_model::{Adaptation, Kubernetes, KubernetesVersion, Machine, NetworkPlugin, Role};
+use quorate_model::source::Place;
+use quorate_model::{Kubernetes, KubernetesVersion, NetworkPlugin};
 use quorate_syntax::{Field, Node, Problems, Table};
 use serde_json::{Value as Json, json};
 
 use super::network_plugin;
 use super::options::LoadOptions;
-use crate::kubeadm::settings;
-use crate::kubeadm::settings::RuleContext;
+use crate::kubeadm::patch;
 use crate::network;
 
 pub(super) static KUBERNETES: Table = Table {
@@ -35,21 +35,18 @@ pub(super) static KUBERNETES: Table = Table {
             network_plugin::schema,
         ),
         Field::optional(
-            "kubeadm: kubeadm-config.yaml",
-            "[Your configuration of kubeadm](kubeadm.md): its path relative to this file, or some of its lines",
-            settings::schema,
+            "kubeadm: kubeadm-patches.yaml",
+            "[Patches for the kubeadm configuration](kubeadm.md): a path relative to this file, an inline document, or a list of these",
+            patch::schema,
         ),
     ],
 };
 
-/// Reads `kubernetes`. Options of the command line override it. Adds what becomes of the user's
-/// kubeadm settings to `adaptations`.
+/// Reads `kubernetes`. Options of the command line override it.
 pub(super) fn decode(
     node: &Node,
     network: Ipv4Net,
-    machines: &[&Machine],
     options: &LoadOptions,
-    adaptations: &mut Vec<Adaptation>,
     problems: &mut Problems,
 ) -> Option<Kubernetes> {
     let fields = KUBERNETES.open(node, problems)?;
@@ -62,38 +59,45 @@ pub(super) fn decode(
     let network_plugin = fields
         .read("network-plugin", problems, network_plugin::decode)
         .unwrap_or(NetworkPlugin::Bridge);
-    let nodes = machines
-        .iter()
-        .filter(|it| matches!(it.role, Role::Master | Role::Worker));
-    let surroundings = RuleContext {
-        network,
-        nodes: nodes.map(|node| (node.memory, node.cpus)).collect(),
-        version: version.clone(),
-        has_pod_subnet: pod_subnet.is_some(),
-        needs_proxy: !network_plugin.is_workload(),
-    };
-    let own = fields
-        .read("kubeadm", problems, |n, p| {
-            settings::decode(n, &surroundings, p)
-        })
+    let patches = fields
+        .read("kubeadm", problems, patch::decode)
         .unwrap_or_default();
-    adaptations.extend(own.adaptations);
-    let pod_subnet = pod_subnet.or(own.pod_subnet);
-    if pod_subnet.is_none() && network::overlap(own.kubeadm.service_subnet(), default) {
-        problems
-            .error(
-                &fields.get("kubeadm")?.place,
-                format!("`serviceSubnet` overlaps {default}, which the pods would get"),
-            )
-            .fix("add another `pod-subnet` to `kubernetes`, such as `10.200.0.0/16`");
-    }
-    Some(Kubernetes {
+    let kubernetes = Kubernetes {
         version,
         upgraded_from: None,
-        pod_subnet: pod_subnet.unwrap_or(default),
+        pod_subnet: pod_subnet.or(patches.pod_subnet).unwrap_or(default),
         network_plugin,
-        kubeadm: Box::new(own.kubeadm),
-    })
+        kubeadm: Box::new(patches.kubeadm),
+    };
+    if let Some(kubeadm) = fields.get("kubeadm") {
+        check_patches(&kubernetes, network, &kubeadm.place, problems);
+    }
+    Some(kubernetes)
+}
+
+/// Reports kubeadm settings that conflict with the rest of the topology.
+fn check_patches(
+    kubernetes: &Kubernetes,
+    machines: Ipv4Net,
+    place: &Place,
+    problems: &mut Problems,
+) {
+    let services = kubernetes.kubeadm.service_subnet();
+    for (name, other) in [("pod subnet", kubernetes.pod_subnet), ("network", machines)] {
+        if network::overlap(services, other) {
+            problems
+                .error(
+                    place,
+                    format!("the service subnet {services} overlaps the {name} {other}"),
+                )
+                .fix("set `networking.serviceSubnet` to another network, such as `10.200.0.0/16`");
+        }
+    }
+    if !kubernetes.kube_proxy() && !kubernetes.network_plugin.is_workload() {
+        problems
+            .error(place, "the network plugin of the topology needs kube-proxy")
+            .fix("keep kube-proxy, or install a plugin that replaces it with `network-plugin: workload`");
+    }
 }
 
 /// Without quotes, 1.30 is a number in YAML.

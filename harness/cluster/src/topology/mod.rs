@@ -138,16 +138,10 @@ pub fn decode(
         place: node.place.clone(),
         value: Value::Map(Vec::new()),
     };
-    let mut adaptations = Vec::new();
     let kubernetes = kubernetes::decode(
         fields.get("kubernetes").unwrap_or(defaults),
         network.unwrap_or(DEFAULT_NETWORK),
-        &machines
-            .iter()
-            .flat_map(|all| all.values())
-            .collect::<Vec<_>>(),
         options,
-        &mut adaptations,
         problems,
     );
     let load_balancer = load_balancer::decode(
@@ -166,7 +160,7 @@ pub fn decode(
     let recipe = Recipe {
         any_network: fields.get("network").is_none(),
         domain,
-        adaptations,
+        adaptations: Vec::new(),
         kubernetes: kubernetes?,
         load_balancer: load_balancer?,
         virtual_address: virtual_address.map(|(address, _)| address),

@@ -34,11 +34,10 @@ fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, St
 fn a_value_is_added_to_the_users_own_kubeadm_file() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: kubeadm.yaml } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
-    let settings = scenario.topology.kubeadm().unwrap().settings.iter();
-    let words: Vec<&str> = settings.map(|it| it.words.as_str()).collect();
-    let last = words.iter().rfind(|it| it.contains("grace-period"));
-    assert!(last.unwrap().contains("20s"), "{words:?}");
-    assert!(words.iter().any(|it| it.contains("gc-syncs")), "{words:?}");
+    let cluster = &scenario.topology.kubeadm().unwrap().cluster;
+    let flags = &cluster["controllerManager"]["extraArgs"];
+    assert_eq!(flags[0]["name"], "concurrent-gc-syncs", "{flags}");
+    assert_eq!(flags[1]["value"], "20s", "{flags}");
 }
 
 #[test]
@@ -46,12 +45,9 @@ fn a_flag_of_the_control_plane_stays_out_of_the_document_for_kubelet() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: { kind: KubeletConfiguration, maxPods: 50 } } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
     load(keys, None, &["kubernetes.kubeadm.shutdownGracePeriod=30s"]).unwrap();
-    let mut settings = scenario.topology.kubeadm().unwrap().settings.iter();
-    let grace = settings.find(|it| it.words.contains("grace-period"));
-    assert_eq!(
-        grace.unwrap().program.to_string(),
-        "kube-controller-manager"
-    );
+    let kubeadm = scenario.topology.kubeadm().unwrap();
+    assert!(kubeadm.kubelet.get("controllerManager").is_none());
+    assert!(kubeadm.cluster.get("controllerManager").is_some());
 }
 
 #[test]

@@ -122,7 +122,6 @@ fn a_cluster_starts_with_the_version_of_the_kubeadm_file() {
         ("stable", "", false, ""),
         ("v1.33.4", "version: 1.33", false, "1.33.4"),
         ("v1.33.4", "version: 1.31", false, "1.31"),
-        ("v1.28.2", "version: 1.31", false, "1.31"),
         ("v1.33.4", "", true, "1.34"),
     ] {
         let kubeadm =
@@ -135,18 +134,18 @@ fn a_cluster_starts_with_the_version_of_the_kubeadm_file() {
             "{keys}"
         );
         assert_eq!(kubernetes.kubeadm.versions.etcd, "3.5.21".parse().ok());
-        assert!(kubernetes.kubeadm.cluster.is_null());
+        assert!(!kubernetes.kubeadm.cluster.to_string().contains("imageTag"));
     }
 }
 
 #[test]
-fn a_version_that_cannot_be_taken_gets_a_warning() {
+fn an_unsupported_kubernetes_version_is_rejected() {
     for (written, message) in [
         ("v1.28.2", "does not support"),
         ("$VERSION", "not a version"),
     ] {
         let keys = format!("kubernetes: {{ kubeadm: {{ kubernetesVersion: {written} }} }}");
-        assert_one(&Folder::new().load(&keys, STEP).unwrap().warnings, message);
+        assert_one(&Folder::new().errors(&keys), message);
     }
 }
 
@@ -274,11 +273,4 @@ fn a_file_of_another_installer_gets_one_error_without_its_secrets() {
             assert!(!problems.render(Rendering::Plain).contains("hunter2"));
         }
     }
-    let unknown = Folder::new().with("theirs", "a: 1\nb: 2\nc: 3");
-    assert_one(&unknown.errors(KEYS), "not a ClusterConfiguration");
-    let mistaken = Folder::new().with("theirs", "kind: ClusterConfiguration\ntoken: a");
-    assert_one(
-        &mistaken.load(KEYS, STEP).unwrap().warnings,
-        "unknown field",
-    );
 }

@@ -112,20 +112,6 @@ impl Provider for Docker {
         host_settings::apply().await
     }
 
-    async fn prepare_again(
-        &self,
-        site: &MachineSite,
-        cancel: &CancellationToken,
-    ) -> Result<(), MachineError> {
-        fence::load(site).await?;
-        let _lock = host_settings::lock(cancel)
-            .await
-            .map_err(cannot("lock the kernel settings of this host"))?;
-        // The user has seen its warning the first time.
-        host_settings::apply().await?;
-        Ok(())
-    }
-
     async fn ssh_config(
         &self,
         _vagrant: &Vagrant,

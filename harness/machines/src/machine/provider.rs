@@ -53,15 +53,6 @@ pub trait Provider: Power {
         cancel: &CancellationToken,
     ) -> Result<Option<String>, MachineError>;
 
-    /// Repeats the part of [`Provider::prepare`] that a reboot of the host undoes.
-    async fn prepare_again(
-        &self,
-        _site: &MachineSite,
-        _cancel: &CancellationToken,
-    ) -> Result<(), MachineError> {
-        Ok(())
-    }
-
     /// The OpenSSH configuration for a running machine. Its address must not be on the private
     /// network, which scenarios break.
     async fn ssh_config(

@@ -35,7 +35,7 @@ pub const INTERRUPTED: &str = "the run was interrupted";
 /// Vagrant's output while it removed the machines, in the folder of the run that created them.
 pub const REMOVAL_LOG: &str = "logs/removal.log";
 
-/// The title of the span in which Kubernetes checks the user's settings.
+/// The title of the span in which kubeadm validates the user's settings.
 pub const CHECK_SETTINGS: &str = "check the settings for kubeadm";
 /// How the reason begins if the health check before the first step has failed.
 pub const UNHEALTHY: &str = "the cluster is unhealthy";

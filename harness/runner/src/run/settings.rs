@@ -7,6 +7,7 @@ use quorate_cluster::balancer;
 use quorate_engine::scenario::Scenario;
 use quorate_model::text::format_size;
 use quorate_model::{Kubeadm, Kubernetes, Machine, Origin, Recipe, Topology};
+use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
 /// The settings of a scenario on this host. Addresses are left out: they do not influence
@@ -110,20 +111,79 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     settings
 }
 
-/// The user's settings for kubeadm, and the hashes of the files that come with them.
-fn of_kubeadm(kubeadm: &Kubeadm) -> impl Iterator<Item = (String, String)> {
-    let settings = kubeadm.settings.iter().filter_map(|setting| {
-        let (name, value) = setting.words.split_once(": ")?;
-        Some((format!("{}.{name}", setting.program), value.to_owned()))
+/// The values in the user's kubeadm patches by their dotted paths, and the hashes of the files that
+/// the patches refer to.
+fn of_kubeadm(kubeadm: &Kubeadm) -> BTreeMap<String, String> {
+    let mut settings = BTreeMap::new();
+    for (kind, patch) in kubeadm.documents() {
+        flatten(&format!("kubeadm.{kind}"), patch, &mut settings);
+    }
+    // Settings appear in reports.
+    let secret_words = ["token", "key", "secret", "password", "header", "extraenvs"];
+    settings.retain(|path, value| {
+        let path = path.to_lowercase();
+        !secret_words.iter().any(|word| path.contains(word)) && !value.contains(['@', '?', '\n'])
     });
-    let files = kubeadm.files.iter().chain(&kubeadm.patches).map(|file| {
+    for file in kubeadm.files.iter().chain(&kubeadm.patches) {
         let hash = format!("sha256 {}", digest(&file.content));
-        (format!("kubeadm.{}", file.path), hash)
-    });
-    settings.chain(files)
+        settings.insert(format!("kubeadm.{}", file.path), hash);
+    }
+    settings
+}
+
+/// Adds each scalar in `value` to `settings`. A flag is named by its `name`, and any other list item
+/// by its index.
+fn flatten(path: &str, value: &Json, settings: &mut BTreeMap<String, String>) {
+    match value {
+        Json::Null => {}
+        Json::Object(fields) => {
+            for (key, field) in fields {
+                flatten(&format!("{path}.{key}"), field, settings);
+            }
+        }
+        Json::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                match (item["name"].as_str(), item.get("value")) {
+                    (Some(name), Some(value)) => {
+                        flatten(&format!("{path}.{name}"), value, settings)
+                    }
+                    _ => flatten(&format!("{path}.{index}"), item, settings),
+                }
+            }
+        }
+        Json::String(text) => _ = settings.insert(path.to_owned(), text.clone()),
+        Json::Bool(_) | Json::Number(_) => _ = settings.insert(path.to_owned(), value.to_string()),
+    }
 }
 
 /// The first 16 hexadecimal digits of a text's SHA-256 hash.
 pub(super) fn digest(text: &str) -> String {
     format!("{:.16x}", Sha256::digest(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn of_kubeadm_lists_values_but_not_secrets() {
+        let scheduler = json!({
+            "extraArgs": [{ "name": "v", "value": "2" }],
+            "extraEnvs": [{ "name": "CLOUD", "value": "hunter2" }],
+        });
+        let kubeadm = Kubeadm {
+            cluster: json!({ "scheduler": scheduler }),
+            kubelet: json!({ "maxPods": 50 }),
+            ..Kubeadm::default()
+        };
+        assert_eq!(
+            json!(of_kubeadm(&kubeadm)),
+            json!({
+                "kubeadm.ClusterConfiguration.scheduler.extraArgs.v": "2",
+                "kubeadm.KubeletConfiguration.maxPods": "50",
+            })
+        );
+    }
 }

@@ -30,7 +30,7 @@ use super::lock::Lock;
 use super::render::Workloads;
 use super::session::{Outcome, Session};
 use super::source::{Attempt, ClusterSource};
-use super::standing::Standing;
+use super::standing::{REBUILD, Standing};
 use super::store::RunFolder;
 use super::testbed::{ClusterCondition, Testbed};
 use super::volumes::Volumes;
@@ -103,9 +103,7 @@ impl Session {
     async fn build_or_reuse(&mut self, recipe: Recipe) -> Result<Outcome> {
         let standing = self.find_standing()?;
         let provider = self.choose_provider(standing.as_ref()).await?;
-        let image = self
-            .prepare(provider.as_ref(), &recipe, standing.is_none())
-            .await?;
+        let image = self.prepare(provider.as_ref(), &recipe).await?;
         if let Some(standing) = standing
             && self.take_standing(standing, &image).await?
         {
@@ -185,18 +183,10 @@ impl Session {
     }
 
     /// Gets the software and the images, and renders the workloads.
-    async fn prepare(
-        &mut self,
-        provider: &dyn Provider,
-        recipe: &Recipe,
-        rehearses: bool,
-    ) -> Result<NodeImage> {
+    async fn prepare(&mut self, provider: &dyn Provider, recipe: &Recipe) -> Result<NodeImage> {
         let brought = self.images.bring(&recipe.images, &self.cancel).await;
         brought.map_err(|error| stopped(&error, &self.cancel))?;
         let image = self.node_image(provider, &recipe.kubernetes).await?;
-        if rehearses {
-            self.rehearse(&recipe.kubernetes, &image).await?;
-        }
         self.render(Some(&image.software.kubernetes.programs))
             .await?;
         if provider.form(false) == artifact::ImageFormat::Image
@@ -258,9 +248,7 @@ impl Session {
         if !end(&span, self.fits(mismatch))? {
             return Ok(false);
         }
-        let span = self
-            .recorder
-            .span(Phase::Prepare, "start what is not running");
+        let span = self.recorder.span(Phase::Prepare, "check the machines");
         let taken = self
             .cancel
             .run_until_cancelled(held.take().boxed_local())
@@ -376,20 +364,6 @@ impl Session {
         image.map_err(|error| stopped(&error, &self.cancel))
     }
 
-    /// Fails if the programs of Kubernetes refuse one of the user's settings.
-    async fn rehearse(&self, kubernetes: &Kubernetes, image: &NodeImage) -> Result<()> {
-        if kubernetes.kubeadm.settings.is_empty() {
-            return Ok(());
-        }
-        let span = self.recorder.span(Phase::Prepare, event::CHECK_SETTINGS);
-        let checked = quorate_cluster::kubeadm::rehearse(&kubernetes.kubeadm, image);
-        let checked = match self.cancel.run_until_cancelled(checked).await {
-            Some(checked) => checked.map_err(broken),
-            None => Err(Failure::Interrupted),
-        };
-        end(&span, checked)
-    }
-
     /// The machines that the run in `folder` creates or has created.
     fn fleet(&self, provider: &str, folder: &RunFolder, vm_box: VmBox) -> Result<Fleet> {
         let topology = &self.scenario.topology;
@@ -476,6 +450,13 @@ impl Session {
             never = Box::pin(volumes.provide()), if needs_volumes => match never {},
         };
         let ended = images::blame(ended, registry.problem().or(volumes.problem()));
+        if matches!(source, ClusterSource::Standing { .. })
+            && matches!(ended, Err(Failure::Failed(_) | Failure::Broken(_)))
+            && !testbed.was_healthy()
+        {
+            let message = format!("if the persistent cluster does not recover, {REBUILD}");
+            self.recorder.record(EventKind::Caveat { message });
+        }
         // The troubles of a cluster that is replaced now would not explain the verdict of the run.
         let rejection = source.rejection(testbed, &ended);
         let reverted = if rejection.is_some() {

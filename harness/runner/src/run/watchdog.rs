@@ -76,7 +76,7 @@ async fn full_host(testbed: &Testbed) -> String {
 }
 
 /// Says so if the disk of a folder has fewer than `reserve` bytes left.
-pub(super) fn lack_of_space(folder: &Path, reserve: u64) -> Option<Problem> {
+fn lack_of_space(folder: &Path, reserve: u64) -> Option<Problem> {
     let disk = rustix::fs::statvfs(folder).ok()?;
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     (free < reserve).then(|| {

@@ -1,22 +1,26 @@
 //! Looks after the standing cluster between runs, in a process of its own.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use quorate_cluster::registry::Registry;
 use quorate_machines::artifact::images::Images;
+use quorate_machines::machine::ssh::Ssh;
+use quorate_machines::machine::{Fleet, disk};
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
 use tokio::time::sleep;
 
 use super::{ClusterRecord, SERVING, Standing, is_clean};
 use crate::run::images;
-use crate::run::store::{LEDGER, StoreError};
+use crate::run::store::{LEDGER, RunFolder, StoreError};
 use crate::run::volumes::Volumes;
 
 /// The lock that the caretaker holds for as long as it runs.
 pub(super) const RUNNING: &str = "caretaker.lock";
 /// How often it looks whether a run wants the cluster, or has ended.
 const INTERVAL: Duration = Duration::from_millis(200);
+const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Standing {
     /// Whether the cluster should have a caretaker, but has none.
@@ -74,7 +78,7 @@ impl Standing {
         };
         tokio::select! {
             () = unchanged => {}
-            never = Box::pin(super::space::guard(&fleet, folder)) => match never {},
+            never = Box::pin(keep_trimming(&fleet, folder)) => match never {},
             never = Box::pin(volumes.provide()) => match never {},
         }
         registry.stop().await;
@@ -83,5 +87,18 @@ impl Standing {
 
     fn ledger_size(&self) -> Option<u64> {
         Some(self.folder.path().join(LEDGER).metadata().ok()?.len())
+    }
+}
+
+/// Returns the space of deleted files to the host. Otherwise, the disks of the machines only grow.
+async fn keep_trimming(fleet: &Fleet, folder: &RunFolder) -> Infallible {
+    loop {
+        sleep(TRIM_INTERVAL).await;
+        for machine in fleet.machines() {
+            let ssh = Ssh::new(machine.name.as_str(), fleet.logins(), &folder.sockets());
+            if let Err(error) = disk::trim(&ssh).output().await {
+                tracing::debug!(%error, "the disks of {} were not trimmed", machine.name);
+            }
+        }
     }
 }

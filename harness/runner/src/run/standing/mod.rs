@@ -3,24 +3,29 @@
 //! It belongs to the run that built it. Later runs take that run's lock, and write their faults and
 //! objects into its ledger. If the last entry there is not `up`, a run has left something behind.
 //!
-//! Its `record` says what it was built from, and `update` changes its workload. `repair` undoes what a
-//! killed run or a reboot has done. Between runs, the `caretaker` serves images and volumes.
+//! Its `record` says what it was built from, and `update` changes its workload. `leftovers` cleans up after
+//! a killed run. Between runs, the `caretaker` serves images and volumes. Any other damage is not
+//! repaired: the user rebuilds the cluster.
 
 mod caretaker;
 mod configuration;
+mod leftovers;
 mod record;
-mod repair;
-mod space;
 mod update;
 
 use std::time::Duration;
 
+use quorate_machines::machine::Fleet;
+use quorate_model::State;
 use quorate_model::problem::{Error, Problem};
 pub use record::ClusterRecord;
+use tokio_util::sync::CancellationToken;
 pub(super) use update::{apply, renew_images};
 
 use super::store::{Entry, RunFolder, RunLock, StoreError};
 
+/// The fix for a persistent cluster that is no longer usable.
+pub(super) const REBUILD: &str = "run `quorate down` and then `quorate up`";
 /// Held by the process that serves images and volumes.
 const SERVING: &str = "serving.lock";
 /// How often to try a lock.
@@ -118,10 +123,15 @@ impl LockedCluster {
         self.folder.remove().await.map(drop)
     }
 
-    /// Takes it for a run, with all machines running and without faults. Returns what that took.
+    /// Takes the cluster for a run, after cleaning up what an earlier run has left. Returns a note for
+    /// each cleanup action, and fails if a machine has stopped outside of a run.
     pub(super) async fn take(self) -> Result<(BorrowedCluster, Vec<String>), Error> {
         let record = self.record().ok_or("the cluster is gone")?;
         self.folder.restore_sockets()?;
+        let was_clean = is_clean(&self.folder)?;
+        if was_clean {
+            require_running(&record.fleet(&self.folder)?).await?;
+        }
         self.folder.enter(&Entry::Taken)?;
         let _serving = lock(&self.folder, SERVING).await?;
         let taken = BorrowedCluster {
@@ -129,7 +139,10 @@ impl LockedCluster {
             record,
             _serving,
         };
-        let notes = taken.repair().await?;
+        if was_clean {
+            return Ok((taken, Vec::new()));
+        }
+        let notes = taken.remove_leftovers().await?;
         // The objects of earlier runs are gone now, and the user may create others with their names.
         taken.folder().enter(&Entry::Up)?;
         taken.folder().enter(&Entry::Taken)?;
@@ -144,23 +157,38 @@ impl BorrowedCluster {
 
     /// Gives it back to its caretaker. `is_clean` says whether the run cleaned up after itself.
     pub(super) async fn give_back(self, is_clean: bool) -> Result<(), Error> {
-        if !is_clean {
-            self.repair().await?;
+        // A machine can also stop without a fault, for example if a `run` step powers it off.
+        let fleet = self.record.fleet(self.folder())?;
+        if !is_clean || require_running(&fleet).await.is_err() {
+            self.remove_leftovers().await?;
         }
-        repair::clear_writes(self.folder()).await;
+        leftovers::clear_writes(self.folder()).await;
         Ok(self.folder().enter(&Entry::Up)?)
     }
 
-    async fn repair(&self) -> Result<Vec<String>, Problem> {
-        Box::pin(repair::run(self.folder(), &self.record))
+    async fn remove_leftovers(&self) -> Result<Vec<String>, Problem> {
+        Box::pin(leftovers::remove(self.folder(), &self.record))
             .await
             .map_err(|error| {
                 Problem::new(
-                    format!("cannot bring back the cluster of `quorate up`: {error}"),
-                    "if `quorate doctor` finds nothing, run `quorate down` and then `quorate up`",
+                    format!("cannot clean up after a run on the persistent cluster: {error}"),
+                    REBUILD,
                 )
             })
     }
+}
+
+/// Fails if a machine is not running, for example because the host has rebooted.
+async fn require_running(fleet: &Fleet) -> Result<(), Error> {
+    let cancel = CancellationToken::new();
+    for machine in fleet.machines() {
+        let state = fleet.state(&machine.name, &cancel).await?.state;
+        if state != State::Running {
+            let problem = format!("{} of the persistent cluster is {state}", machine.name);
+            return Err(Problem::new(problem, REBUILD).into());
+        }
+    }
+    Ok(())
 }
 
 fn is_clean(folder: &RunFolder) -> Result<bool, StoreError> {

@@ -121,7 +121,7 @@ impl ClusterRecord {
         let site = MachineSite {
             run: folder.run().to_owned(),
             folder: folder.path().to_owned(),
-            log: folder.path().join("logs/repair.log"),
+            log: folder.path().join("logs/leftovers.log"),
             network: self.network,
             vm_box: VmBox::default(),
         };
@@ -263,19 +263,7 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
             "kubernetes.pod-subnet",
             recipe.kubernetes.pod_subnet.to_string(),
         ),
-        (
-            "kubernetes.kubeadm",
-            format!(
-                "{:?}",
-                [
-                    &kubeadm.cluster,
-                    &kubeadm.kubelet,
-                    &kubeadm.proxy,
-                    &kubeadm.masters,
-                    &kubeadm.workers
-                ]
-            ),
-        ),
+        ("kubernetes.kubeadm", format!("{:?}", kubeadm.documents())),
         (
             "load-balancer",
             format!("{:?}", recipe.load_balancer.settings),

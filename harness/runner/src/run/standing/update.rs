@@ -13,24 +13,15 @@ use quorate_model::event::Phase;
 use quorate_model::problem::Error;
 use quorate_model::{ImageName, Object, Recipe};
 
-use super::ClusterRecord;
 use super::configuration::Configuration;
+use super::{ClusterRecord, REBUILD};
 use crate::run::store::{OwnedObjects, RunFolder};
 use crate::run::testbed::Testbed;
-use crate::run::workload::{owned, versions};
+use crate::run::workload::{objects, owned, versions};
 use crate::run::{images, workload};
 
-/// The kinds that hold no data, besides those that run pods.
-const STATELESS: [&str; 5] = [
-    "CronJob",
-    "Ingress",
-    "NetworkPolicy",
-    "PodDisruptionBudget",
-    "Service",
-];
-
-/// Installs the workload. Of the objects that it no longer has, this removes those that hold no data. The
-/// others count as changes to the cluster.
+/// Installs the workload, and replaces the pods whose configuration has changed. Like `kubectl apply`,
+/// this deletes no object that the workload has dropped; runs report those as changes to the cluster.
 pub(in crate::run) async fn apply(
     testbed: &Testbed,
     recipe: &Recipe,
@@ -58,21 +49,13 @@ pub(in crate::run) async fn apply(
     let client = testbed.access.through_balancer().await.map_err(broken)?;
     versions::expect_changes(testbed, &client).await?;
     versions::forget(testbed, &obsolete)?;
-    for object in obsolete.extract_if(.., |it| is_disposable(it)) {
-        testbed.recorder.notice(format!(
-            "the workload no longer has {object}, so it is removed"
-        ));
-        let removal = async {
-            let one = OwnedObjects {
-                objects: vec![object.clone()],
-                uids: record.owned.uids.clone(),
-            };
-            for kept in owned::remove(&client, &one, None, drop).await {
-                testbed.recorder.notice(kept);
-            }
-            Ok(())
-        };
-        change(testbed, &format!("remove {object}"), removal).await?;
+    for object in &obsolete {
+        let found = objects::get(&client, object).await;
+        if found.is_ok_and(|found| found.is_some()) {
+            testbed.recorder.notice(format!(
+                "the workload no longer has {object}: delete it with kubectl, or {REBUILD}"
+            ));
+        }
     }
     let mut before = Configuration::read(&client, &objects)
         .await
@@ -101,9 +84,6 @@ pub(in crate::run) async fn apply(
         );
         change(testbed, &title, replace(&client, pod)).await?;
     }
-    forget_unused_images(testbed, &client, folder)
-        .await
-        .map_err(broken)?;
     record.owned = OwnedObjects {
         objects: [obsolete, objects].concat(),
         ..OwnedObjects::default()
@@ -115,13 +95,6 @@ pub(in crate::run) async fn apply(
         .collect();
     record.is_half_updated = false;
     record.write(folder).map_err(broken)
-}
-
-/// A workload may only have changed an object of Kubernetes itself.
-fn is_disposable(object: &Object) -> bool {
-    let holds_no_data =
-        object.has_pods() || !object.is_custom() && STATELESS.contains(&object.kind.as_str());
-    holds_no_data && object.namespace != "kube-system"
 }
 
 /// An object stays the same in another version of its API.
@@ -153,43 +126,18 @@ pub(in crate::run) async fn renew_images(
     images::save(images, folder).map_err(broken)
 }
 
-/// Frees the nodes of the images that no pod uses, such as the tags of earlier builds.
-async fn forget_unused_images(
-    testbed: &Testbed,
-    client: &Client,
-    folder: &RunFolder,
-) -> Result<(), Error> {
-    let pods = running_pods(client).await?;
-    let mut unused = images::used(folder)?;
-    unused.retain(|name, _| !pods.iter().any(|it| uses(it, name)));
-    forget(testbed, &Vec::from_iter(unused.keys().map(String::as_str))).await
-}
-
-/// Removes images from all nodes. They pull them again when a pod needs them.
-async fn forget(testbed: &Testbed, images: &[&str]) -> Result<(), Error> {
-    for node in testbed
-        .scenario
-        .topology
-        .nodes()
-        .filter(|_| !images.is_empty())
-    {
-        testbed
-            .fleet
-            .ssh(&node.name)?
-            .script(include_str!("forget-images.sh"), images)
-            .output()
-            .await?;
-    }
-    Ok(())
-}
-
 async fn running_pods(client: &Client) -> kube::Result<Vec<Pod>> {
     let running = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
     Ok(Api::all(client.clone()).list(&running).await?.items)
 }
 
 async fn renew(testbed: &Testbed, client: &Client, image: &str) -> Result<(), Error> {
-    forget(testbed, &[image]).await?;
+    for node in testbed.scenario.topology.nodes() {
+        let ssh = testbed.fleet.ssh(&node.name)?;
+        ssh.script(include_str!("forget-images.sh"), &[image])
+            .output()
+            .await?;
+    }
     let pods = running_pods(client).await?;
     let each = pods
         .into_iter()

@@ -1,4 +1,5 @@
-//! Brings the standing cluster back after a run was killed, or the host was rebooted.
+//! Reverts the faults and removes the objects that a run has left on the persistent cluster, for
+//! example because the run was killed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,17 +23,20 @@ use crate::run::workload::owned;
 const CLEAR_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Starts all machines, reverts the faults in the ledger, and removes its objects. Returns what was done.
-pub(super) async fn run(folder: &RunFolder, record: &ClusterRecord) -> Result<Vec<String>, Error> {
+pub(super) async fn remove(
+    folder: &RunFolder,
+    record: &ClusterRecord,
+) -> Result<Vec<String>, Error> {
     let fleet = record.fleet(folder)?;
     if let Some(server) = record.server {
         ClusterRecord::access(folder).use_server(server)?;
     }
-    let repaired = repair(&fleet, folder).await;
+    let notes = revert(&fleet, folder).await;
     fleet.close().await;
-    repaired
+    notes
 }
 
-async fn repair(fleet: &Fleet, folder: &RunFolder) -> Result<Vec<String>, Error> {
+async fn revert(fleet: &Fleet, folder: &RunFolder) -> Result<Vec<String>, Error> {
     let cancel = &CancellationToken::new();
     let access = &ClusterRecord::access(folder);
     let ledger = folder.ledger()?;
@@ -80,28 +84,26 @@ async fn repair(fleet: &Fleet, folder: &RunFolder) -> Result<Vec<String>, Error>
     Ok(notes)
 }
 
-/// Returns what it has done, unless the machine was running.
+/// Starts or resumes a machine that a run left off or paused, and returns a note if it did.
 async fn switch_on(
     fleet: &Fleet,
     machine: &MachineName,
     cancel: &CancellationToken,
 ) -> Result<Option<String>, Error> {
     match fleet.state(machine, cancel).await?.state {
-        State::Running => return Ok(None),
-        State::Absent => return Err(format!("{machine} no longer exists").into()),
+        State::Running => Ok(None),
+        State::Absent => Err(format!("{machine} no longer exists").into()),
         State::Paused => {
             fleet.resume(machine, cancel).await?;
-            return Ok(Some(format!(
-                "resumed {machine}, which was paused by a run or because the disk of this host was nearly full"
-            )));
+            Ok(Some(format!("resumed {machine}")))
         }
         State::Stopped => {
-            let built = fleet.as_built()?;
-            built.provider.prepare_again(&built.site, cancel).await?;
+            // The host may have lost its firewall rules since the run ended.
+            fleet.restore_fence().await?;
             fleet.start(machine, cancel).await?;
+            Ok(Some(format!("started {machine}")))
         }
     }
-    Ok(Some(format!("started {machine}")))
 }
 
 /// Deletes what the observers and a test have written, so that the next run can begin at once.

@@ -1,0 +1,149 @@
+//! Collects the files that patches refer to: those named by flags, and static pod patches. Patches
+//! give their paths on the masters, so Quorate looks for them next to the patch.
+
+use std::path::{Path, PathBuf};
+
+use quorate_model::UploadedFile;
+use quorate_model::source::Place;
+use quorate_model::text::quoted;
+use quorate_syntax::{Node, Problems, file, listed, text, yaml};
+
+use super::address;
+
+/// The directory that kubeadm mounts into the API server without an extra volume.
+const PKI: &str = "/etc/kubernetes/pki";
+
+/// How the name of a patch file starts. kubeadm skips other files without an error.
+const TARGETS: [&str; 5] = [
+    "etcd",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "corednsdeployment",
+];
+
+/// Whether a flag in the list at `path` names a file that the user provides. Certificates, keys and
+/// kubeconfigs are excluded: kubeadm creates new ones, and those of a real cluster must not be
+/// copied.
+pub(super) fn is_upload(path: &str, flag: &str, value: &str) -> bool {
+    let is_control_plane = ["apiServer.", "controllerManager.", "scheduler."]
+        .iter()
+        .any(|component| path.starts_with(component));
+    let names_file =
+        value.starts_with('/') && (flag.ends_with("-file") || flag.ends_with("config"));
+    let is_credential = flag.ends_with("kubeconfig")
+        || [".crt", ".key", ".pub"]
+            .iter()
+            .any(|extension| value.ends_with(extension));
+    is_control_plane && names_file && !is_credential
+}
+
+/// Reads the file that a flag names. `component` is the mapping with the flag's `extraVolumes`.
+pub(super) fn read_for_flag(
+    flag: &str,
+    value: &Node,
+    component: &Node,
+    problems: &mut Problems,
+) -> Option<UploadedFile> {
+    let (written, place) = (value.scalar()?, &value.place);
+    let Some(path) = host_path(Path::new(written), component) else {
+        problems
+            .error(place, format!("no volume contains {}", quoted(written)))
+            .fix(format!(
+                "add `{{ name: {flag}, hostPath: {written}, mountPath: {written} }}` to `extraVolumes`"
+            ));
+        return None;
+    };
+    let Some(local) = candidates(place, &path).find(|local| local.is_file()) else {
+        problems
+            .error(place, format!("cannot find the file for `{flag}`"))
+            .fix(format!(
+                "copy {} into the directory of this file, or remove the flag",
+                path.display()
+            ));
+        return None;
+    };
+    Some(UploadedFile {
+        path: path.display().to_string(),
+        content: read(&local, place, problems)?,
+    })
+}
+
+/// Adds the files in the directory that `patches` names to `uploads`. A file replaces an earlier one
+/// with the same name.
+pub(super) fn read_patches(
+    patches: &Node,
+    uploads: &mut Vec<UploadedFile>,
+    problems: &mut Problems,
+) -> Option<()> {
+    let directory = patches.get("directory").unwrap_or(patches);
+    let (written, place) = (text(directory, problems)?, &directory.place);
+    let found = candidates(place, Path::new(written)).find_map(|local| local.read_dir().ok());
+    let Some(entries) = found else {
+        problems
+            .error(place, "cannot find the directory of the patches")
+            .fix(format!(
+                "copy {written} into the directory of this file, or remove `patches`"
+            ));
+        return None;
+    };
+    let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    paths.sort();
+    for path in paths {
+        let name = path.file_name()?.to_string_lossy().into_owned();
+        let is_patch = TARGETS.iter().any(|target| name.starts_with(target))
+            && (name.ends_with(".yaml") || name.ends_with(".json"));
+        if !is_patch {
+            // Quorate reads kubelet's settings, so they must be in the merged configuration.
+            problems
+                .error(place, format!("{} is not a supported patch", quoted(&name)))
+                .fix(format!(
+                    "keep only .yaml and .json files whose names start with {}. \
+                     Put kubelet's settings in a KubeletConfiguration",
+                    listed(TARGETS)
+                ));
+        } else if let Some(content) = read(&path, place, problems) {
+            uploads.retain(|upload| upload.path != name);
+            uploads.push(UploadedFile {
+                path: name,
+                content,
+            });
+        }
+    }
+    Some(())
+}
+
+/// Reads a file and rejects the addresses of other machines in it. The file may contain encryption
+/// keys or tokens, so errors do not show its lines.
+fn read(path: &Path, referrer: &Place, problems: &mut Problems) -> Option<String> {
+    let source = file::read_named(path, referrer, "file", problems)?.into_secret();
+    for document in yaml::documents(&source, problems)? {
+        address::check(&document, problems)?;
+    }
+    Some(source.text.clone())
+}
+
+/// Translates a path in the container of a component to the path on the master.
+fn host_path(path: &Path, component: &Node) -> Option<PathBuf> {
+    let volumes = component.get("extraVolumes").and_then(Node::items);
+    let mounted = volumes.into_iter().flatten().filter_map(|volume| {
+        let rest = path.strip_prefix(volume.get("mountPath")?.scalar()?).ok()?;
+        Some((rest, Path::new(volume.get("hostPath")?.scalar()?)))
+    });
+    let innermost = mounted.min_by_key(|(rest, _)| rest.iter().count());
+    innermost
+        .map(|(rest, host)| host.iter().chain(rest).collect())
+        .or_else(|| path.starts_with(PKI).then(|| path.to_owned()))
+}
+
+/// Local paths to try for a path on a master: for `/etc/a/b`, these are `etc/a/b`, `a/b` and `b`,
+/// relative to the file at `place`.
+fn candidates(place: &Place, path: &Path) -> impl Iterator<Item = PathBuf> {
+    // Without `..`, so that an untrusted file cannot list other directories of this host.
+    let parts: Vec<_> = path
+        .iter()
+        .filter(|part| *part != "/" && *part != "..")
+        .collect();
+    let folder = place.source.folder();
+    (0..parts.len()).map(move |from| folder.join(parts[from..].iter().collect::<PathBuf>()))
+}

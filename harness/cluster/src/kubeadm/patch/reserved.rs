@@ -1,0 +1,71 @@
+//! The fields that a patch cannot change, because they describe the machines or because Quorate
+//! depends on their value.
+
+use quorate_syntax::{MapEntry, Problems, Value};
+
+/// A dotted path, and the value that is accepted anyway because the cluster has it.
+type Reserved = (&'static str, Option<&'static str>);
+
+const CLUSTER: &[Reserved] = &[
+    ("certificatesDir", Some("/etc/kubernetes/pki")),
+    ("controlPlaneEndpoint", None),
+    ("dns.disabled", Some("false")),
+    ("dns.imageRepository", None),
+    ("dns.imageTag", None),
+    ("etcd.external", None),
+    ("etcd.local.dataDir", Some("/var/lib/etcd")),
+    ("etcd.local.imageRepository", None),
+    ("imageRepository", Some("registry.k8s.io")),
+];
+
+/// The fields of an InitConfiguration or a JoinConfiguration.
+const NODE: &[Reserved] = &[
+    ("bootstrapTokens", None),
+    ("certificateKey", None),
+    ("controlPlane", None),
+    ("discovery", None),
+    ("localAPIEndpoint", None),
+    ("nodeRegistration.criSocket", None),
+    ("nodeRegistration.name", None),
+    ("nodeRegistration.taints", None),
+];
+
+/// The driver must match that of containerd, which depends on the host.
+const KUBELET: &[Reserved] = &[("cgroupDriver", None)];
+
+/// The image of kube-proxy only has the tools for this mode.
+const PROXY: &[Reserved] = &[("mode", Some("iptables"))];
+
+/// Returns whether the field at `path` is reserved, and reports an error if the patch changes it.
+pub(super) fn check(kind: &str, path: &str, field: &MapEntry, problems: &mut Problems) -> bool {
+    let reserved = match kind {
+        "ClusterConfiguration" => CLUSTER,
+        "KubeletConfiguration" => KUBELET,
+        "KubeProxyConfiguration" => PROXY,
+        _ => NODE,
+    };
+    let Some((_, accepted)) = reserved.iter().find(|(name, _)| *name == path) else {
+        return false;
+    };
+    let changes_nothing = match &field.value.value {
+        Value::Null => true,
+        Value::Scalar(text) => text.is_empty() || *accepted == Some(text.as_str()),
+        Value::List(items) => items.is_empty(),
+        Value::Map(entries) => entries.is_empty(),
+    };
+    if !changes_nothing {
+        let fix = match path {
+            "etcd.external" => "remove it. To test external etcd, use `extends: external-etcd`",
+            "nodeRegistration.taints" => "remove it, and set `taints` on machines in the topology",
+            "controlPlane" => "write `controlPlane: {}`, which applies the document to masters",
+            _ => "remove it",
+        };
+        problems
+            .error(
+                &field.place,
+                format!("Quorate manages `{path}`, so a patch cannot change it"),
+            )
+            .fix(fix);
+    }
+    true
+}
