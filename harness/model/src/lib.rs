@@ -24,7 +24,6 @@ pub mod snapshot;
 pub mod source;
 pub mod text;
 
-mod adaptation;
 mod app;
 mod attachment;
 mod clock;
@@ -43,7 +42,6 @@ mod target;
 mod topology;
 mod workload;
 
-pub use adaptation::*;
 pub use app::*;
 pub use attachment::*;
 pub use clock::{Moment, milliseconds, seconds};

@@ -11,7 +11,7 @@ use crate::fence::Destination;
 use crate::named::named;
 use crate::source::{Placed, Source};
 use crate::{
-    Adaptation, Attachment, Kubeadm, KubernetesVersion, Layout, LocalImage, Machine, MachineName,
+    Attachment, Kubeadm, KubernetesVersion, Layout, LocalImage, Machine, MachineName,
     NetworkPlugin, Role, Roles, Service, Workload,
 };
 
@@ -57,8 +57,6 @@ pub struct Recipe {
     pub any_network: bool,
     /// The DNS domain of the machines' host names.
     pub domain: String,
-    /// What Quorate takes, replaces and leaves out of the user's own files, file by file.
-    pub adaptations: Vec<Adaptation>,
     /// The Kubernetes that runs on it.
     pub kubernetes: Kubernetes,
     /// The settings of the balancer.

@@ -160,7 +160,6 @@ pub fn decode(
     let recipe = Recipe {
         any_network: fields.get("network").is_none(),
         domain,
-        adaptations: Vec::new(),
         kubernetes: kubernetes?,
         load_balancer: load_balancer?,
         virtual_address: virtual_address.map(|(address, _)| address),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_cluster::balancer;
 use quorate_model::text::{format_duration, format_size};
-use quorate_model::{Adaptation, LoadBalancer, Topology};
+use quorate_model::{LoadBalancer, Topology};
 use quorate_steps::fault;
 use quorate_steps::fault::{Changes, FaultActionExt};
 
@@ -54,8 +54,6 @@ pub struct RecipeOutline {
     pub workload: String,
     /// What machines and pods can reach outside of the cluster.
     pub fence: String,
-    /// What Quorate takes, replaces and leaves out of the user's own files.
-    pub adaptations: Vec<Adaptation>,
 }
 
 /// A machine.
@@ -157,7 +155,6 @@ impl Outline {
                 own => format!("{}, and for this scenario {own}", recipe.workload),
             },
             fence: fence(topology),
-            adaptations: recipe.adaptations.clone(),
         });
         Self {
             scenario: scenario.name.to_string(),
@@ -262,12 +259,6 @@ impl fmt::Display for Outline {
         }
         if !self.load.is_empty() {
             writeln!(f, "load: {}", self.load)?;
-        }
-        if let Some(RecipeOutline { adaptations, .. }) = &self.recipe
-            && !adaptations.is_empty()
-        {
-            let lines = Adaptation::lines(adaptations);
-            writeln!(f, "\nyour files\n{}", lines.join("\n"))?;
         }
         if !self.creates.is_empty() {
             writeln!(

@@ -19,9 +19,7 @@ use serde_json::Value as Json;
 use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
-use crate::{
-    Adaptation, ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Moment, Service, State,
-};
+use crate::{ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Moment, Service, State};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
@@ -572,11 +570,6 @@ pub enum EventKind {
     Settings {
         /// Values by name.
         settings: BTreeMap<String, String>,
-    },
-    /// What Quorate took, replaced and left out of the user's own files.
-    Adapted {
-        /// The settings, file by file.
-        adaptations: Vec<Adaptation>,
     },
     /// A step of the scenario. All are recorded before the run starts.
     StepPlanned {

@@ -11,7 +11,7 @@ use quorate_model::event::{
     CHECK_SETTINGS, Event, EventKind, FileRole, NO_LINE, Phase, UNHEALTHY, Verdict,
 };
 use quorate_model::history::History;
-use quorate_model::{Adaptation, Moment, paths};
+use quorate_model::{Moment, paths};
 
 use super::cause::{Cause, CrashedContainer, Symptom, machines_in};
 use super::describe::shorten;
@@ -258,7 +258,6 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
     for comparison in &summary.comparisons {
         add("baseline", &regression::verdict(comparison));
     }
-    add("your files", &Adaptation::counts(&summary.adaptations));
     add("note", &summary.caveats);
     parts
 }

@@ -213,7 +213,6 @@ impl Summary {
             EventKind::Provider(provider) => self.provider = Some(provider),
             EventKind::Artifact(artifact) => self.artifacts.push(artifact),
             EventKind::Settings { settings } => self.settings = settings,
-            EventKind::Adapted { adaptations } => self.adaptations = adaptations,
             EventKind::Compared { comparison } => self.comparisons.push(comparison),
             EventKind::InvariantPlanned {
                 invariant, line, ..

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use quorate_diagnosis::{Diagnosis, Finding, LongOutage, Stop};
+use quorate_model::Moment;
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use quorate_model::history::StepClock;
-use quorate_model::{Adaptation, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -51,9 +51,6 @@ pub struct Summary {
     pub artifacts: Vec<Artifact>,
     /// Settings that could influence the numbers, by name.
     pub settings: BTreeMap<String, String>,
-    /// What Quorate took, replaced and left out of the user's own files.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub adaptations: Vec<Adaptation>,
     /// The time that invariants and numbers cover. Absent if the run did not get that far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<Window>,

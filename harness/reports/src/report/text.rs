@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use console::truncate_str;
-use quorate_model::Adaptation;
 use quorate_model::event::Event;
 use quorate_model::history::Log;
 use quorate_model::text::time;
@@ -88,7 +87,6 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
             .iter()
             .map(|it| ("Compared with the baseline", regression::lines(it))),
     );
-    sections.push(("Your files", Adaptation::lines(&summary.adaptations)));
     sections.push(("Run", aligned(about(summary))));
     let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
     let lines = sections

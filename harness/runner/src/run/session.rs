@@ -249,12 +249,6 @@ impl Session {
             );
             self.recorder.notice(notice);
         }
-        if let Some(recipe) = self.scenario.topology.recipe()
-            && !recipe.adaptations.is_empty()
-        {
-            let adaptations = recipe.adaptations.clone();
-            self.recorder.record(EventKind::Adapted { adaptations });
-        }
         record_plan(&self.scenario, &self.recorder);
     }
 }

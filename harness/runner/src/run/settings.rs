@@ -51,7 +51,6 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         any_network: _,
         virtual_address: _,
         domain: _,
-        adaptations: _,
         kubernetes,
         load_balancer,
         images: _,

@@ -31,7 +31,7 @@ pub(in crate::machine) async fn raise(
     load(site).await
 }
 
-/// Loads the saved rules, for example after a reboot of the host.
+/// Loads the saved rules, for example after the host has reloaded its firewall.
 pub(in crate::machine) async fn load(site: &MachineSite) -> Result<(), MachineError> {
     let rules = std::fs::read_to_string(file(&site.folder)).map_err(cannot("read the fence"))?;
     let loaded = Command::as_root("nft")

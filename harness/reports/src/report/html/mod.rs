@@ -18,11 +18,11 @@ use jiff::Timestamp;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
+use quorate_model::Moment;
 use quorate_model::event::EventKind;
 use quorate_model::history::{History, Log, between};
 use quorate_model::milliseconds;
 use quorate_model::text::time;
-use quorate_model::{Adaptation, Moment};
 use serde::Serialize;
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -78,7 +78,6 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         about => value(&about(&summary)),
         numbers => value(&numbers(&summary)),
         restarts => aligned(restarts(&summary)).join("\n"),
-        adaptations => Adaptation::lines(&summary.adaptations).join("\n"),
         comparisons => comparisons(&summary),
         end => value(&end),
         ticks => value(&ticks),
