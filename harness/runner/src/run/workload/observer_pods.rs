@@ -6,7 +6,7 @@
 
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use minijinja::context;
 use quorate_engine::failure::{Failure, Result, broken, end, within};
@@ -57,6 +57,15 @@ pub(in crate::run) async fn provide(testbed: &Testbed, client: &Client) -> Resul
         }
         started => started,
     }
+}
+
+/// Deletes the DaemonSet, if this namespace has it.
+async fn delete(client: &Client, namespace: &str) -> kube::Result<()> {
+    let ours = ListParams::default().fields(&format!("metadata.name={NAME}"));
+    let api = Api::<DaemonSet>::namespaced(client.clone(), namespace);
+    api.delete_collection(&DeleteParams::default(), &ours)
+        .await
+        .map(drop)
 }
 
 /// The relay needs it to send requests from the pods.
