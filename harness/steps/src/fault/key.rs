@@ -1,8 +1,9 @@
 //! How faults are written in a scenario: what their modules have in common.
 
+use quorate_machines::machine::capability::Capability;
 use quorate_model::source::Place;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Selector, Service, Target,
+    ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Role, Selector, Service, Target,
 };
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table};
@@ -130,6 +131,12 @@ impl Key {
         let verb = verb?;
         let spec = (self.spec)(&verb).expect("a key knows the verbs that it reads");
         let on = on.or_else(|| spec.pods.map(nodes_of))?;
+        if matches!(
+            spec.requires,
+            Some(Capability::Power | Capability::Restart | Capability::Pause)
+        ) {
+            reject_stacked_etcd(self.name(), node, scope, problems)?;
+        }
         let service = spec.acts_on;
         service
             .is_none_or(|service| runs(service, &on, scope, place, problems))
@@ -164,6 +171,33 @@ impl<'a> FaultYaml<'a> {
         }
         is_good.then_some(())
     }
+}
+
+/// Rejects a power step on the group `etcd` if that means the masters. `stop: etcd` reads like
+/// stopping a service, but would power off the whole control plane.
+fn reject_stacked_etcd(
+    step: &str,
+    value: &Node,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<()> {
+    let on = value.get("on").unwrap_or(value);
+    let group = on.scalar().and_then(|target| target.split(' ').next());
+    if group != Some("etcd") || !scope.knows_roles() || scope.roles().etcd != Role::Master {
+        return Some(());
+    }
+    let for_etcd = match step {
+        "start" => "to start etcd after `stop-service`, write `restore: chosen`",
+        _ => {
+            "to stop one etcd member, write `stop-service: { service: etcd, on: not-etcd-leader }`"
+        }
+    };
+    let problem =
+        format!("`{step}` acts on whole machines, and etcd runs on the masters of this cluster");
+    problems.error(&on.place, problem).fix(format!(
+        "{for_etcd}; for the machines, write `{step}: masters`"
+    ));
+    None
 }
 
 /// The target of a fault in these pods that does not say `on`.
