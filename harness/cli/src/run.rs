@@ -45,7 +45,7 @@ Examples:
 Exit codes:
   0    all runs passed
   1    a run failed: the cluster misbehaved
-  2    a run was broken: Quorate or the host could not do its job, or the input is invalid
+  2    a run was broken: Quorate or the host could not do its job, a download failed, or the input is invalid
   3    all runs passed, but they are worse than the baseline allows
   130  interrupted")]
 pub(crate) struct Args {
@@ -118,6 +118,25 @@ pub(super) struct Work {
     /// No run begins after this time.
     limit: Option<Duration>,
     baselines: Baselines,
+    /// Suite scenarios that are skipped because a download failed.
+    failed_downloads: Vec<&'static str>,
+}
+
+/// The scenarios to run, and those of the suite that are skipped.
+#[derive(Default)]
+struct Selection {
+    files: Vec<PathBuf>,
+    /// `NAME: REASON` for each skipped scenario.
+    skipped: Vec<String>,
+    failed_downloads: Vec<&'static str>,
+}
+
+/// Why a suite scenario is skipped.
+enum Skip {
+    /// It does not apply to the user's cluster or options, for this reason.
+    DoesNotFit(String),
+    /// It applies, but this software could not be downloaded.
+    DownloadFailed(&'static str),
 }
 
 /// A cluster that scenarios run on.
@@ -256,12 +275,31 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         let (scenario, options) = &work.runs[*index];
         Ok((Scenario::clone(scenario), options.clone()))
     };
-    args.common.drive(series, prepare).await
+    let code = args.common.drive(series, prepare).await?;
+    for scenario in &work.failed_downloads {
+        let _ = writeln!(
+            output::stderr(),
+            "error: {scenario} did not run because a download failed"
+        );
+    }
+    Ok(exit_code(code, &work.failed_downloads))
+}
+
+/// A failed download makes the suite incomplete, which outranks the results of its other scenarios.
+fn exit_code(of_runs: ExitCode, failed_downloads: &[&str]) -> ExitCode {
+    if failed_downloads.is_empty() || of_runs == ExitCode::from(Verdict::Interrupted.exit_code()) {
+        return of_runs;
+    }
+    ExitCode::from(Verdict::Broken.exit_code())
 }
 
 /// The scenarios in order. Each passes its cluster on to the next where possible.
 async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dyn Error>> {
-    let (files, skipped) = fitting(args, options).await?;
+    let Selection {
+        files,
+        skipped,
+        failed_downloads,
+    } = fitting(args, options).await?;
     let Some(mut scenarios) = load_all(files.iter().map(|file| (file, options))) else {
         return Ok(None);
     };
@@ -325,6 +363,7 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
         runs,
         limit: None,
         baselines,
+        failed_downloads,
     }))
 }
 
@@ -367,6 +406,7 @@ fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Work>, Box<dyn
         runs,
         limit: args.count.is_none().then_some(COMPARISON),
         baselines: Baselines::default(),
+        failed_downloads: Vec::new(),
     }))
 }
 
@@ -405,29 +445,34 @@ fn prepare(file: &Path, options: &LoadOptions) -> (Option<Scenario>, Problems) {
 }
 
 /// The scenarios to run, and why those of the suite that cannot run here are skipped.
-async fn fitting(
-    args: &Args,
-    options: &LoadOptions,
-) -> Result<(Vec<PathBuf>, Vec<String>), Box<dyn Error>> {
-    let mut fitting = Vec::new();
-    let mut skipped = Vec::new();
+async fn fitting(args: &Args, options: &LoadOptions) -> Result<Selection, Box<dyn Error>> {
+    let mut selection = Selection::default();
     if args.suite {
         for first in ShippedScenario::all().filter(|it| it.in_suite) {
             for scenario in [first].into_iter().chain(first.stand_in()) {
-                let Some(reason) = obstacle(args, &scenario.path(), options).await? else {
-                    fitting.push(scenario.path());
-                    break;
+                let reason = match obstacle(args, &scenario.path(), options).await? {
+                    None => {
+                        selection.files.push(scenario.path());
+                        break;
+                    }
+                    Some(Skip::DoesNotFit(reason)) => reason,
+                    Some(Skip::DownloadFailed(software)) => {
+                        selection.failed_downloads.push(scenario.name);
+                        format!("{software} cannot be downloaded")
+                    }
                 };
                 let _ = writeln!(output::stderr(), "skipped {}: {reason}", scenario.name);
-                skipped.push(format!("{}: {reason}", scenario.name));
+                selection
+                    .skipped
+                    .push(format!("{}: {reason}", scenario.name));
             }
         }
     }
     // If none fits, all of them report why.
-    if fitting.is_empty() {
-        fitting.clone_from(&args.scenarios);
+    if selection.files.is_empty() {
+        selection.files.clone_from(&args.scenarios);
     }
-    Ok((fitting, skipped))
+    Ok(selection)
 }
 
 /// Why a scenario of the suite cannot run on this host, or on the user's cluster or topology.
@@ -435,7 +480,7 @@ async fn obstacle(
     args: &Args,
     file: &Path,
     options: &LoadOptions,
-) -> Result<Option<String>, Box<dyn Error>> {
+) -> Result<Option<Skip>, Box<dyn Error>> {
     let is_users = options.cluster.is_some() || options.topology.is_some();
     let shipped = prepare(file, &LoadOptions::default()).0;
     let calico = shipped.and_then(|it| {
@@ -448,16 +493,15 @@ async fn obstacle(
     });
     match calico {
         Some(_) if is_users || is_overridden(options, "kubernetes.network-plugin") => {
-            return Ok(Some(
-                "it is about a cluster of its own, with Calico".to_owned(),
-            ));
+            let reason = "it is about a cluster of its own, with Calico";
+            return Ok(Some(Skip::DoesNotFit(reason.to_owned())));
         }
         Some(calico) if args.may_download => {
             let _ = writeln!(output::stderr(), "getting Calico {}", calico.version);
             let is_there =
                 artifact::try_to_get_calico(&calico, &args.common.build.software.sources()?)
                     .await?;
-            return Ok((!is_there).then(|| "Calico cannot be downloaded".to_owned()));
+            return Ok((!is_there).then_some(Skip::DownloadFailed("Calico")));
         }
         _ if !is_users => return Ok(None),
         _ => {}
@@ -467,7 +511,7 @@ async fn obstacle(
         let unsupported = unsupported(scenario, None, &CancellationToken::new()).await;
         problems = unsupported.map_err(|error| error.to_string())?;
     }
-    Ok(problems.first_error())
+    Ok(problems.first_error().map(Skip::DoesNotFit))
 }
 
 /// Moves scenarios that can share a cluster next to each other.
@@ -480,4 +524,21 @@ fn group_by_cluster(scenarios: Vec<Scenario>) -> Vec<Scenario> {
         grouped.insert(last.map_or(grouped.len(), |last| last + 1), scenario);
     }
     grouped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exit_code_is_2_after_a_failed_download_unless_interrupted() {
+        for (of_runs, expected) in [(0, 2), (1, 2), (3, 2), (130, 130)] {
+            let of_runs = ExitCode::from(of_runs);
+            assert_eq!(exit_code(of_runs, &[]), of_runs);
+            assert_eq!(
+                exit_code(of_runs, &["original-recipe"]),
+                ExitCode::from(expected)
+            );
+        }
+    }
 }
