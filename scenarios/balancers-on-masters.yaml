@@ -8,7 +8,8 @@ description: |
   either. A failure in the second part means that the address does not move.
 topology: stacked-3-vip-on-masters
 always:
-  - api: { outage-below: 25s } # the lease of kube-vip lasts 15 s
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 25s }  # the lease of kube-vip lasts 15 s
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -7,7 +7,8 @@ description: |
   A failure means that somebody has to repair a master after every kernel panic and every short power cut.
 topology: stacked-3
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

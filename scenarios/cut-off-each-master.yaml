@@ -9,7 +9,8 @@ description: |
   has no quorum. To test whether a master boots correctly, run crashed-master.
 topology: stacked-3
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 2m }                    # open connections hang for 45 s, or until etcd has reconnected
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
 repeat: per-master
 steps:

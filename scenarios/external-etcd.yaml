@@ -8,7 +8,8 @@ description: |
   for too long, or a machine did not recover by itself.
 topology: external-etcd
 always:
-  - api: { outage-below: 15s }
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 15s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 steps:

@@ -7,7 +7,8 @@ description: |
   A failure means that a failed upgrade costs you a master, or that it cannot be continued.
 topology: stacked-3
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

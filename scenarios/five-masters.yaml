@@ -7,7 +7,8 @@ description: |
   being repaired.
 topology: stacked-5
 always:
-  - api: { outage-below: 15s }
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 15s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -8,7 +8,8 @@ description: |
   when it wakes up. Slow storage, live migration and VM snapshots cause such stalls.
 topology: stacked-3
 always:
-  - api: { outage-below: 30s }
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 30s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 steps:

@@ -7,11 +7,12 @@ description: |
   A failure in the first part means that a full disk on one master affects more than its own etcd member, or that
   the member does not recover. A failure in the second part means that the usual repair (compact, defragment,
   disarm) does not bring these writes back, and you would need a backup.
-# The default topology, stacked-3, can fail this: its balancer only checks the port, so it keeps sending requests to the
+# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
 # master without etcd. To see that, add `--topology stacked-3`.
 topology: stacked-3-readyz
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 30s }                   # open connections hang until the balancer closes them
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -7,7 +7,8 @@ description: |
   webhook or an application. Or the master did not recover by itself.
 topology: stacked-3                 # the cluster: three masters with etcd, behind a load balancer
 always:                             # from the first step to the end
-  - api: { outage-below: 20s }      # clients never lose the API for 20 s or more
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }     # no acknowledged write to the API is lost
 repeat: per-master
 steps:

@@ -7,7 +7,8 @@ description: |
   with the leader, or that the master did not recover by itself.
 topology: stacked-3
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 steps:

@@ -8,7 +8,8 @@ description: |
   crash will then wake someone up at night.
 topology: stacked-3
 always:
-  - api: { outage-below: 15s }
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 15s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

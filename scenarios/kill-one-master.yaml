@@ -8,7 +8,8 @@ description: |
   crash will then wake someone up at night.
 topology: stacked-3                 # the cluster: three masters with etcd, behind a load balancer
 always:                             # from the first step to the end
-  - api: { outage-below: 15s }      # clients never lose the API for 15 s or more
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 15s }
   - writes: { none-lost: true }     # no acknowledged write to the API is lost
 steps:
   - expect: { nodes: ready, within: 5m }

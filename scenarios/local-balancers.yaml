@@ -6,7 +6,8 @@ description: |
   A failure means that a worker lost the API for too long, or that a node still depends on that one master.
 topology: stacked-3-local-balancers
 always:
-  - api: { outage-below: 15s }      # on each worker, through its own balancer
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 15s }  # on each worker, through its own balancer
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -8,7 +8,8 @@ description: |
   afterwards. If a write to the API was lost, the minority accepted writes without a quorum.
 topology: stacked-3
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 steps:

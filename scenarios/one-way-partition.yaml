@@ -8,11 +8,12 @@ description: |
   that they could not hear, two members believed that they were the leader, or the member disturbed the cluster when
   it came back. Firewalls, broken optics and asymmetric routes cause such failures, and health checks often miss
   them.
-# The default topology, stacked-3, can fail this: its balancer only checks the port, so it keeps sending requests to the
+# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
 # master without etcd. To see that, add `--topology stacked-3`.
 topology: stacked-3-readyz
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 30s }                   # open connections hang until the balancer closes them
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 steps:

@@ -7,7 +7,8 @@ description: |
   A failure means that one master or one etcd member is a single point of failure, or that Calico does not recover.
 topology: { extends: stacked-3, kubernetes: { network-plugin: calico } }
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
 steps:
   - expect: { daemonset: sh-cgi, pods: one-per-master, within: 2m }

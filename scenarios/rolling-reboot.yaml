@@ -8,7 +8,8 @@ description: |
   reboot it was.
 topology: stacked-3
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 1m }                    # open connections to a lost master hang for 45 s
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 repeat: per-master

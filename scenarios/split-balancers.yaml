@@ -6,7 +6,8 @@ description: |
   An outage after `restore` means that clients still send their requests to the balancer that gave it up.
 topology: stacked-3-vip
 always:
-  - api: { outage-below: 8s }
+  - api: { outage-below: 20s }                  # open connections notice the move at their next TCP retransmission
+  - api: { connection: new, outage-below: 8s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -5,11 +5,12 @@ description: |
 
   A failure means that the cluster depends on a single etcd member: clients lost the API for too long, or the member
   did not catch up. Upgrading or defragmenting etcd member by member will then cause outages.
-# The default topology, stacked-3, can fail this: its balancer only checks the port, so it keeps sending requests to the
+# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
 # master without etcd. To see that, add `--topology stacked-3`.
 topology: stacked-3-readyz
 always:
-  - api: { outage-below: 15s }
+  - api: { outage-below: 30s }                   # open connections hang until the balancer closes them
+  - api: { connection: new, outage-below: 15s }
   - writes: { none-lost: true }
   - containers: { none-crashed: true }
     except:

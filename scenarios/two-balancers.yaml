@@ -4,7 +4,8 @@ description: |
   The virtual address of the API moves to the other balancer when its holder loses power, and when only HAProxy dies there.
 topology: stacked-3-vip
 always:
-  - api: { outage-below: 8s }
+  - api: { outage-below: 20s }                  # open connections notice the move at their next TCP retransmission
+  - api: { connection: new, outage-below: 8s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -7,7 +7,8 @@ description: |
   The report says how many requests failed while each master was upgraded.
 topology: stacked-3
 always:
-  - api: { outage-below: 20s }
+  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { connection: new, outage-below: 20s }
   - writes: { none-lost: true }
   - watch: { none-missed: true }
 steps:

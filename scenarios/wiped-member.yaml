@@ -6,11 +6,12 @@ description: |
 
   A failure means that losing a disk takes down more than one member, or that the cluster did not accept the
   replacement. Do not rebuild masters in place until this passes.
-# The default topology, stacked-3, can fail this: its balancer only checks the port, so it keeps sending requests to the
+# The default topology, stacked-3, fails this: its balancer only checks the port, so it keeps sending requests to the
 # master without etcd. To see that, add `--topology stacked-3`.
 topology: stacked-3-readyz
 always:
-  - api: { outage-below: 15s }
+  - api: { outage-below: 30s }                   # open connections hang until the balancer closes them
+  - api: { connection: new, outage-below: 15s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -10,7 +10,8 @@ topology: stacked-3-workers
 workload: web
 always:
   - http: { url: "http://one-master:30081/", outage-below: 10s }
-  - api: { outage-below: 5s }
+  - api: { outage-below: 10s }                  # on a busy host, a single API server can pause for a few seconds
+  - api: { connection: new, outage-below: 5s }
   - writes: { none-lost: true }
 steps:
   - expect: { deployment: web, pods: 4, on: workers, within: 5m }

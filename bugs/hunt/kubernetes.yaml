@@ -4,7 +4,8 @@ description: Three masters, and an application on two workers.
 topology: stacked-3-workers
 workload: web
 always:
-  - api: { outage-below: 30s }
+  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { connection: new, outage-below: 30s }
   - writes: { none-lost: true }
   - http: { url: "http://web.default.svc/", from: workers, outage-below: 30s }
     except: { during: local-fault }

@@ -7,7 +7,8 @@ description: |
   local API server, which needs etcd. From Kubernetes 1.33 on, this takes minutes.
 topology: stacked-3
 always:
-  - api: { outage-below: 15s }
+  - api: { outage-below: 6m }                    # open connections hang while their master has no etcd
+  - api: { connection: new, outage-below: 15s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -8,7 +8,7 @@ description: |
   failure means that it took even longer.
 topology: stacked-3
 always:
-  - api: { outage-below: 30s }
+  - api: { connection: new, outage-below: 30s }  # measures the election, not the connections to the cut-off master
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -8,7 +8,8 @@ description: |
   with a TCP check, as in the topology stacked-3: a third of all requests fail while etcd is down on one master.
 topology: stacked-3-readyz
 always:
-  - api: { outage-below: 15s }
+  - api: { outage-below: 30s }                   # open connections hang until the balancer closes them
+  - api: { connection: new, outage-below: 15s }
   - node: master1
     is: ready
   - writes: { none-lost: true }

@@ -7,7 +7,8 @@ description: |
   shows which service it was; look at its log.
 topology: stacked-3
 always:
-  - api: { outage-below: 15s }
+  - api: { outage-below: 2m }                    # open connections hang while their master has no etcd
+  - api: { connection: new, outage-below: 15s }
   - writes: { none-lost: true }
 steps:
   - expect: { nodes: ready, within: 5m }

@@ -12,7 +12,9 @@ const MINUTE: Duration = Duration::from_secs(60);
 #[tokio::test]
 async fn the_cluster_recovers_when_a_master_loses_power() -> quorate::Result {
     quorate::test("stacked-3")
-        .always(Requests::api().outage_below(Duration::from_secs(15)))
+        // Open connections to a dead master hang for 45 s.
+        .always(Requests::api().outage_below(MINUTE))
+        .always(Requests::api().new_connections().outage_below(MINUTE / 4))
         .always(Writes::to_api().none_lost())
         .run(async |cluster| {
             let fault = cluster.inject(Fault::kill("master2")).await?;
@@ -28,7 +30,9 @@ async fn the_cluster_recovers_when_a_master_loses_power() -> quorate::Result {
 #[tokio::test]
 async fn the_cluster_recovers_when_an_etcd_member_stops() -> quorate::Result {
     quorate::test("stacked-3")
-        .always(Requests::api().outage_below(Duration::from_secs(15)))
+        // Open connections to master2 hang until its etcd is back.
+        .always(Requests::api().outage_below(3 * MINUTE))
+        .always(Requests::api().new_connections().outage_below(MINUTE / 4))
         .always(Writes::to_api().none_lost())
         .run(async |cluster| {
             let fault = Fault::stop_service(Service::Etcd, "master2");

@@ -138,7 +138,7 @@ fn base(file: Option<&Path>, load: &LoadOptions) -> Result<Scenario, Box<dyn Err
     print_problems(&warnings);
     scenario.may_break_cluster()?;
     if scenario.always.is_empty() {
-        let fix = "list what must hold under `always`, such as `api: { outage-below: 15s }`";
+        let fix = "list what must hold under `always`, such as `api: { outage-below: 1m }`";
         return Err(Problem::new("the scenario has no invariants", fix).into());
     }
     if scenario.always.iter().any(|it| it.known_failure.is_some()) {

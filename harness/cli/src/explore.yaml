@@ -1,6 +1,7 @@
 name: explore
 always:
-  - api: { outage-below: 30s }
+  - api: { outage-below: 3m }                    # open connections hang while their master has no etcd
+  - api: { connection: new, outage-below: 30s }
   - writes: { none-lost: true }
   - containers: { none-crashed: true }
     except:

@@ -151,7 +151,14 @@ pub struct HttpConnection {
 /// only after that has failed.
 pub struct ReusedConnection {
     connector: Connector,
-    sender: Mutex<Option<http2::SendRequest<Full<Bytes>>>>,
+    current: Mutex<Option<Http2Connection>>,
+}
+
+/// An HTTP/2 connection. It closes when the last clone is dropped.
+#[derive(Clone)]
+struct Http2Connection {
+    sender: http2::SendRequest<Full<Bytes>>,
+    certificate: Vec<u8>,
 }
 
 impl Connector {
@@ -245,14 +252,7 @@ impl Connector {
             return self.over(self.stream().await?, Vec::new()).await;
         };
         let stream = self.open(tls, &tls.http1).await?;
-        let certificate = stream
-            .get_ref()
-            .1
-            .peer_certificates()
-            .and_then(|chain| chain.first());
-        let certificate = certificate
-            .map(|certificate| certificate.to_vec())
-            .unwrap_or_default();
+        let certificate = server_certificate(&stream);
         self.over(stream, certificate).await
     }
 
@@ -280,16 +280,7 @@ impl Connector {
     pub async fn certificate_expiry(&self) -> Result<u64, RequestError> {
         let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
         match self.open(tls, &tls.http1).await {
-            Ok(stream) => {
-                let certificate = stream
-                    .get_ref()
-                    .1
-                    .peer_certificates()
-                    .and_then(|chain| chain.first());
-                certificate
-                    .and_then(|certificate| expiry(certificate))
-                    .ok_or(RequestError::NoCertificate)
-            }
+            Ok(stream) => expiry(&server_certificate(&stream)).ok_or(RequestError::NoCertificate),
             // rustls does not hand out a certificate that it has rejected, only its date.
             Err(error) => error.expired().ok_or(error),
         }
@@ -319,19 +310,23 @@ impl Connector {
         }
     }
 
-    /// Opens an HTTP/2 connection for many requests. It closes when the last sender is dropped.
-    async fn http2(&self) -> Result<http2::SendRequest<Full<Bytes>>, RequestError> {
+    /// Opens an HTTP/2 connection for many requests.
+    async fn http2(&self) -> Result<Http2Connection, RequestError> {
         let tls = self.tls.as_ref().ok_or(RequestError::NoCertificate)?;
-        let stream = TokioIo::new(self.open(tls, &tls.http2).await?);
+        let stream = self.open(tls, &tls.http2).await?;
+        let certificate = server_certificate(&stream);
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_AFTER)
             .keep_alive_timeout(PING_TIMEOUT);
-        let (sender, connection) = builder.handshake(stream).await?;
+        let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
         // Errors are also returned to the callers that wait for a response.
         tokio::spawn(async move { _ = connection.await });
-        Ok(sender)
+        Ok(Http2Connection {
+            sender,
+            certificate,
+        })
     }
 
     /// The URI of a path on this server.
@@ -466,7 +461,7 @@ impl ReusedConnection {
     pub fn new(connector: Connector) -> Self {
         Self {
             connector,
-            sender: Mutex::default(),
+            current: Mutex::default(),
         }
     }
 
@@ -475,13 +470,12 @@ impl ReusedConnection {
     /// # Errors
     /// If there is no response.
     pub async fn get(&self, path: &str) -> Result<StatusCode, RequestError> {
-        let open = self.sender().clone().filter(|sender| !sender.is_closed());
-        let mut sender = match open {
-            Some(sender) => sender,
+        let mut sender = match self.open() {
+            Some(open) => open.sender,
             None => {
                 let new = self.connector.http2().await?;
-                *self.sender() = Some(new.clone());
-                new
+                *self.current() = Some(new.clone());
+                new.sender
             }
         };
         let request = Request::get(self.connector.uri(path)).body(Full::default())?;
@@ -491,9 +485,33 @@ impl ReusedConnection {
         Ok(status)
     }
 
-    fn sender(&self) -> MutexGuard<'_, Option<http2::SendRequest<Full<Bytes>>>> {
-        self.sender.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The server's certificate in DER, or `None` if no connection is open.
+    pub fn certificate(&self) -> Option<Vec<u8>> {
+        self.open().map(|open| open.certificate)
     }
+
+    /// Sends later requests over the connection of `other`. Requests in flight are not affected.
+    pub fn replace_with(&self, other: &Self) {
+        *self.current() = other.open();
+    }
+
+    fn open(&self) -> Option<Http2Connection> {
+        let current = self.current().clone();
+        current.filter(|connection| !connection.sender.is_closed())
+    }
+
+    fn current(&self) -> MutexGuard<'_, Option<Http2Connection>> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The server's certificate in DER. Empty if it has sent none.
+fn server_certificate(stream: &TlsStream<Box<dyn Stream>>) -> Vec<u8> {
+    let chain = stream.get_ref().1.peer_certificates();
+    chain
+        .and_then(|chain| chain.first())
+        .map(|certificate| certificate.to_vec())
+        .unwrap_or_default()
 }
 
 impl Drop for HttpConnection {

@@ -309,7 +309,7 @@ fn short_name(name: &str) -> String {
     match App::sender(name) {
         Some(machine) => shown(&format!(
             "{machine}: {}",
-            short.trim_end_matches(&format!(" on {machine}"))
+            short.replace(&format!(" on {machine}"), "")
         )),
         None => shown(&short),
     }

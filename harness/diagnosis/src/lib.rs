@@ -19,6 +19,7 @@ mod machines;
 mod outages;
 mod requests;
 mod services;
+mod stalls;
 mod stops;
 #[cfg(test)]
 mod tests;
@@ -44,13 +45,14 @@ pub use self::weaknesses::weaknesses;
 pub const MOST_FINDINGS: usize = 3;
 
 /// The links of the platform, the lowest first. One that is broken breaks those above it.
-const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 10] = [
+const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 11] = [
     machines::not_restored,
     machines::stopped_together,
     firewall::in_the_way,
     control_plane::etcd,
     callers::of_the_platform,
     balancer::in_the_way,
+    stalls::behind_violation,
     control_plane::controllers,
     machines::without_routes,
     firewall::new_since_boot,

@@ -362,3 +362,45 @@ fn a_node_that_came_back_after_the_revert_has_waited_for_it() {
     let expected = "8 s until somebody reverted the fault + 5 s until its kubelet reported";
     assert!(stops[0].to_string().ends_with(expected), "{}", stops[0]);
 }
+
+/// A run in which the reused connection to the killed master hangs from 11 s to 40 s.
+fn run_with_stall(new_connections_fail_from: u32) -> Run {
+    let mut run = Run::new().with_requests(new_connections_fail_from);
+    let client = "the API over a reused connection to master1";
+    for at in 11..=40 {
+        run.add(
+            at.into(),
+            json!({ "kind": "app-sample", "app": client, "ok": false, "latency-ms": 1.0 }),
+        );
+    }
+    run.0.sort_by(|one, other| one.at.total_cmp(&other.at));
+    run
+}
+
+#[test]
+fn stalled_connection_is_a_weakness_only_if_new_connections_work() {
+    for (new_connections_fail_from, is_reported) in [(99, true), (11, false)] {
+        let run = run_with_stall(new_connections_fail_from);
+        let history = History::of(&run.0);
+        let findings = format!("{:?}", weaknesses(&run.0, &history, &[], history.now));
+        assert_eq!(
+            findings.contains("on-marked-down shutdown-sessions"),
+            is_reported,
+            "{findings}"
+        );
+    }
+}
+
+#[test]
+fn stalled_connection_explains_only_its_own_violation() {
+    let violation =
+        "API outages stay below 15s\nthe API over a reused connection to master1 did not work";
+    for (symptom, is_reported) in [(Some(violation), true), (API_FAILS, false)] {
+        let lines = run_with_stall(99).lines(40.0, symptom, &json!({}));
+        assert_eq!(
+            lines.contains("on-marked-down shutdown-sessions"),
+            is_reported,
+            "{lines}"
+        );
+    }
+}

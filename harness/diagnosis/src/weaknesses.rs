@@ -13,10 +13,12 @@ use quorate_model::{App, Moment};
 
 use crate::case::Case;
 use crate::requests::{WINDOW, is_in_trouble, loses_requests};
-use crate::{Finding, Stop, applications, balancer, control_plane};
+use crate::{Finding, Stop, applications, balancer, control_plane, stalls};
 
 /// A good balancer avoids a broken master within this time.
 const TO_AVOID: Duration = Duration::from_secs(15);
+/// A load balancer that closes the connections to a broken master ends a stall within this time.
+const TO_CLOSE: Duration = Duration::from_secs(20);
 /// It takes Kubernetes at least this long to notice a lost node, unless somebody has tuned it.
 const TO_NOTICE: Duration = Duration::from_secs(35);
 
@@ -47,6 +49,7 @@ pub fn weaknesses(
         }
         findings.extend(slow_to_notice(&fault.machine, &time, history));
     }
+    findings.extend(stalls::longest(history, ended, TO_CLOSE));
     findings
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::Uri;
 use sha2::{Digest, Sha256};
 
-use crate::MachineName;
+use crate::{MachineName, Topology};
 
 /// A client. Its text identifies it in events and reports.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +16,8 @@ pub enum App {
     Probe(Probe),
     /// Asks the API from this machine, through its own balancer.
     ApiFromWorker(MachineName),
+    /// Takes the same route to the API as the inner client, but keeps a connection open to this master.
+    ReusedApi(Box<App>, MachineName),
     /// Writes to the application with this name, from a node or from this host.
     Client(String, Option<MachineName>),
     /// Reads those writes back all the time, from the same place.
@@ -79,17 +81,53 @@ impl Probe {
 }
 
 impl App {
-    /// The client that uses the API like a kubelet. Every run has it.
-    pub fn api_over_reused_connection() -> Self {
-        Self::Probe(Probe {
-            is_reused: true,
-            ..Probe::to(Destination::Api)
-        })
+    /// Separates the route from the master in the name of a [`Self::ReusedApi`].
+    pub const REUSED_TO: &str = " over a reused connection to ";
+
+    /// The long-lived API clients of every run: one per master, from this host or, if each worker
+    /// has its own load balancer, from each worker.
+    pub fn reused_api_clients(topology: &Topology) -> Vec<Self> {
+        let routes = if topology.has_local_balancers() {
+            let workers = topology.balancers();
+            Vec::from_iter(workers.map(|worker| Self::ApiFromWorker(worker.name.clone())))
+        } else {
+            vec![Self::Probe(Probe::to(Destination::Api))]
+        };
+        let masters = Vec::from_iter(topology.masters().map(|master| master.name.clone()));
+        Self::reused_to_each(&routes, &masters)
+    }
+
+    /// A [`Self::ReusedApi`] for each combination of an API client and a master.
+    pub fn reused_to_each(routes: &[Self], masters: &[MachineName]) -> Vec<Self> {
+        let mut clients = Vec::new();
+        for route in routes {
+            let reused_to = |master| Self::ReusedApi(Box::new(route.clone()), master);
+            clients.extend(masters.iter().cloned().map(reused_to));
+        }
+        clients
+    }
+
+    /// Splits the name of a [`Self::ReusedApi`] into the names of its route and its master.
+    pub fn split_reused(name: &str) -> Option<(&str, &str)> {
+        name.rsplit_once(Self::REUSED_TO)
+    }
+
+    /// The request that this client repeats. `None` for the writers and readers of applications.
+    pub fn probe(&self) -> Option<Probe> {
+        match self {
+            Self::Probe(probe) => Some(probe.clone()),
+            Self::ApiFromWorker(_) => Some(Probe::to(Destination::Api)),
+            Self::ReusedApi(route, _) => Some(Probe {
+                is_reused: true,
+                ..route.probe()?
+            }),
+            Self::Client(..) | Self::Reader(..) => None,
+        }
     }
 
     /// Whether it needs Quorate's pod on its node.
     pub fn is_in_pod(&self) -> bool {
-        matches!(self, Self::Probe(probe) if probe.from.is_some())
+        self.probe().is_some_and(|probe| probe.from.is_some())
     }
 
     /// The host in its address.
@@ -104,6 +142,7 @@ impl App {
     /// The machine that sends the requests, or whose pod does, from the text that identifies an application in
     /// events.
     pub fn sender(text: &str) -> Option<&str> {
+        let text = Self::split_reused(text).map_or(text, |(route, _)| route);
         text.rsplit_once(" from a pod on ")
             .or_else(|| text.rsplit_once(" through the balancer on "))
             .or_else(|| text.strip_prefix("the client of ")?.rsplit_once(" on "))
@@ -120,6 +159,7 @@ impl App {
     pub fn machine(&self) -> Option<&MachineName> {
         match self {
             Self::ApiFromWorker(on) => Some(on),
+            Self::ReusedApi(route, _) => route.machine(),
             Self::Client(_, from) | Self::Reader(_, from) | Self::Probe(Probe { from, .. }) => {
                 from.as_ref()
             }
@@ -128,7 +168,7 @@ impl App {
 
     /// Whether its requests share a connection.
     pub fn is_reused(&self) -> bool {
-        matches!(self, Self::Probe(probe) if probe.is_reused)
+        self.probe().is_some_and(|probe| probe.is_reused)
     }
 
     /// The URL, `HOST:PORT` or name. Empty for the API, and for clients that write.
@@ -148,6 +188,7 @@ impl fmt::Display for App {
         match self {
             Self::Probe(probe) => probe.fmt(f),
             Self::ApiFromWorker(machine) => write!(f, "the API through the balancer on {machine}"),
+            Self::ReusedApi(route, master) => write!(f, "{route}{}{master}", Self::REUSED_TO),
             Self::Reader(name, None) => write!(f, "the reader of {name}"),
             Self::Reader(name, Some(node)) => write!(f, "the reader of {name} on {node}"),
             Self::Client(name, None) => write!(f, "the client of {name}"),

@@ -49,7 +49,7 @@ pub fn test(topology: &str) -> Test {
 ///
 /// # async fn test() -> quorate::Result {
 /// quorate::test("stacked-3")
-///     .always(Requests::api().outage_below(Duration::from_secs(15)))
+///     .always(Requests::api().outage_below(Duration::from_secs(60)))
 ///     .load(Load::writes(Rate::per_second(200)))
 ///     .run(async |cluster| {
 ///         cluster.inject(Fault::reboot("master2")).await?;

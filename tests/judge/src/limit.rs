@@ -81,7 +81,9 @@ impl Limit<'_> {
         if self.key == "none-crashed" {
             return self.crashes();
         }
-        let mut clients = self.log.clients(self.subject, &self.entry[self.subject])?;
+        let mut clients = self
+            .log
+            .threshold_clients(self.subject, &self.entry[self.subject])?;
         for client in clients.iter_mut().filter(|_| self.key == "staleness-below") {
             client.name = client.name.replace("the client", "the reader");
         }

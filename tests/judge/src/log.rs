@@ -172,8 +172,38 @@ impl Log {
         machines
     }
 
+    /// The clients of a threshold. For `api`, each place also has a reused connection per master.
+    pub(crate) fn threshold_clients(&self, subject: &str, keys: &Json) -> Option<Vec<Client>> {
+        if subject != "api" {
+            return self.clients(subject, keys);
+        }
+        let mut route = keys.clone();
+        route["connection"] = "new".into();
+        let mut clients = Vec::new();
+        for new in self.named_clients(subject, &route)? {
+            if keys["connection"] != "new" {
+                clients.extend(self.group("masters").iter().map(|master| Client {
+                    name: format!("{} over a reused connection to {master}", new.name),
+                    machine: new.machine.clone(),
+                }));
+            }
+            if keys["connection"] != "reused" {
+                clients.push(new);
+            }
+        }
+        self.if_known(clients)
+    }
+
     /// The clients of a check or a limit with these keys, unless this judge does not know them.
     pub(crate) fn clients(&self, subject: &str, keys: &Json) -> Option<Vec<Client>> {
+        let clients = self.named_clients(subject, keys)?;
+        if keys["of"].is_string() {
+            return Some(clients);
+        }
+        self.if_known(clients)
+    }
+
+    fn named_clients(&self, subject: &str, keys: &Json) -> Option<Vec<Client>> {
         let from = self.machines(&keys["from"])?;
         if let Some(application) = keys["of"].as_str() {
             let mut nodes = self.machines(&self.scenario["clients"][application]["from"])?;
@@ -211,7 +241,11 @@ impl Log {
             name: name.clone(),
             machine: None,
         });
-        let clients: Vec<_> = in_pods.chain(host).collect();
+        Some(in_pods.chain(host).collect())
+    }
+
+    /// `None` if a real run has no request of one of these clients, so its name may be wrong.
+    fn if_known(&self, clients: Vec<Client>) -> Option<Vec<Client>> {
         let are_known = clients
             .iter()
             .all(|it| self.requests.contains_key(&it.name));

@@ -228,10 +228,11 @@ fn a_partitioned_etcd_member_is_named(bench: Bench) {
 
 fn a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master(bench: Bench) {
     let reason = [
-        "the API over a reused connection did not work for",
+        "the API over a reused connection to master1 did not work for",
         "(limit 20s); last error: no answer within",
     ];
     let run = assert_fails(&bench, "reused-connection-hangs.yaml", &reason);
+    run.assert_cause("on-marked-down shutdown-sessions");
     let new = run.summary().api.unwrap();
     assert!(new.longest_outage.as_secs() < 20, "{new:?}");
 }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use crate::common;
 
 /// Scenarios that name machines, or need the pods of `sh-cgi` or machines for etcd.
-const NOT_PORTABLE: [&str; 10] = [
+const NOT_PORTABLE: [&str; 11] = [
     "balancers-on-masters",
     "failed-upgrade",
     "kill-master2",
@@ -20,6 +20,7 @@ const NOT_PORTABLE: [&str; 10] = [
     "pods-without-api",
     "single",
     "split-balancers",
+    "stop-etcd-on-master2",
     "two-balancers",
     "worker-lost",
 ];

@@ -150,7 +150,7 @@ pub fn settings_in_use(settings: &LoadBalancer) -> BTreeMap<String, String> {
                 format!("{name}-timeout"),
                 format_duration(Duration::from_millis(value.parse().ok()?)),
             ),
-            None => (variable.to_owned(), value),
+            None => (variable.replace('_', "-"), value),
         })
     };
     let variables = settings.settings.try_iter().into_iter().flatten();

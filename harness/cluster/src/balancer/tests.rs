@@ -82,7 +82,8 @@ fn built_in_haproxy_template_matches_snapshot() {
         files_of(&balancer, "balancer")[0].text.clone()
     };
     insta::assert_snapshot!("haproxy-tcp", text(&settings));
-    settings.settings = context! { check => "readyz", ..settings.settings };
+    settings.settings =
+        context! { check => "readyz", shutdown_sessions => true, ..settings.settings };
     insta::assert_snapshot!("haproxy-readyz", text(&settings));
 }
 
@@ -301,7 +302,7 @@ fn backup_servers_and_affinity_do_not_spread_connections() {
 fn settings_in_use_lists_only_variables_in_the_template() {
     let (_, built_in) = cluster("stacked-3", &[]);
     let settings = settings_in_use(&built_in);
-    assert_eq!(settings.len(), 8);
+    assert_eq!(settings.len(), 9);
     assert_eq!(settings["connect-timeout"], "3s");
 
     let text = HAPROXY.replace("check", "check fall {{ fall }}");

@@ -30,6 +30,11 @@ static CHECK: Words<&str> = Words {
     words: &[("tcp", "tcp"), ("readyz", "readyz")],
 };
 
+static BOOLEAN: Words<bool> = Words {
+    what: "`true` or `false`",
+    words: &[("true", true), ("false", false)],
+};
+
 /// HAProxy's algorithms that make sense for API servers.
 static BALANCE: Words<&str> = Words {
     what: "a balancing algorithm",
@@ -62,6 +67,12 @@ pub(super) static LOAD_BALANCER: Table = Table {
             "rise: 2",
             "Successful health checks in a row that bring a server back. Default: 2",
             count_schema,
+        ),
+        Field::optional(
+            "shutdown-sessions: true",
+            "Close open connections to a server that is taken out (`on-marked-down shutdown-sessions`). Default: true with \
+             `check: readyz`, otherwise false",
+            || json!({ "type": "boolean" }),
         ),
         Field::optional(
             "balance: leastconn",
@@ -133,8 +144,12 @@ pub(super) fn decode(
             .read(name, problems, duration::decode)
             .map_or(default, |timeout| timeout.as_millis())
     };
+    let check = fields
+        .read("check", problems, |n, p| CHECK.decode(n, p))
+        .unwrap_or("tcp");
     let settings = context! {
-        check => fields.read("check", problems, |n, p| CHECK.decode(n, p)).unwrap_or("tcp"),
+        check => check,
+        shutdown_sessions => fields.read("shutdown-sessions", problems, |n, p| BOOLEAN.decode(n, p)).unwrap_or(check == "readyz"),
         balance => fields.read("balance", problems, |n, p| BALANCE.decode(n, p)).unwrap_or("roundrobin"),
         fall => count("fall", 1, 3, problems),
         rise => count("rise", 1, 2, problems),
@@ -178,7 +193,10 @@ fn proxy(node: &Node, on_workers: bool, scope: &Scope) -> Option<Service> {
 fn check_unused(node: &Node, balancer: &LoadBalancer, problems: &mut Problems) {
     let in_use = balancer::settings_in_use(balancer);
     for entry in node.entries().unwrap_or_default() {
-        let variable = entry.key.replace("-timeout", "_timeout_ms");
+        let variable = entry
+            .key
+            .replace("-timeout", "_timeout_ms")
+            .replace('-', "_");
         if !balancer
             .settings
             .get_attr(&variable)

@@ -58,7 +58,7 @@ pub static SCENARIO: Table = Table {
             clients::schema,
         ),
         Field::optional(
-            "always: [{ api: { outage-below: 15s } }]",
+            "always: [{ api: { outage-below: 1m } }]",
             "Invariants, which must hold from the first step to the end",
             invariant::schema,
         ),

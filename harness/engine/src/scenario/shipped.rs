@@ -56,7 +56,7 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
                 "The same if Quorate cannot switch your machines off"
             ),
             scenario!(3, "kill-one-master", "The same for one random master"),
-            scenario!(3, "kill-master2", "The same, but it is always master2"),
+            scenario!(3, "kill-master2", "The same, but it is always master2").in_suite(),
             scenario!(
                 7,
                 "original-recipe",
@@ -191,8 +191,14 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
                 2,
                 "stop-etcd",
                 "Does the API survive when one etcd member stops?"
+            ),
+            scenario!(
+                3,
+                "stop-etcd-on-master2",
+                "The same on master2, and does each master keep its DaemonSet pod?"
             )
-            .in_suite(),
+            .in_suite()
+            .or("stop-etcd"),
             scenario!(
                 5,
                 "pods-without-api",
@@ -234,7 +240,9 @@ pub static SCENARIOS: [(&str, &[ShippedScenario]); 5] = [
                 6,
                 "full-disk",
                 "Does the cluster recover when a disk fills up?"
-            ),
+            )
+            .in_suite()
+            .or("slow-member"),
             scenario!(
                 9,
                 "wiped-member",

@@ -99,7 +99,7 @@ fn a_short_stall_does_not_hide_an_outage() {
 
 #[test]
 fn a_blind_spot_that_is_longer_than_the_limit_is_not_ignored() {
-    let text = "always: [{ api: { from: worker1, outage-below: 1s } }]\nsteps: [{ hold: 20s }]";
+    let text = "always: [{ api: { from: worker1, connection: new, outage-below: 1s } }]\nsteps: [{ hold: 20s }]";
     assert_verdict(
         text,
         &[(5.0..6.6, ScriptsFail), (5.0..6.6, ApiDown)],

@@ -68,10 +68,11 @@ const FALSE_CHECKS: [&str; 5] = [
     "not: { controllers: working }",
 ];
 
-const TROUBLES: [Trouble; 25] = [
+const TROUBLES: [Trouble; 26] = [
     Trouble::ApiDown,
     Trouble::ApiDown,
     Trouble::ApiFrozen,
+    Trouble::ConnectionsHang("master2"),
     Trouble::ApiFlaky,
     Trouble::ApiSlow,
     Trouble::ReadOnly,

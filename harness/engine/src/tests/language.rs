@@ -141,3 +141,28 @@ fn correct_invariants_get_no_warning() {
         problems(text)
     );
 }
+
+#[test]
+fn power_steps_on_etcd_are_rejected_unless_it_has_its_own_machines() {
+    for step in ["kill", "stop", "reboot", "crash", "pause"] {
+        let text = |topology, on| format!("topology: {topology}\nsteps: [{{ {step}: {on} }}]");
+        let problems = scenario(&text("stacked-3", "etcd")).unwrap_err();
+        assert!(problems.contains("stop-service"), "{problems}");
+        scenario(&text("stacked-3", "etcd-leader")).unwrap();
+        scenario(&text("external-etcd", "etcd")).unwrap();
+    }
+    scenario("topology: stacked-3\nsteps: [{ stop-service: { service: etcd, on: etcd } }]")
+        .unwrap();
+}
+
+#[test]
+fn default_daemonset_cannot_be_expected_only_on_masters_if_there_are_workers() {
+    let text = |topology| {
+        format!(
+            "topology: {topology}\nsteps: [{{ expect: {{ daemonset: sh-cgi, pods: one-per-master, within: 1m }} }}]"
+        )
+    };
+    scenario(&text("stacked-3")).unwrap();
+    let problems = scenario(&text("stacked-3-workers")).unwrap_err();
+    assert!(problems.contains("one-per-node"), "{problems}");
+}

@@ -202,32 +202,38 @@ fn no_limit_passes_if_its_client_falls_silent() {
 
 /// Whether the numbers of a report exceed a limit.
 fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
-    let requests = |on: &Traffic| match on {
-        Traffic::App(app) => summary
-            .apps
-            .iter()
-            .find(|it| it.name == app.to_string())
-            .map(|it| it.requests.clone()),
-        _ => summary.api.clone(),
+    let of_client = |client: &Traffic| {
+        let name = match client {
+            Traffic::App(quorate_model::App::ReusedApi(route, _)) => {
+                format!("{route} over a reused connection")
+            }
+            Traffic::App(app) => app.to_string(),
+            _ => return summary.api.clone(),
+        };
+        let app = summary.apps.iter().find(|app| app.name == name)?;
+        Some(app.requests.clone())
     };
+    let requests =
+        |on: &Traffic| Vec::from_iter(on.clients().iter().filter_map(of_client)).into_iter();
     let writes = summary.observed.writes.clone().unwrap_or_default();
     let watch = summary.observed.watch.clone().unwrap_or_default();
     match limit {
         Invariant::OutageBelow(Traffic::Writes, bound) => writes.longest_gap >= *bound,
         Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= *bound,
-        Invariant::OutageBelow(on, bound) => {
-            requests(on).is_some_and(|it| it.longest_outage >= *bound)
-        }
+        Invariant::OutageBelow(on, bound) => requests(on).any(|it| it.longest_outage >= *bound),
         Invariant::ErrorShareBelow(on, bound) => {
-            requests(on).is_some_and(|it| 100.0 * it.failed as f64 / it.samples as f64 >= bound.0)
+            requests(on).any(|it| 100.0 * it.failed as f64 / it.samples as f64 >= bound.0)
         }
         Invariant::LatencyBelow(on, bound) => {
-            let latency = if *on == Traffic::Writes {
-                writes.latency_ms
+            let latencies = if *on == Traffic::Writes {
+                vec![writes.latency_ms]
             } else {
-                requests(on).and_then(|it| it.latency_ms)
+                requests(on).map(|client| client.latency_ms).collect()
             };
-            latency.is_some_and(|it| it.p99 >= quorate_model::milliseconds(*bound))
+            latencies
+                .iter()
+                .flatten()
+                .any(|latency| latency.p99 >= quorate_model::milliseconds(*bound))
         }
         Invariant::WritesNoneLost(Traffic::Writes) => writes.lost > Some(0),
         Invariant::WatchNoneMissed => watch.missed > 0,
@@ -248,6 +254,7 @@ fn troubles() -> impl Strategy<Value = Vec<(std::ops::Range<f64>, Trouble)>> {
         &[
             ApiDown,
             ApiFrozen,
+            ConnectionsHang("master2"),
             ApiFlaky,
             ApiSlow,
             ReadOnly,
@@ -292,7 +299,7 @@ proptest! {
     fn an_outage_is_measured_to_half_a_second_whenever_it_happens(at in 1.0..12.0_f64, lasts in 0.0..12.0_f64, hangs: bool) {
         prop_assume!((lasts - 5.0).abs() > 0.5);
         let timeline = [(at..at + lasts, if hangs { Trouble::ApiFrozen } else { Trouble::ApiDown })];
-        for limit in ["api: { outage-below: 5s }", "writes: { outage-below: 5s }"] {
+        for limit in ["api: { connection: new, outage-below: 5s }", "writes: { outage-below: 5s }"] {
             let (verdict, reason) = verdict(PLACES[2].1, limit, "12s", &timeline).unwrap();
             prop_assert_eq!(verdict, if lasts > 5.0 { Failed } else { Passed }, "{}: {}", limit, reason);
         }

@@ -239,7 +239,7 @@ fn an_error_of_quorate_proves_nothing_either_way() {
 
 #[test]
 fn requests_that_hang_are_an_outage_even_if_none_fails() {
-    let text = "always: [{ api: { outage-below: 1s } }]\nsteps: [{ hold: 5s }, { run: { command: sleep 3, within: 30s } }, { hold: 5s }]";
+    let text = "always: [{ api: { connection: new, outage-below: 1s } }]\nsteps: [{ hold: 5s }, { run: { command: sleep 3, within: 30s } }, { hold: 5s }]";
     let summary = assert_verdict(
         text,
         &[(5.0..8.0, ApiFrozen)],
@@ -256,7 +256,7 @@ fn requests_that_hang_are_an_outage_even_if_none_fails() {
 fn a_share_of_errors_is_no_outage() {
     let timeline = [(2.0..12.0, ApiFlaky)];
     let summary = assert_verdict(
-        "always: [{ api: { outage-below: 1s } }]\nsteps: [{ hold: 20s }]",
+        "always: [{ api: { connection: new, outage-below: 1s } }]\nsteps: [{ hold: 20s }]",
         &timeline,
         Passed,
         "",
@@ -267,7 +267,8 @@ fn a_share_of_errors_is_no_outage() {
             .map(|api| (api.longest_outage, api.spells.len())),
         Some((Duration::ZERO, 1))
     );
-    let text = "always: [{ api: { error-share-below: 10% } }]\nsteps: [{ hold: 20s }]";
+    let text =
+        "always: [{ api: { connection: new, error-share-below: 10% } }]\nsteps: [{ hold: 20s }]";
     assert_verdict(
         text,
         &timeline,
@@ -749,7 +750,8 @@ fn targets_are_chosen_when_their_step_runs() {
 #[test]
 fn a_limit_that_nobody_could_measure_is_refused() {
     for (limit, least) in [
-        ("api: { outage-below: 499ms }", "500ms"),
+        ("api: { connection: new, outage-below: 499ms }", "500ms"),
+        ("api: { outage-below: 1s }", "2s"),
         ("api: { connection: reused, outage-below: 1s }", "2s"),
         ("watch: { outage-below: 500ms }", "1s"),
     ] {
@@ -761,7 +763,41 @@ fn a_limit_that_nobody_could_measure_is_refused() {
             "{limit}"
         );
     }
-    let shortest =
-        scenario("always: [{ api: { outage-below: 500ms } }]\nsteps: [{ hold: 5s }]").unwrap();
+    let shortest = scenario(
+        "always: [{ api: { connection: new, outage-below: 500ms } }]\nsteps: [{ hold: 5s }]",
+    )
+    .unwrap();
     assert_eq!(play(&shortest, &[(2.0..2.8, ApiFrozen)]).verdict, Failed);
+}
+
+#[test]
+fn api_threshold_covers_a_stalled_connection_to_any_master() {
+    for master in ["master1", "master2", "master3"] {
+        let stall = [(2.0..47.0, ConnectionsHang(master))];
+        let text = |keys| format!("always: [{{ api: {{ {keys} }} }}]\nsteps: [{{ hold: 50s }}]");
+        let client = format!("over a reused connection to {master}");
+        for keys in [
+            "outage-below: 15s",
+            "outage-below: 15s, connection: reused",
+            "outage-below: 15s, from: worker1",
+            "error-share-below: 10%",
+        ] {
+            assert_verdict(&text(keys), &stall, Failed, &client);
+        }
+        assert_verdict(
+            &text("outage-below: 15s, connection: new"),
+            &stall,
+            Passed,
+            "",
+        );
+
+        // The threshold and the client's line in the report show the same outage.
+        let summary = assert_verdict(&text("outage-below: 1m"), &stall, Passed, "");
+        let measured = summary.always[0].result.measurement.as_ref().unwrap().value;
+        let [reused] = &summary.apps[..] else {
+            panic!("{:?}", summary.apps)
+        };
+        assert!((44.0..=46.0).contains(&measured), "{measured}");
+        assert!((reused.requests.longest_outage.as_secs_f64() - measured).abs() < 0.1);
+    }
 }

@@ -44,6 +44,8 @@ pub(super) enum Trouble {
     ApiDown,
     /// All requests to the API hang.
     ApiFrozen,
+    /// Open connections to this master hang. New connections reach the other masters.
+    ConnectionsHang(&'static str),
     /// Every third request to the API fails.
     ApiFlaky,
     /// The API answers after 2.5 s.
@@ -168,6 +170,7 @@ impl<'a> Script<'a> {
                 );
             }
         }
+        let reused: &[App] = App::reused_api_clients(&scenario.topology).leak();
         Self {
             scenario,
             clients: clients.leak(),
@@ -178,7 +181,7 @@ impl<'a> Script<'a> {
             begun: Cell::default(),
             faults: RefCell::default(),
             steps: RefCell::default(),
-            apps: RefCell::new(scenario.limited_apps().collect()),
+            apps: RefCell::new(scenario.limited_apps().chain(reused).collect()),
             rebooting: RefCell::default(),
             restoring: RefCell::default(),
             disconnected: RefCell::default(),
@@ -392,7 +395,7 @@ impl<'a> Script<'a> {
                 {
                     false
                 }
-                Client::App(app) if app.is_reused() => tick.is_multiple_of(4),
+                Client::App(app) if app.is_reused() && !tick.is_multiple_of(4) => false,
                 Client::App(app)
                     if (app.is_in_pod() || matches!(app, App::Client(..) | App::Reader(..)))
                         && self.has(Trouble::ScriptsFail) =>
@@ -427,6 +430,15 @@ impl<'a> Script<'a> {
         let is_app = matches!(client, Client::App(app) if !app.address().is_empty() || matches!(app, App::Client(..) | App::Reader(..)));
         let is_cut_off =
             matches!(client, Client::App(App::Client(_, Some(on))) if !self.can_write(on));
+        let is_stalled = self
+            .timeline
+            .iter()
+            .any(|(_, trouble)| match (trouble, client) {
+                (Trouble::ConnectionsHang(master), Client::App(App::ReusedApi(_, to))) => {
+                    to.as_str() == *master && self.has(*trouble)
+                }
+                _ => false,
+            });
         Some(match () {
             () if waited >= TIMEOUT => Err("no answer within 4s"),
             () if is_app => {
@@ -436,6 +448,7 @@ impl<'a> Script<'a> {
                     Ok(())
                 }
             }
+            () if is_stalled => return None,
             () if self.has(Trouble::ApiFrozen) || self.has(Trouble::ApiSlow) && waited < 2.5 => {
                 return None;
             }

@@ -61,6 +61,30 @@ fn a_setting_that_the_balancer_ignores_is_refused() {
 }
 
 #[test]
+fn shutdown_sessions_follows_the_health_check_unless_it_is_set() {
+    let (on, off) = (
+        "load-balancer.shutdown-sessions=true",
+        "load-balancer.shutdown-sessions=false",
+    );
+    for (topology, set, expected) in [
+        ("stacked-3", &[][..], false),
+        ("stacked-3", &[on], true),
+        ("stacked-3-readyz", &[], true),
+        ("stacked-3-readyz", &[off], false),
+    ] {
+        let scenario = load(&format!("topology: {topology}"), None, set).unwrap();
+        let settings = &scenario.topology.recipe().unwrap().load_balancer.settings;
+        let is_set = settings.get_attr("shutdown_sessions").unwrap().is_true();
+        assert_eq!(is_set, expected, "{topology} {set:?}");
+    }
+    let error = load("topology: stacked-3-local-balancers", None, &[on]).unwrap_err();
+    assert!(
+        error.contains("does not use `shutdown-sessions`"),
+        "{error}"
+    );
+}
+
+#[test]
 fn a_value_reaches_the_chart_of_the_scenario() {
     let keys = "topology: stacked-3\nworkload: [{ chart: ./shop, set: { hosts: \"a,b\" } }]";
     let scenario = load(keys, None, &["workload.0.set.db.replicas=3"]).unwrap();

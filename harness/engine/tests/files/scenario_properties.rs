@@ -286,11 +286,11 @@ fn limits_on_the_api_can_be_about_another_client() {
         ("outage-below: 30s", "API outages stay below 30s"),
         (
             "outage-below: 30s, connection: new",
-            "API outages stay below 30s",
+            "outages of the API over new connections stay below 30s",
         ),
         (
             "outage-below: 30s, connection: reused",
-            "outages of the API over a reused connection stay below 30s",
+            "outages of the API over reused connections stay below 30s",
         ),
         (
             "latency-p99-below: 2s, from: master1",

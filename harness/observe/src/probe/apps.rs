@@ -13,8 +13,10 @@ use quorate_model::{App, Destination, Probe, Topology};
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::certificates::ServerCertificates;
 use super::http_client::HttpClient;
 use super::request::Request;
+use super::reused::PinnedConnection;
 use super::sampler::Sampler;
 use super::{ObserverContext, pod};
 use crate::Relay;
@@ -24,15 +26,23 @@ pub(super) struct AppClients {
     tasks: Mutex<BTreeMap<App, AbortOnDropHandle<()>>>,
     /// Leads to the API through the balancer.
     connector: Connector,
-
+    certificates: ServerCertificates,
+    /// The relay of each client that runs on a machine. Its reused connections share it.
+    relays: Mutex<BTreeMap<App, Relay>>,
     context: ObserverContext,
 }
 
 impl AppClients {
-    pub(super) fn new(connector: Connector, context: ObserverContext) -> Self {
+    pub(super) fn new(
+        connector: Connector,
+        certificates: ServerCertificates,
+        context: ObserverContext,
+    ) -> Self {
         Self {
             tasks: Mutex::default(),
             connector,
+            certificates,
+            relays: Mutex::default(),
             context,
         }
     }
@@ -47,47 +57,89 @@ impl AppClients {
         if self.tasks().contains_key(app) {
             return Ok(());
         }
-        let sampler = |probe, relay| Sampler {
+        // The writers and readers of applications start when the workload is ready.
+        let Some(probe) = app.probe() else {
+            return Ok(());
+        };
+        let sampler = Sampler {
             name: app.to_string(),
-            probe,
-            relay,
+            probe: with_addresses(&probe, &app.host(), topology),
+            relay: self.relay(app, fleet),
             context: self.context.clone(),
         };
         let client = match app {
-            App::Probe(probe) => {
-                let relay = probe
-                    .from
-                    .as_ref()
-                    .map(|node| Relay::in_observer_pod(fleet, node));
-                self.probe(sampler(with_addresses(probe, &app.host(), topology), relay))?
+            App::ApiFromWorker(_) => {
+                let request = Request::to_api(self.api_connector(&sampler, topology));
+                sampler.sample(request).boxed()
             }
-            App::ApiFromWorker(worker) => {
-                let relay = Relay::on_machine(fleet, worker, "");
-                let own_balancer = self
-                    .connector
-                    .at((Ipv4Addr::LOCALHOST, topology.api_port()).into());
-                let request = Request::to_api(relay.carry(&own_balancer));
-                sampler(Probe::to(Destination::Api), Some(relay))
-                    .sample(request)
-                    .boxed()
+            App::ReusedApi(_, master) => {
+                let connector = self.api_connector(&sampler, topology);
+                let pinned = PinnedConnection {
+                    connection: Arc::new(ReusedConnection::new(connector.clone())),
+                    master: master.clone(),
+                    masters: topology.masters().count(),
+                    connector,
+                    certificates: self.certificates.clone(),
+                };
+                let request = Request::Reused(Arc::clone(&pinned.connection));
+                Box::pin(async move {
+                    tokio::select! {
+                        () = sampler.sample(request) => {}
+                        () = pinned.maintain() => {}
+                    }
+                })
             }
-            // They start when the workload is ready.
-            App::Client(..) | App::Reader(..) => return Ok(()),
+            _ => self.probe(sampler, topology)?,
         };
         let task = AbortOnDropHandle::new(tokio::spawn(client));
         self.tasks().insert(app.clone(), task);
         Ok(())
     }
 
+    /// The relay that carries a client's requests, unless it runs on this host.
+    fn relay(&self, app: &App, fleet: &Arc<Fleet>) -> Option<Relay> {
+        if let App::ReusedApi(route, _) = app {
+            return self.relay(route, fleet);
+        }
+        let machine = app.machine()?;
+        let mut relays = self.relays.lock().unwrap_or_else(PoisonError::into_inner);
+        let relay = relays.entry(app.clone()).or_insert_with(|| {
+            if app.is_in_pod() {
+                Relay::in_observer_pod(fleet, machine)
+            } else {
+                Relay::on_machine(fleet, machine, "")
+            }
+        });
+        Some(relay.clone())
+    }
+
+    /// Connects to the API from where a client runs: this host, a pod, or a worker with its own
+    /// load balancer.
+    fn api_connector(&self, sampler: &Sampler, topology: &Topology) -> Connector {
+        match &sampler.relay {
+            None => self.connector.clone(),
+            Some(relay) if sampler.probe.from.is_some() => {
+                pod::in_cluster(&self.connector, relay.clone())
+            }
+            Some(relay) => {
+                let own_balancer = (Ipv4Addr::LOCALHOST, topology.api_port());
+                relay.carry(&self.connector.at(own_balancer.into()))
+            }
+        }
+    }
+
     /// The work of a probe.
-    fn probe(&self, mut sampler: Sampler) -> Result<BoxFuture<'static, ()>, AccessError> {
+    fn probe(
+        &self,
+        mut sampler: Sampler,
+        topology: &Topology,
+    ) -> Result<BoxFuture<'static, ()>, AccessError> {
         let Sampler { probe, relay, .. } = &sampler;
-        let api = self.connector.clone();
         let request = match (probe.to.clone(), relay.clone(), probe.is_reused) {
-            (Destination::Api, None, false) => Request::to_api(api),
-            (Destination::Api, None, true) => Request::Reused(ReusedConnection::new(api)),
-            (Destination::Api, Some(relay), true) => {
-                Request::Reused(ReusedConnection::new(pod::in_cluster(&api, relay)))
+            (Destination::Api, None, false) => Request::to_api(self.connector.clone()),
+            (Destination::Api, _, true) => {
+                let connector = self.api_connector(&sampler, topology);
+                Request::Reused(Arc::new(ReusedConnection::new(connector)))
             }
             (Destination::Http(url), relay, true) => {
                 let client = HttpClient::new(&url, probe, relay.as_ref())?;

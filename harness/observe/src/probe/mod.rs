@@ -18,6 +18,7 @@ mod pressure;
 mod readyz;
 mod request;
 mod restarts;
+mod reused;
 mod route;
 mod sampler;
 mod stream;
@@ -215,9 +216,9 @@ impl Observers {
             .filter(|_| topology.has_local_balancers());
         let usual: Vec<App> = workers
             .map(|it| App::ApiFromWorker(it.name.clone()))
-            .chain([App::api_over_reused_connection()])
+            .chain(App::reused_api_clients(topology))
             .collect();
-        let clients = AppClients::new(connector, context.clone());
+        let clients = AppClients::new(connector, certificates.clone(), context.clone());
         for app in subjects.apps.into_iter().chain(&usual) {
             clients.start(app, topology, fleet)?;
         }

@@ -1,5 +1,6 @@
 //! One request to the API or an application, from this host or through a relay.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -16,7 +17,7 @@ use super::pod::InClusterClient;
 use crate::Relay;
 
 /// An object that always exists, and that the API server must read from etcd with a quorum.
-const PATH: &str = "/api/v1/namespaces/default";
+pub(super) const PATH: &str = "/api/v1/namespaces/default";
 /// The time limit for the start of a relay.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -28,7 +29,7 @@ pub(super) enum Request {
         certificates: ServerCertificates,
     },
     /// To the API, without a new connection for each request.
-    Reused(ReusedConnection),
+    Reused(Arc<ReusedConnection>),
     ApiFromPod(InClusterClient),
     Http(Box<HttpClient>),
     /// For a connection to `HOST:PORT`.

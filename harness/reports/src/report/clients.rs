@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_model::Moment;
+use quorate_model::event::names;
 use quorate_model::text::time;
 use quorate_model::text::whole_seconds;
-use quorate_model::{App, Moment};
 
 use super::applications::Application;
 use super::requests::{DegradedPeriod, NOTABLE, Requests};
@@ -35,7 +36,7 @@ pub(super) fn felt(summary: &Summary) -> Vec<String> {
             outage(it.longest_gap, it.is_cut_short)
         )
     }));
-    let reused = App::api_over_reused_connection().to_string();
+    let reused = requests::reused_name(names::API);
     let apps = summary
         .apps
         .iter()

@@ -102,6 +102,11 @@ pub struct ClientRequests {
     pub requests: Requests,
 }
 
+/// The name in reports for the reused API connections on a route such as `the API`.
+pub(super) fn reused_name(route: &str) -> String {
+    format!("{route} over a reused connection")
+}
+
 /// A distribution of latencies in milliseconds, with nearest-rank percentiles.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]

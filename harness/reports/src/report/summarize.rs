@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use quorate_model::Moment;
 use quorate_model::event::{
     CHECK_INVARIANTS, Event, EventKind, InvariantOutcome, InvariantResult, Phase, Verdict,
 };
 use quorate_model::history::{History, Request};
 use quorate_model::text::time;
+use quorate_model::{App, Moment};
 
 use super::applications::applications;
 use super::numbers::numbers;
 use super::observed::observed;
-use super::requests::{ClientRequests, Requests};
+use super::requests::{ClientRequests, Requests, reused_name};
 use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
@@ -299,16 +299,27 @@ impl Summary {
 }
 
 /// The requests to each application. It counts from its first answer, because the scenario may
-/// bring it up.
+/// bring it up. Of the reused API connections on one route, only the worst is listed, so that runs
+/// with faults on different masters can be compared.
 fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
-    let mut apps = Vec::new();
+    let mut apps: Vec<ClientRequests> = Vec::new();
+    let severity = |requests: &Requests| (requests.longest_outage, requests.failed);
     let clients = history.applications().flat_map(|it| history.clients(it));
     let clients: Vec<String> = clients.map(ToString::to_string).collect();
     for (name, all) in history.apps.iter().filter(|it| !clients.contains(it.0)) {
         let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
         if let Some(requests) = Requests::across(&history.client_off(name), all, since, to) {
-            let name = name.clone();
-            apps.push(ClientRequests { name, requests });
+            let name = match App::split_reused(name) {
+                Some((route, _)) => reused_name(route),
+                None => name.clone(),
+            };
+            match apps.iter_mut().find(|app| app.name == name) {
+                Some(app) if severity(&requests) > severity(&app.requests) => {
+                    app.requests = requests
+                }
+                Some(_) => {}
+                None => apps.push(ClientRequests { name, requests }),
+            }
         }
     }
     apps

@@ -49,7 +49,6 @@ pub(super) fn decode(
     }
     if probe.to == Destination::Api
         && scope.balancers_on_workers
-        && !probe.is_reused
         && fields.get("from").is_none()
         && let Some(rate) = fields.get("rate")
     {

@@ -67,7 +67,7 @@ const RATE: Field = Field::optional(
 );
 const CONNECTION: Field = Field::optional(
     "connection: reused",
-    "`new`: each request opens a connection. `reused`: one [stays open](#connections-that-stay-open) until it ends. Default: new",
+    "`new`: each request opens a connection. `reused`: one [stays open](#connections-that-stay-open) until it ends. Default: both for `api` thresholds, otherwise `new`",
     || IS_REUSED.schema(),
 );
 const HEADERS: Field = Field::optional(

@@ -4,7 +4,9 @@
 use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Moment, Placement, Topology};
+use quorate_model::{
+    DEFAULT_WORKLOAD, Doubt, Judgement, Moment, Placement, Role, Topology, Workload,
+};
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
@@ -36,6 +38,21 @@ pub(super) static KEY: Key = Key {
     decode: |given, problems| {
         let name = given.object("daemonset", "DaemonSet", problems);
         let pods = given.word("pods", &PLACEMENTS, problems);
+        let is_on_workers = name.as_deref() == Some(DEFAULT_WORKLOAD)
+            && given
+                .scope
+                .workload
+                .as_ref()
+                .is_some_and(Workload::is_default)
+            && !given.scope.of(&[Role::Worker]).is_empty();
+        if is_on_workers && pods == Some(Placement::OnePerMaster) {
+            problems
+                .error(
+                    &given.get("pods")?.place,
+                    "`sh-cgi` also runs on the workers of this topology",
+                )
+                .fix("write `pods: one-per-node`");
+        }
         Some(Check::new(DaemonSet {
             name: name?,
             pods: pods?,

@@ -142,13 +142,13 @@ pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), 
 /// Whether a client has had no answer from the API since then. A watch that hangs has no error of
 /// its own.
 fn api_has_failed(history: &History, since: Moment) -> bool {
-    let clients = [
-        &history.requests[..],
-        &history.writes,
-        history.app(&App::api_over_reused_connection()),
-    ];
-    let mut recent = clients
+    let reused = history
+        .apps
+        .iter()
+        .filter_map(|(name, requests)| App::split_reused(name).map(|_| requests));
+    let mut recent = [&history.requests, &history.writes]
         .into_iter()
+        .chain(reused)
         .flat_map(|all| all.iter().rev().take_while(|request| request.done >= since));
     recent.any(|request| !request.ok)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_model::event::names;
 use quorate_model::history::{History, Request, SHORTEST_OUTAGE};
 use quorate_model::text::format_duration;
-use quorate_model::{App, Destination, Moment, Probe, Role, Target};
+use quorate_model::{App, Destination, MachineName, Moment, Probe, Role, Target};
 use quorate_observe::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
@@ -106,7 +106,7 @@ impl From<String> for Violation {
 /// What clients do all the time.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Traffic {
-    /// Requests to the API through the balancer.
+    /// Requests to the API through the balancer, each over a new connection.
     Api,
     /// Writes through the balancer.
     Writes,
@@ -116,8 +116,8 @@ pub enum Traffic {
     App(App),
     /// These clients of the application with this name.
     Clients(String, Vec<App>),
-    /// The same requests from several nodes, with a name for all of them.
-    Several(String, Vec<App>),
+    /// The same requests from several clients, with a name for all of them.
+    Several(String, Vec<Traffic>),
 }
 
 /// The limits that are about all clients of an application.
@@ -166,8 +166,8 @@ static CONTAINERS: Table = Table {
 /// The keys whose values are limits. Those of clients can also be checks.
 static LIMITS: [Field; 7] = [
     Field::required(
-        "api: { outage-below: 15s }",
-        "Limits on requests to the API",
+        "api: { outage-below: 1m }",
+        "Limits on requests to the API, over both new and reused connections",
         || limits_schema(&clients::API.limits),
     ),
     Field::required(
@@ -361,17 +361,41 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     Some(each.collect())
 }
 
-/// If each worker has its own balancer, there is no one address of the API, so its limits apply to
-/// each worker.
-fn usual_client(scope: &Scope) -> Traffic {
-    if !scope.balancers_on_workers {
-        return Traffic::Api;
-    }
-    let workers = scope.of(&[Role::Worker]).into_iter();
-    Traffic::Several(
-        names::API.to_owned(),
-        workers.map(App::ApiFromWorker).collect(),
-    )
+/// The clients of an `api` threshold. From each place, one opens new connections and one per master
+/// reuses its connection. If the scenario `selects_connection`, only the probe's kind counts.
+fn api_clients(
+    probe: &Probe,
+    from: Option<&[MachineName]>,
+    selects_connection: bool,
+    scope: &Scope,
+) -> Traffic {
+    let new = Probe {
+        is_reused: false,
+        ..probe.clone()
+    };
+    let (name, routes) = match from {
+        Some(nodes) => (
+            app::describe(&new, &Target::Machines(nodes.to_vec())),
+            Vec::from_iter(nodes.iter().map(|node| new.on(node.clone()))),
+        ),
+        // There is no single API address, so the threshold applies to each worker.
+        None if scope.balancers_on_workers => {
+            let workers = scope.of(&[Role::Worker]).into_iter();
+            (new.to_string(), workers.map(App::ApiFromWorker).collect())
+        }
+        None => (new.to_string(), vec![App::Probe(new)]),
+    };
+    let reused = App::reused_to_each(&routes, &scope.of(&[Role::Master]));
+    let (name, clients) = match (selects_connection, probe.is_reused) {
+        (false, _) => (name, [routes, reused].concat()),
+        (true, false) => (format!("{name} over new connections"), routes),
+        (true, true) => (format!("{name} over reused connections"), reused),
+    };
+    let traffic = |client| match client {
+        App::Probe(probe) if probe == Probe::to(Destination::Api) => Traffic::Api,
+        client => Traffic::App(client),
+    };
+    Traffic::Several(name, clients.into_iter().map(traffic).collect())
 }
 
 fn decode_probes(
@@ -382,13 +406,24 @@ fn decode_probes(
 ) -> Option<Traffic> {
     let from = fields.read("from", problems, |n, p| clients::decode_from(n, scope, p));
     let probe = app::decode(table, fields, scope, problems)?;
+    if probe.to == Destination::Api {
+        let selects_connection = fields.get("connection").is_some();
+        return Some(api_clients(
+            &probe,
+            from.as_deref(),
+            selects_connection,
+            scope,
+        ));
+    }
     Some(match from.as_deref() {
-        None if probe == Probe::to(Destination::Api) => usual_client(scope),
         None => Traffic::App(App::Probe(probe)),
         Some([node]) => Traffic::App(probe.on(node.clone())),
         Some(nodes) => Traffic::Several(
             app::describe(&probe, &Target::Machines(nodes.to_vec())),
-            nodes.iter().map(|it| probe.on(it.clone())).collect(),
+            nodes
+                .iter()
+                .map(|node| Traffic::App(probe.on(node.clone())))
+                .collect(),
         ),
     })
 }
@@ -631,12 +666,16 @@ impl Invariant {
     }
 
     /// The clients that must be started for it.
-    pub fn apps(&self) -> &[App] {
-        match self.traffic() {
-            Some(Traffic::App(app)) => std::slice::from_ref(app),
-            Some(Traffic::Several(_, all)) => all,
-            _ => &[],
-        }
+    pub fn apps(&self) -> impl Iterator<Item = &App> {
+        let clients = match self.traffic() {
+            Some(Traffic::Several(_, all)) => all.as_slice(),
+            Some(one) => std::slice::from_ref(one),
+            None => &[],
+        };
+        clients.iter().filter_map(|client| match client {
+            Traffic::App(app) => Some(app),
+            _ => None,
+        })
     }
 }
 
@@ -662,11 +701,10 @@ impl Traffic {
     }
 
     /// Each of its clients. Only writes show whether the watch delivers.
-    pub(super) fn clients(&self) -> Vec<Self> {
+    pub fn clients(&self) -> Vec<Self> {
         match self {
-            Self::Clients(_, all) | Self::Several(_, all) => {
-                all.iter().cloned().map(Self::App).collect()
-            }
+            Self::Clients(_, all) => all.iter().cloned().map(Self::App).collect(),
+            Self::Several(_, all) => all.clone(),
             Self::Watch => vec![Self::Writes],
             one => vec![one.clone()],
         }
@@ -694,11 +732,13 @@ impl Traffic {
     /// watch counts as late after a second.
     fn shortest_outage(&self) -> Duration {
         match self {
-            Self::App(App::Probe(probe)) => SHORTEST_OUTAGE.max(2 * probe.interval()),
-            Self::Several(..) => self
-                .clients()
-                .first()
-                .map_or(SHORTEST_OUTAGE, Self::shortest_outage),
+            Self::App(app) => app.probe().map_or(SHORTEST_OUTAGE, |probe| {
+                SHORTEST_OUTAGE.max(2 * probe.interval())
+            }),
+            Self::Several(_, all) => all
+                .iter()
+                .map(Self::shortest_outage)
+                .fold(SHORTEST_OUTAGE, Duration::max),
             Self::Watch => Duration::from_secs(1),
             _ => SHORTEST_OUTAGE,
         }

@@ -54,7 +54,7 @@ pub static HELD: LazyLock<TableUnion> =
 
 /// Checks without a time, for `always`.
 pub static INVARIANT: LazyLock<TableUnion> =
-    LazyLock::new(|| choice("api: { outage-below: 15s }", KEYS, None));
+    LazyLock::new(|| choice("api: { outage-below: 1m }", KEYS, None));
 
 /// The checks that `not` can negate: all but itself.
 static NEGATED: LazyLock<TableUnion> =

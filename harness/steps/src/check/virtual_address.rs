@@ -36,7 +36,7 @@ pub struct VirtualAddressHeld;
 impl Definition for VirtualAddressHeld {
     fn spec(&self) -> CheckSpec<'_> {
         let instead =
-            "write `api: { outage-below: 15s }`, because the address needs some time to move";
+            "write `api: { outage-below: 1m }`, because the address needs some time to move";
         CheckSpec {
             instead_of_always: Some(instead),
             requires: Some(Requirement::VirtualAddress),

@@ -116,6 +116,14 @@ impl Requests<kind::Lookup> {
 }
 
 impl<K: kind::Connected> Requests<K> {
+    /// Opens a new connection for each request. This is the default, except for thresholds on the
+    /// API, which also cover reused connections.
+    ///
+    /// YAML: `api: { connection: new, outage-below: 2s }`
+    pub fn new_connections(self) -> Self {
+        Self(with_parameter(self.0, "connection", "new"), PhantomData)
+    }
+
     /// Keeps one connection open until it ends. The first check of these requests opens it, so
     /// expect it once before a fault.
     ///
@@ -334,6 +342,10 @@ mod tests {
                 .sample(),
             Requests::tcp("master1:5432").outage_below(time).sample(),
             Requests::lookup("shop.example.com")
+                .outage_below(time)
+                .sample(),
+            Requests::api()
+                .new_connections()
                 .outage_below(time)
                 .sample(),
             Requests::api()

@@ -15,7 +15,7 @@ use crate::scenario::{Action, Scenario};
 
 pub(super) const MARGIN: &str = "\
 # A proposed limit is twice the measured value, plus 5 s or 3 %, rounded up.
-# Pauses of writes to the API and of its reused connection have none: they vary too much.";
+# Pauses of writes to the API have none: they vary too much.";
 
 /// The invariants that the session had, and new ones for each client without a limit.
 pub(super) fn propose<'a>(
@@ -33,12 +33,11 @@ pub(super) fn propose<'a>(
             .filter_map(Invariant::traffic),
     );
     let mut items = Vec::new();
-    if !timed.contains(&&Traffic::Api) {
-        items.extend(
-            measurer
-                .measure("", &history.requests)
-                .map(|it| it.limit("api", Vec::new())),
-        );
+    if !timed
+        .iter()
+        .any(|traffic| traffic.clients().contains(&Traffic::Api))
+    {
+        items.extend(measurer.of_api(&App::reused_api_clients(&scenario.topology)));
     }
     // A command may have created what later clients ask.
     let early = diary
@@ -127,6 +126,20 @@ impl Measurer<'_> {
         })
     }
 
+    /// An outage threshold for all API clients, and tighter thresholds for new connections.
+    fn of_api<'a>(&self, reused: &[App]) -> Vec<Item<'a>> {
+        let Some(new) = self.measure("", &self.history.requests) else {
+            return Vec::new();
+        };
+        let all = self.worst(reused.iter()).map(|reused| Felt {
+            outage: reused.outage.max(new.outage),
+            percent: None,
+        });
+        let mut items = Vec::from_iter(all.map(|all| all.limit("api", Vec::new())));
+        items.push(new.limit("api", vec!["connection: new".to_owned()]));
+        items
+    }
+
     /// The limit for the clients that a line has added.
     fn of_probe<'a>(&self, entry: &Entry) -> Option<Item<'a>> {
         let apps = entry.step.check()?.spec().apps;
@@ -140,15 +153,21 @@ impl Measurer<'_> {
             Destination::Lookup(_) => ("lookup", "name"),
         };
         let client = entry.node.get("expect")?.get(key)?.or_value_of(address);
-        let keys = client
-            .entries()?
-            .iter()
-            .filter(|it| it.key != "is")
-            .map(flow::entry);
+        let keys = client.entries()?.iter().filter(|it| it.key != "is");
+        let mut keys = Vec::from_iter(keys.map(flow::entry));
+        if *to == Destination::Api {
+            // A threshold on reused connections covers every master, but the check has measured one.
+            if *is_reused {
+                return None;
+            }
+            if client.get("connection").is_none() {
+                keys.push("connection: new".to_owned());
+            }
+        }
         let mut felt = self.worst(apps.iter())?;
         // Whether a fault hits the one connection is a matter of chance.
         felt.percent = felt.percent.filter(|_| !is_reused);
-        Some(felt.limit(key, keys.collect()))
+        Some(felt.limit(key, keys))
     }
 }
 

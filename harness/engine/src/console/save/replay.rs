@@ -381,13 +381,7 @@ impl Aftermath<'_> {
     /// do not count, because they only show how long the person has waited.
     fn settled(&self) -> Moment {
         let History { requests, apps, .. } = self.history;
-        // The client with a reused connection is often stuck for reasons of chance.
-        let reused = quorate_model::App::api_over_reused_connection().to_string();
-        let clients = apps
-            .iter()
-            .filter(|(name, _)| **name != reused)
-            .map(|(_, it)| it)
-            .chain([requests]);
+        let clients = apps.values().chain([requests]);
         let last_errors =
             clients.filter_map(|it| between(it, self.change.began, self.until).rfind(|it| !it.ok));
         let shortest = if self.has_fault() {

@@ -6,6 +6,7 @@ mod consistency;
 mod coverage;
 mod number;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -99,7 +100,10 @@ impl<'a> Limit<'a> {
     /// What was left out, for the report.
     pub fn left_out(&self) -> Vec<LeftOut> {
         let invariant = &self.always.invariant;
-        let clients = invariant.clients();
+        let mut clients = invariant.clients();
+        // The clients on one machine share their exceptions.
+        let mut machines = BTreeSet::new();
+        clients.retain(|client| machines.insert(client.machine().map(str::to_owned)));
         let places: Vec<_> = match invariant {
             Invariant::NoneCrashed => {
                 let nodes = self.topology.nodes().map(|it| Some(it.name.as_str()));

@@ -564,7 +564,10 @@ fn a_write_that_hangs_when_the_steps_begin_is_a_pause_from_then_on() {
 
 #[test]
 fn a_reused_connection_has_its_own_outages() {
-    let app = App::api_over_reused_connection();
+    let app = App::Probe(quorate_model::Probe {
+        is_reused: true,
+        ..quorate_model::Probe::to(quorate_model::Destination::Api)
+    });
     let answered = Story::default().add(
         9.0,
         EventKind::AppSample {

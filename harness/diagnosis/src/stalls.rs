@@ -1,0 +1,69 @@
+//! Long-lived API connections hang on a faulted master, although new connections work.
+
+use std::time::Duration;
+
+use quorate_model::history::{History, Outage, between};
+use quorate_model::text::whole_seconds;
+use quorate_model::{App, Moment};
+
+use crate::Finding;
+use crate::case::{Case, lost, settings};
+use crate::requests::{WINDOW, is_in_trouble};
+
+/// Explains a violated threshold if a reused connection was the worst client.
+pub(crate) fn behind_violation(case: &Case<'_>) -> Vec<Finding> {
+    if !case.has_symptom() || !case.says(&[App::REUSED_TO]) {
+        return Vec::new();
+    }
+    Vec::from_iter(longest(case.history, case.at, 2 * WINDOW))
+}
+
+/// Explains the longest stall before `until`, if one lasted for `shortest` or more.
+pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> Option<Finding> {
+    let mut stalls = Vec::new();
+    for (client, requests) in &history.apps {
+        if let Some((_, master)) = App::split_reused(client) {
+            let outages = Outage::among(requests, Moment::START, until);
+            stalls.extend(outages.into_iter().map(|outage| (master, outage)));
+        }
+    }
+    let (master, stall) = stalls
+        .into_iter()
+        .filter(|(master, stall)| {
+            stall.duration() >= shortest && was_avoidable(history, master, stall)
+        })
+        .max_by_key(|(_, stall)| stall.duration())?;
+    let finding = Finding::new(format!(
+        "the load balancer keeps connections to {master} open during its fault, so long-lived clients such as controllers hang"
+    ))
+    .seen([format!(
+        "a reused connection got no answer for {}, while new connections worked. Kubernetes clients wait 45 s before they drop a silent connection",
+        whole_seconds(stall.duration())
+    )]);
+    let mut machines = history.first_snapshot.machines.values();
+    let setting =
+        machines.find_map(|machine| settings(machine, "haproxy.cfg", &["shutdown-sessions"]));
+    Some(match setting {
+        Some(setting) => finding
+            .seen([setting])
+            .change("make HAProxy mark a master as down sooner: lower `inter` and `fall`"),
+        None => finding.change(
+            "close the connections to a master that fails its health check: `on-marked-down shutdown-sessions` in HAProxy, \
+             or `load-balancer: { shutdown-sessions: true }` in a topology",
+        ),
+    })
+}
+
+/// Whether closing the connection would have helped: the master had a fault that the load balancer
+/// can detect, and other masters were answering.
+fn was_avoidable(history: &History, master: &str, stall: &Outage) -> bool {
+    // Leave a margin, because all clients recover at about the same time after a full outage.
+    let late = stall.end - WINDOW;
+    let has_fault = history
+        .faults_of(master)
+        .any(|fault| fault.begun <= stall.end && stall.start <= fault.period().end);
+    let is_detected = lost(history, master).overlaps(stall.start, stall.end)
+        || is_in_trouble(&history.requests, late) == Some(false);
+    let others_answer = between(&history.requests, late - WINDOW, late).any(|request| request.ok);
+    has_fault && is_detected && others_answer
+}
