@@ -122,6 +122,26 @@ pub struct Latency {
 }
 
 impl Requests {
+    /// Takes over the outages, the errors and the latency of another client, each if it is worse.
+    /// Thresholds choose their worst client separately too, so the report agrees with all of them.
+    pub(super) fn keep_worst(&mut self, other: Self) {
+        if other.longest_outage > self.longest_outage {
+            self.longest_outage = other.longest_outage;
+            self.outages = other.outages;
+        }
+        if other.failed_percent > self.failed_percent {
+            self.samples = other.samples;
+            self.failed = other.failed;
+            self.failed_by_server = other.failed_by_server;
+            self.failed_percent = other.failed_percent;
+            self.spells = other.spells;
+        }
+        let p99 = |latency: Option<Latency>| latency.map(|latency| latency.p99);
+        if p99(other.latency_ms) > p99(self.latency_ms) {
+            self.latency_ms = other.latency_ms;
+        }
+    }
+
     /// The numbers for requests that were sent after `from` and ended before `to`, if there were
     /// any.
     pub(crate) fn among(requests: &[Request], from: Moment, to: Moment) -> Option<Self> {

@@ -299,11 +299,10 @@ impl Summary {
 }
 
 /// The requests to each application. It counts from its first answer, because the scenario may
-/// bring it up. Of the reused API connections on one route, only the worst is listed, so that runs
-/// with faults on different masters can be compared.
+/// bring it up. The reused API connections on one route are listed as one client with their worst
+/// figures, so that runs with faults on different masters can be compared.
 fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
     let mut apps: Vec<ClientRequests> = Vec::new();
-    let severity = |requests: &Requests| (requests.longest_outage, requests.failed);
     let clients = history.applications().flat_map(|it| history.clients(it));
     let clients: Vec<String> = clients.map(ToString::to_string).collect();
     for (name, all) in history.apps.iter().filter(|it| !clients.contains(it.0)) {
@@ -314,10 +313,7 @@ fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
                 None => name.clone(),
             };
             match apps.iter_mut().find(|app| app.name == name) {
-                Some(app) if severity(&requests) > severity(&app.requests) => {
-                    app.requests = requests
-                }
-                Some(_) => {}
+                Some(app) => app.requests.keep_worst(requests),
                 None => apps.push(ClientRequests { name, requests }),
             }
         }
