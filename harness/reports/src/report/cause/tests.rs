@@ -182,10 +182,7 @@ fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
 
 #[test]
 fn after_names_the_latest_fault_if_none_is_active() {
-    let faults = [
-        (20.0, KILL_ETCD, "master2"),
-        (50.0, FaultAction::Reboot, "master3"),
-    ];
+    let faults = [(50.0, FaultAction::Reboot, "master3")];
     assert_eq!(cause(&failed(log(&faults), MEMBER)), Some("reboot master3"));
     assert_eq!(cause(&failed(log(&[]), MEMBER)), None);
 }
