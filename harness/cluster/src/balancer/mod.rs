@@ -150,7 +150,8 @@ pub fn settings_in_use(settings: &LoadBalancer) -> BTreeMap<String, String> {
                 format!("{name}-timeout"),
                 format_duration(Duration::from_millis(value.parse().ok()?)),
             ),
-            None => (variable.replace('_', "-"), value),
+            // Jinja prints booleans as `True` and `False`.
+            None => (variable.replace('_', "-"), value.to_lowercase()),
         })
     };
     let variables = settings.settings.try_iter().into_iter().flatten();
