@@ -130,7 +130,7 @@ impl constructors::Check {
     /// A DaemonSet has one Running and Ready pod on each master, and none elsewhere. Write
     /// `NAMESPACE/NAME` for one outside the `default` namespace.
     ///
-    /// YAML: `{ daemonset: sh-cgi, pods: one-per-master }`
+    /// YAML: `{ daemonset: etcd-backup, pods: one-per-master }`
     pub fn daemonset_on_every_master(name: impl Into<String>) -> Self {
         Self(json!({ "daemonset": name.into(), "pods": Placement::OnePerMaster }))
     }
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn constructors_equal_their_yaml() {
         let values = [
-            Check::daemonset_on_every_master("sh-cgi"),
+            Check::daemonset_on_every_master("etcd-backup"),
             Check::daemonset_on_every_node("sh-cgi"),
         ];
         assert_documented(include_str!("daemonset.rs"), &values);

@@ -312,7 +312,7 @@ fn every_choice_and_group_is_a_target() {
         (["master1", "master2"].into(), json!(["master1", "master2"])),
     ] {
         assert_eq!(json!(target), yaml);
-        assert_valid(&Fault::kill(target));
+        assert_valid(&Fault::isolate(target));
     }
 }
 
