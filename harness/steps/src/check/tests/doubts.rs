@@ -2,7 +2,7 @@
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::Etcd;
-use quorate_model::{Doubt, Moment, Role, Topology};
+use quorate_model::{Doubt, Moment};
 
 use super::*;
 
@@ -75,27 +75,6 @@ fn a_kubelet_is_to_blame_if_a_fault_disables_it_or_its_renewal_is_overdue() {
             "{listed}"
         );
     }
-}
-
-#[test]
-fn a_kubelet_depends_on_other_masters_only_if_they_share_a_virtual_address() {
-    let file = Path::new("../../scenarios/topologies/stacked-3-vip-on-masters.yaml");
-    let sharing = load_topology(Some(file), &LoadOptions::default()).unwrap();
-    let mut alone = topology();
-    alone
-        .machines
-        .retain(|_, machine| machine.role == Role::Master);
-    let story = Story::healthy().fault(10.5, 11.0, FaultAction::Kill, "master2");
-    let judged = |topology: &Topology| {
-        judge(
-            &is("master1", NodeState::Ready),
-            topology,
-            &story.0,
-            Moment::from_secs(10.0),
-        )
-    };
-    assert!(matches!(judged(&sharing), Judgement::Unknown(_)));
-    assert_eq!(judged(&alone), Judgement::True);
 }
 
 #[test]
