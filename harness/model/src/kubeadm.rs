@@ -139,38 +139,6 @@ fn go_duration(text: &str) -> Option<Duration> {
     text.parse::<SignedDuration>().ok()?.try_into().ok()
 }
 
-/// The value of a quantity of Kubernetes, or of a percentage of `all`.
-pub fn quantity(text: &str, all: f64) -> Option<f64> {
-    let number = text.trim_end_matches(|it: char| it.is_alphabetic() || it == '%');
-    let unit = match &text[number.len()..] {
-        "" => 1.0,
-        "%" => all / 100.0,
-        "m" => 1e-3,
-        "k" => 1e3,
-        "M" => 1e6,
-        "G" => 1e9,
-        "T" => 1e12,
-        "Ki" => 1024_f64,
-        "Mi" => 1024_f64.powi(2),
-        "Gi" => 1024_f64.powi(3),
-        "Ti" => 1024_f64.powi(4),
-        _ => return None,
-    };
-    Some(number.parse::<f64>().ok()? * unit)
-}
-
-/// Whether an amount of `memory` or `cpu` is more than a machine has, which has this many bytes and
-/// CPUs.
-#[allow(clippy::cast_precision_loss, reason = "the limit is a rough one")]
-pub fn exceeds(resource: &str, amount: &str, memory: u64, cpus: u32) -> bool {
-    let amount = quantity(amount, 0.0).unwrap_or_default();
-    match resource {
-        "memory" => amount > memory as f64,
-        "cpu" => amount > f64::from(cpus),
-        _ => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

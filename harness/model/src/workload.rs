@@ -120,66 +120,10 @@ pub struct Manifest {
     pub privileged: Vec<Placed<String>>,
     /// The capabilities that containers add without being privileged, such as `NET_ADMIN`.
     pub capabilities: Vec<Placed<String>>,
-    /// What each of their containers requests.
-    pub requests: Vec<Placed<Request>>,
-    /// The volumes that they need, and those that they bring.
-    pub storage: Storage,
     /// The ports of their Services, unless those are headless.
     pub ports: Vec<(Object, u16)>,
     /// The API groups and kinds that their CustomResourceDefinitions define.
     pub defines: Vec<(String, String)>,
-}
-
-/// An amount of a resource that a container needs from its node.
-#[derive(Debug, Clone)]
-pub struct Request {
-    /// The resource, such as `memory`.
-    pub resource: String,
-    /// The amount, such as `2Gi`.
-    pub amount: String,
-}
-
-/// What the objects of a manifest say about volumes.
-#[derive(Debug, Clone, Default)]
-pub struct Storage {
-    /// Their claims, and their templates for claims.
-    pub claims: Vec<Placed<Claim>>,
-    /// Their storage classes.
-    pub classes: Vec<StorageClass>,
-    /// The classes of their persistent volumes. That of a volume without a class is empty.
-    pub volumes: Vec<String>,
-    /// Whether they allow a pod to create volumes, as a provisioner must.
-    pub may_provision: bool,
-}
-
-/// A request for a volume.
-#[derive(Debug, Clone)]
-pub struct Claim {
-    /// Its storage class, unless it takes the default.
-    pub class: Option<String>,
-    /// Whether several nodes must be able to use the volume.
-    pub is_shared: bool,
-}
-
-/// A kind of volumes.
-#[derive(Debug, Clone)]
-pub struct StorageClass {
-    /// Its name.
-    pub name: String,
-    /// The driver that creates its volumes.
-    pub provisioner: String,
-    /// Whether it is for claims that name no class.
-    pub is_default: bool,
-}
-
-impl Storage {
-    /// Adds that of another manifest.
-    pub fn append(&mut self, other: Self) {
-        self.claims.extend(other.claims);
-        self.classes.extend(other.classes);
-        self.volumes.extend(other.volumes);
-        self.may_provision |= other.may_provision;
-    }
 }
 
 impl Manifest {
@@ -199,8 +143,6 @@ impl Manifest {
             unpulled_images,
             privileged,
             capabilities,
-            requests,
-            storage,
             ports,
             defines,
         } = other;
@@ -215,8 +157,6 @@ impl Manifest {
         self.unpulled_images.extend(unpulled_images);
         self.privileged.extend(privileged);
         self.capabilities.extend(capabilities);
-        self.requests.extend(requests);
-        self.storage.append(storage);
         self.ports.extend(ports);
         self.defines.extend(defines);
     }

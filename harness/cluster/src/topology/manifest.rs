@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_model::source::{Placed, Source};
 use quorate_model::text::quoted;
-use quorate_model::{Claim, Manifest, Object, Request, Storage, StorageClass};
+use quorate_model::{Manifest, Object};
 use quorate_syntax::{Node, Problems, did_you_mean, yaml};
 
 /// The kinds that Kubernetes has without any extension. Each line begins with their API version.
@@ -55,7 +55,7 @@ pub fn rendered(text: &str, namespace: Option<&str>) -> Result<Manifest, String>
 }
 
 /// Whether Kubernetes has the kind of an object without any extension.
-pub fn is_built_in(object: &Object) -> bool {
+fn is_built_in(object: &Object) -> bool {
     built_in().any(|(version, kind)| version == object.api_version && kind == object.kind)
 }
 
@@ -113,7 +113,6 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
         let runs = hook.is_none_or(|hook| hook.contains("install")) && !is_for_windows;
         if runs && !object.is_custom() {
             add_containers(item, &mut manifest);
-            add_storage(item, &object, &mut manifest.storage);
         }
         manifest.ports.extend(ports(item, &object));
         manifest.defines.extend(definition(item, &object));
@@ -154,7 +153,7 @@ fn ports(item: &Node, object: &Object) -> Vec<(Object, u16)> {
         .collect()
 }
 
-/// Adds the images and the requests of all containers in a node.
+/// Adds the images and the privileges of all containers in a node.
 fn add_containers(node: &Node, manifest: &mut Manifest) {
     for entry in node.entries().unwrap_or_default() {
         if !matches!(entry.key.as_str(), "containers" | "initContainers") {
@@ -168,7 +167,6 @@ fn add_containers(node: &Node, manifest: &mut Manifest) {
             };
             let image = container.get("image");
             images.extend(image.and_then(|it| Some(it.place.with(it.scalar()?.to_owned()))));
-            manifest.requests.extend(requests(container));
             manifest.capabilities.extend(capabilities(container));
             if can_change_kernel(container) {
                 let name = text_at(container, &["name"]).unwrap_or_default();
@@ -202,72 +200,6 @@ fn can_change_kernel(container: &Node) -> bool {
     is_privileged(container)
         || capabilities(container)
             .any(|it| ["ALL", "BPF", "SYS_ADMIN"].contains(&it.value.as_str()))
-}
-
-/// What a container requests. A limit without a request counts as one.
-fn requests(container: &Node) -> impl Iterator<Item = Placed<Request>> {
-    ["memory", "cpu"].into_iter().filter_map(|resource| {
-        let amount = |kind| node_at(container, &["resources", kind, resource]);
-        let amount = amount("requests").or(amount("limits"))?;
-        Some(amount.place.with(Request {
-            resource: resource.to_owned(),
-            amount: amount.scalar()?.to_owned(),
-        }))
-    })
-}
-
-/// Adds the volumes that an object needs or brings.
-fn add_storage(item: &Node, object: &Object, storage: &mut Storage) {
-    let text = |path: &[&str]| text_at(item, path).unwrap_or_default().to_owned();
-    match object.kind.as_str() {
-        "PersistentVolumeClaim" => add_claim(item, storage),
-        "PersistentVolume" => storage.volumes.push(text(&["spec", "storageClassName"])),
-        "StorageClass" => {
-            let default = "storageclass.kubernetes.io/is-default-class";
-            storage.classes.push(StorageClass {
-                name: object.name.clone(),
-                provisioner: text(&["provisioner"]),
-                is_default: text(&["metadata", "annotations", default]) == "true",
-            });
-        }
-        "ClusterRole" => {
-            storage.may_provision |= items_at(item, &["rules"]).iter().any(creates_volumes);
-        }
-        "ClusterRoleBinding" => {
-            let roles = ["cluster-admin", "system:persistent-volume-provisioner"];
-            storage.may_provision |= roles.contains(&text(&["roleRef", "name"]).as_str());
-        }
-        _ => {
-            let pod = node_at(item, &["spec", "template"]).unwrap_or(item);
-            let volumes = items_at(pod, &["spec", "volumes"]).iter();
-            let ephemeral =
-                volumes.filter_map(|it| node_at(it, &["ephemeral", "volumeClaimTemplate"]));
-            for template in claim_templates(item).iter().chain(ephemeral) {
-                add_claim(template, storage);
-            }
-        }
-    }
-}
-
-fn add_claim(claim: &Node, storage: &mut Storage) {
-    let class = node_at(claim, &["spec", "storageClassName"]);
-    let modes = items_at(claim, &["spec", "accessModes"]).iter();
-    let mut modes = modes.filter_map(Node::scalar);
-    storage
-        .claims
-        .push(class.unwrap_or(claim).place.with(Claim {
-            class: class.and_then(Node::scalar).map(str::to_owned),
-            is_shared: modes.any(|mode| mode.ends_with("Many")),
-        }));
-}
-
-/// Whether a rule of a role allows creating persistent volumes.
-fn creates_volumes(rule: &Node) -> bool {
-    let has = |field: &str, word: &str| {
-        let mut words = items_at(rule, &[field]).iter().filter_map(Node::scalar);
-        words.any(|it| it == word || it == "*")
-    };
-    has("apiGroups", "") && has("resources", "persistentvolumes") && has("verbs", "create")
 }
 
 fn claim_templates(item: &Node) -> &[Node] {

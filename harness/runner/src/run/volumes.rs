@@ -21,7 +21,6 @@ use quorate_machines::machine::ssh::Ssh;
 use quorate_machines::process::{Command, ProcessError};
 use quorate_machines::template::render;
 use quorate_model::problem::Error;
-use quorate_model::quantity;
 use quorate_model::slowness::slowness;
 use quorate_observe::probe;
 use tokio::time::{sleep, timeout};
@@ -235,8 +234,27 @@ fn size(claim: &PersistentVolumeClaim) -> Result<u64, &'static str> {
         return Err("the class `standard` has neither block devices nor copies of volumes");
     }
     let request = spec["resources"]["requests"]["storage"].as_str();
-    let bytes = request.and_then(|it| quantity(it, 0.0));
+    let bytes = request.and_then(quantity);
     bytes.map(|it| it as u64).ok_or("it is too large")
+}
+
+/// Parses a Kubernetes quantity, such as `500Mi`.
+fn quantity(text: &str) -> Option<f64> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let unit = match &text[number.len()..] {
+        "" => 1.0,
+        "m" => 1e-3,
+        "k" => 1e3,
+        "M" => 1e6,
+        "G" => 1e9,
+        "T" => 1e12,
+        "Ki" => 1024_f64,
+        "Mi" => 1024_f64.powi(2),
+        "Gi" => 1024_f64.powi(3),
+        "Ti" => 1024_f64.powi(4),
+        _ => return None,
+    };
+    Some(number.parse::<f64>().ok()? * unit)
 }
 
 #[cfg(test)]

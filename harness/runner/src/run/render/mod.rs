@@ -13,9 +13,7 @@ use quorate_machines::artifact::Programs;
 use quorate_machines::process::{Command, ProcessError};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::source::{Placed, Source};
-use quorate_model::{
-    Chart, ImageName, Manifest, NetworkPlugin, Object, Workload, WorkloadPart, WorkloadSource,
-};
+use quorate_model::{Chart, ImageName, Manifest, Object, Workload, WorkloadPart, WorkloadSource};
 use quorate_syntax::{Problems, yaml};
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -64,15 +62,6 @@ impl Workloads {
         };
         let parts: Vec<&RenderedPart> = workloads.parts().collect();
         preflight::refuse_conflicts(&parts)?;
-        if let Some(recipe) = recipe.filter(|_| kubernetes.is_some()) {
-            preflight::refuse_unmet_claims(&parts)?;
-            preflight::refuse_large_requests(&parts, &scenario.topology)?;
-            // Calico brings kinds of its own.
-            let has_calico = matches!(recipe.kubernetes.network_plugin, NetworkPlugin::Calico(_));
-            if !has_calico {
-                preflight::refuse_undefined_kinds(&parts)?;
-            }
-        }
         Ok(workloads)
     }
 

@@ -2,31 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use quorate_cluster::topology::manifest;
 use quorate_model::problem::Problem;
 use quorate_model::source::Placed;
-use quorate_model::{
-    Claim, ImageName, Object, Request, STORAGE_CLASS, Storage, Topology, WorkloadSource, exceeds,
-};
+use quorate_model::{ImageName, WorkloadSource};
 
 use super::RenderedPart;
-
-/// Parts of the names of provisioners that get their volumes from a cloud or a hypervisor.
-const CLOUDS: [&str; 13] = [
-    "kubernetes.io/aws-ebs",
-    "kubernetes.io/azure-",
-    "kubernetes.io/cinder",
-    "kubernetes.io/gce-pd",
-    "kubernetes.io/vsphere-volume",
-    ".amazonaws.com",
-    "csi.aws.com",
-    "csi.azure.com",
-    "csi.digitalocean.com",
-    "csi.hetzner.cloud",
-    "csi.openstack.org",
-    "csi.storage.gke.io",
-    "csi.vsphere.vmware.com",
-];
 
 /// Fails if two charts have the same release, or if `kubectl` would refuse the namespace of an
 /// object.
@@ -57,132 +37,6 @@ pub(super) fn refuse_conflicts(parts: &[&RenderedPart]) -> Result<(), Problem> {
                 "remove `namespace` from the workload",
             ));
         }
-    }
-    Ok(())
-}
-
-/// Fails if a container requests more than any node has.
-pub(super) fn refuse_large_requests(
-    parts: &[&RenderedPart],
-    topology: &Topology,
-) -> Result<(), Problem> {
-    for RenderedPart { part, manifest, .. } in parts {
-        for Placed { value, place } in &manifest.requests {
-            let Request { resource, amount } = value;
-            let mut nodes = topology.nodes();
-            if nodes.all(|node| exceeds(resource, amount, node.memory, node.cpus)) {
-                let place = part.locate(place);
-                return Err(Problem::new(
-                    format!(
-                        "{place}: {} requests `{resource}: {amount}`, which is more than any node has",
-                        part.name
-                    ),
-                    "request less, or give a node more `memory` or `cpus` in the topology",
-                ));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Fails if a claim would wait forever, because nothing can give it a volume.
-pub(super) fn refuse_unmet_claims(parts: &[&RenderedPart]) -> Result<(), Problem> {
-    if parts.iter().any(|it| it.is_command()) {
-        return Ok(());
-    }
-    let mut storage = Storage::default();
-    for rendered in parts {
-        storage.append(rendered.manifest.storage.clone());
-    }
-    for RenderedPart { part, manifest, .. } in parts {
-        for claim in &manifest.storage.claims {
-            if let Some(Problem { what, fix }) = unmet(&claim.value, &storage) {
-                let place = part.locate(&claim.place);
-                let what = format!("{place}: {} claims a volume {what}", part.name);
-                return Err(Problem::new(what, fix));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Why a claim gets no volume, in words that follow "claims a volume".
-fn unmet(claim: &Claim, storage: &Storage) -> Option<Problem> {
-    // The newest default wins, and Quorate's class comes before those of the workload.
-    let default = storage.classes.iter().rfind(|it| it.is_default);
-    let name = claim.class.as_deref().or(default.map(|it| &*it.name));
-    let name = name.unwrap_or(STORAGE_CLASS);
-    if storage.volumes.iter().any(|class| class == name) {
-        return None;
-    }
-    let Some(class) = storage.classes.iter().find(|it| it.name == name) else {
-        return match name {
-            // An operator can create classes, and make one of them the default.
-            _ if storage.may_provision => None,
-            STORAGE_CLASS => claim.is_shared.then(|| {
-                Problem::new(
-                    "for several nodes, but each volume is on one node",
-                    "write `accessModes: [ReadWriteOnce]`, or list a provisioner in `workload`",
-                )
-            }),
-            _ => Some(Problem::new(
-                format!("of the storage class `{name}`, which the cluster will not have"),
-                "remove `storageClassName` to get a local volume, or list a provisioner in `workload`",
-            )),
-        };
-    };
-    let provisioner = &class.provisioner;
-    let why = if CLOUDS.iter().any(|cloud| provisioner.contains(cloud)) {
-        "needs your cloud"
-    } else if storage.may_provision {
-        return None;
-    } else {
-        "is not in the workload"
-    };
-    Some(Problem::new(
-        format!("of the storage class `{name}`, whose provisioner `{provisioner}` {why}"),
-        "remove this StorageClass and `storageClassName` to get a local volume",
-    ))
-}
-
-/// Fails if an object has a kind that nothing before it can have defined.
-pub(super) fn refuse_undefined_kinds(parts: &[&RenderedPart]) -> Result<(), Problem> {
-    let mut defined: Vec<&(String, String)> = Vec::new();
-    // An operator can define kinds when it starts.
-    let mut has_operator = false;
-    for rendered in parts {
-        defined.extend(&rendered.manifest.defines);
-        let is_undefined = |object: &Object| {
-            let (group, version) = object.group_and_version();
-            let may_exist = object.is_custom() && has_operator
-                || version.contains("alpha") && !object.is_custom();
-            !manifest::is_built_in(object)
-                && !may_exist
-                && !defined
-                    .iter()
-                    .any(|it| it.0 == group && it.1 == object.kind)
-        };
-        // Helm chooses versions by what the cluster has.
-        let is_chart = matches!(rendered.part.source, WorkloadSource::Chart(_));
-        let mut objects = rendered
-            .manifest
-            .placed_objects()
-            .filter(|it| !is_chart || it.0.is_custom());
-        if let Some((object, place)) = objects.find(|it| is_undefined(it.0)) {
-            let place = rendered.part.locate(place);
-            let what = format!(
-                "{place}: {} has {object}, but the cluster will have no such kind in {}",
-                rendered.part.name, object.api_version
-            );
-            let fix = "list its CustomResourceDefinition or its operator before it in `workload`, \
-                       or correct its `apiVersion`";
-            return Err(Problem::new(what, fix));
-        }
-        if rendered.is_command() {
-            return Ok(());
-        }
-        has_operator |=
-            !rendered.part.is_shipped() && rendered.manifest.objects.iter().any(Object::has_pods);
     }
     Ok(())
 }
@@ -275,8 +129,7 @@ pub(super) fn images(
 mod tests {
     use std::path::Path;
 
-    use quorate_cluster::topology::LoadOptions;
-    use quorate_engine::scenario::load_topology;
+    use quorate_cluster::topology::manifest;
     use quorate_model::WorkloadPart;
     use quorate_model::source::Source;
 
@@ -321,115 +174,14 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_is_refused_only_if_nothing_can_define_it() {
-        let widget = part("{ apiVersion: example.com/v1, kind: Widget, metadata: { name: a } }");
-        let old = part(
-            "{ apiVersion: policy/v1beta1, kind: PodDisruptionBudget, metadata: { name: a } }",
-        );
-        let operator = part("{ apiVersion: apps/v1, kind: Deployment, metadata: { name: a } }");
-        let definition = part(
-            "{ apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: { name: a }, \
-               spec: { group: example.com, names: { kind: Widget } } }",
-        );
-        for (parts, is_refused) in [
-            (vec![&widget], true),
-            (vec![&widget, &definition], true),
-            (vec![&definition, &widget], false),
-            (vec![&operator, &widget], false),
-            (vec![&operator, &old], true),
-        ] {
-            let result = refuse_undefined_kinds(&parts);
-            assert_eq!(result.is_err(), is_refused, "{result:?}");
-        }
-    }
-
-    #[test]
-    fn a_container_must_fit_on_a_node() {
-        let topology = load_topology(None, &LoadOptions::default()).unwrap();
-        for (resources, fits) in [
-            ("requests: { memory: 2Gi, cpu: 1500m }", true),
-            ("requests: { memory: 3Gi }", false),
-            ("requests: { cpu: 4 }", false),
-            ("limits: { cpu: 4 }", false),
-            ("limits: { cpu: 4 }, requests: { cpu: 1 }", true),
-        ] {
-            let pod = part(&format!(
-                "{{ apiVersion: v1, kind: Pod, metadata: {{ name: a }}, \
-                   spec: {{ containers: [{{ resources: {{ {resources} }} }}] }} }}"
-            ));
-            let result = refuse_large_requests(&[&pod], &topology);
-            assert_eq!(result.is_ok(), fits, "{resources}");
-        }
-    }
-
-    #[test]
-    fn a_claim_is_refused_only_if_no_volume_can_fit() {
-        let object = |kind: &str, rest: &str| {
-            part(&format!(
-                "{{ apiVersion: v1, kind: {kind}, metadata: {{ name: fast {rest} }}"
-            ))
-        };
-        let cloud = object("StorageClass", "}, provisioner: ebs.csi.aws.com");
-        let local = object("StorageClass", "}, provisioner: rancher.io/local-path");
-        let default = object(
-            "StorageClass",
-            ", annotations: { storageclass.kubernetes.io/is-default-class: 'true' } }, provisioner: a",
-        );
-        let volume = object("PersistentVolume", "}, spec: { storageClassName: fast }");
-        let role = |verb: &str| {
-            let rule = format!("apiGroups: [''], resources: [persistentvolumes], verbs: [{verb}]");
-            object("ClusterRole", &format!("}}, rules: [{{ {rule} }}]"))
-        };
-        let driver = role("create");
-        let monitor = role("list");
-        let custom = part("{ apiVersion: example.com/v1, kind: Widget, metadata: { name: a } }");
-        let fast = "storageClassName: fast";
-        for (spec, mut parts, reason) in [
-            ("accessModes: [ReadWriteOnce]", vec![&cloud], None),
-            ("storageClassName: standard", vec![&default], None),
-            (
-                "accessModes: [ReadWriteMany]",
-                vec![],
-                Some("several nodes"),
-            ),
-            ("", vec![&default], Some("not in the workload")),
-            ("storageClassName: ''", vec![], Some("will not have")),
-            (fast, vec![], Some("will not have")),
-            (fast, vec![&custom, &monitor], Some("will not have")),
-            (fast, vec![&driver], None),
-            (fast, vec![&volume], None),
-            (fast, vec![&local], Some("not in the workload")),
-            (fast, vec![&local, &driver], None),
-            (fast, vec![&cloud, &driver], Some("needs your cloud")),
-        ] {
-            let claim = object("PersistentVolumeClaim", &format!("}}, spec: {{ {spec} }}"));
-            parts.push(&claim);
-            match (refuse_unmet_claims(&parts), reason) {
-                (Ok(()), None) => {}
-                (Err(problem), Some(reason)) if problem.what.contains(reason) => {}
-                (result, _) => panic!("{spec}: {result:?} instead of {reason:?}"),
-            }
-        }
-    }
-
-    #[test]
     fn a_refusal_names_the_line_of_a_manifest_or_else_that_of_the_workload() {
         let mut set = part(
-            "apiVersion: apps/v1beta1\nkind: StatefulSet\nmetadata: { name: a }\nspec:\n  \
-             volumeClaimTemplates: [spec: { storageClassName: a }]\n  containers: [image: A B]",
+            "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: { name: a }\nspec:\n  containers: [image: A B]",
         );
-        let places = |set: &RenderedPart| {
-            let problems = [
-                refuse_undefined_kinds(&[set]).unwrap_err(),
-                refuse_unmet_claims(&[set]).unwrap_err(),
-                images(&[set], |_| false).unwrap_err(),
-            ];
-            problems.map(|it| it.what.split(':').take(2).collect::<Vec<_>>().join(":"))
-        };
-        let lines = [2, 5, 6].map(|line| format!("the rendered manifest:{line}"));
-        assert_eq!(places(&set), lines);
+        let error = |set: &RenderedPart| images(&[set], |_| false).unwrap_err().what;
+        assert!(error(&set).starts_with("the rendered manifest:5:"));
         set.part.source = WorkloadSource::Kustomization("shop".into());
-        assert_eq!(places(&set), ["topology.yaml:1"; 3]);
+        assert!(error(&set).starts_with("topology.yaml:1:"));
     }
 
     #[test]
