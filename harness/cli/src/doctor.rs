@@ -35,9 +35,6 @@ pub(crate) struct Args {
     /// Check whether the machines can use this network, such as 172.27.12.0/24
     #[arg(long, env = "QUORATE_NETWORK", value_name = "CIDR", value_parser = crate::network)]
     network: Option<Ipv4Net>,
-    /// Print JSON, which `quorate setup schema doctor` describes
-    #[arg(long)]
-    json: bool,
     #[command(flatten, next_help_heading = "Software")]
     software: SoftwareArgs,
 }
@@ -66,7 +63,7 @@ pub(crate) async fn run(args: Args) -> Exit {
             examination.takes = None;
         }
     }
-    let printed = crate::print(&examination, args.json);
+    let printed = crate::print_text(&examination.to_string());
     if examination.takes.is_none() {
         Ok(ExitCode::from(1))
     } else {

@@ -8,7 +8,6 @@
 )]
 
 use std::error::Error;
-use std::fmt::Display;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -20,7 +19,6 @@ use quorate_machines::machine::{MachineError, providers};
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_syntax::{Problems, Rendering};
-use serde::Serialize;
 use tracing_subscriber::EnvFilter;
 
 mod attach;
@@ -199,15 +197,6 @@ fn print_problems(problems: &Problems) {
                 .as_bytes(),
         );
     }
-}
-
-/// Prints a value as text or as JSON.
-fn print(value: &(impl Display + Serialize), json: bool) -> Exit {
-    print_text(&if json {
-        serde_json::to_string_pretty(value)? + "\n"
-    } else {
-        value.to_string()
-    })
 }
 
 fn print_text(text: &str) -> Exit {

@@ -4,7 +4,6 @@ use clap::ValueEnum;
 use quorate_cluster::topology::attached::CLUSTER;
 use quorate_cluster::topology::schema as topology_schema;
 use quorate_engine::scenario::SCENARIO;
-use quorate_machines::machine::doctor::HostFindings;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use quorate_reports::report::json::Report;
@@ -22,8 +21,6 @@ pub(crate) enum SchemaKind {
     Baseline,
     /// report.json of a series of runs
     Series,
-    /// Output of `quorate doctor --json`
-    Doctor,
 }
 
 impl SchemaKind {
@@ -35,7 +32,6 @@ impl SchemaKind {
             Self::Report => derived::<Report<Summary>>(),
             Self::Baseline => derived::<Baseline>(),
             Self::Series => derived::<quorate_reports::series::Page>(),
-            Self::Doctor => derived::<HostFindings>(),
         };
         schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
         schema["title"] = ("Quorate ".to_owned() + &format!("{self:?}").to_lowercase()).into();

@@ -116,7 +116,7 @@ async fn confirm(provider: SetupProvider) -> Exit {
     if examination.takes.is_some() {
         return crate::print_text("this host is ready\n");
     }
-    crate::print(&examination, false)?;
+    crate::print_text(&examination.to_string())?;
     Ok(ExitCode::from(1))
 }
 

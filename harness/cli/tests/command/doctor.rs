@@ -604,18 +604,10 @@ fn quorate(fake: &Fake, args: &[&str]) -> Output {
 fn the_exit_code_says_whether_a_run_can_start() {
     let fake = Fake::docker();
     fake.tool("docker", "echo Cannot connect >&2; exit 1");
-    let output = quorate(&fake, &["doctor", "--json"]);
+    let output = quorate(&fake, &["doctor"]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    let schema = quorate(&fake, &["setup", "schema", "doctor"]).stdout;
-    let mut schemas = boon::Schemas::new();
-    let mut compiler = boon::Compiler::new();
-    compiler
-        .add_resource("schema.json", serde_json::from_slice(&schema).unwrap())
-        .unwrap();
-    let schema = compiler.compile("schema.json", &mut schemas).unwrap();
-    assert!(schemas.validate(&report, schema).is_ok(), "{report:#}");
-    assert_eq!(report["takes"], serde_json::Value::Null);
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("no run can start"), "{report}");
     assert_eq!(
         quorate(&fake, &["doctor", "--provider", "dokcer"])
             .status

@@ -13,8 +13,8 @@ use crate::process::{Command, is_on_path};
 
 /// The channel, and the name of its releases in the cache.
 pub(super) const CHANNEL: &str = "conda-forge";
-/// The first three have the same options.
-const CLIENTS: [&str; 4] = ["micromamba", "mamba", "conda", "pixi"];
+/// All of them have the same options.
+const CLIENTS: [&str; 3] = ["micromamba", "mamba", "conda"];
 const DEADLINE: Duration = Duration::from_secs(900);
 
 /// The client on this host.
@@ -55,11 +55,7 @@ pub(super) async fn install(
         work,
         cancel,
     };
-    if client == "pixi" {
-        download.copy_with_pixi(programs, &kept).await?;
-    } else {
-        download.copy_with_conda(programs, &kept).await?;
-    }
+    download.copy_programs(programs, &kept).await?;
     let release = folder.join(format!("{CHANNEL}-v{}", version(&kept).await?));
     match keep(&kept, &release, CHANNEL) {
         Err(error) if !release.is_dir() => Err(error),
@@ -77,19 +73,7 @@ struct Download<'a> {
 }
 
 impl Download<'_> {
-    async fn copy_with_pixi(&self, programs: &[&str], to: &Path) -> Result<()> {
-        let find = Command::new(self.client)
-            .args(["exec", "--quiet", "--channel", CHANNEL])
-            .args(self.packages.iter().flat_map(|package| ["--spec", package]))
-            .args(["--", "sh", "-c", "command -v \"$0\"", programs[0]])
-            .env("PIXI_CACHE_DIR", self.work)
-            .deadline(DEADLINE);
-        let found = self.run("download", find).await?;
-        let bin = Path::new(found.trim()).parent().unwrap_or(Path::new(""));
-        self.copy(programs, bin, to).await
-    }
-
-    async fn copy_with_conda(&self, programs: &[&str], to: &Path) -> Result<()> {
+    async fn copy_programs(&self, programs: &[&str], to: &Path) -> Result<()> {
         let environment = self.work.join("environment");
         let create = Command::new(self.client)
             .args(["create", "--yes", "--quiet", "--override-channels"])
@@ -104,8 +88,7 @@ impl Download<'_> {
         let remove = Command::new(self.client)
             .args(["env", "remove", "--yes", "--quiet", "--prefix"])
             .arg(&environment);
-        self.run("remove the environment of", remove).await?;
-        Ok(())
+        self.run("remove the environment of", remove).await
     }
 
     async fn copy(&self, programs: &[&str], from: &Path, to: &Path) -> Result<()> {
@@ -113,16 +96,15 @@ impl Download<'_> {
             .args(["-D", "-m", "755", "-t"])
             .arg(to)
             .args(programs.iter().map(|name| from.join(name)));
-        self.run("copy the programs of", install).await?;
-        Ok(())
+        self.run("copy the programs of", install).await
     }
 
-    /// Returns the standard output. If the command fails, the next source may have the packages.
-    async fn run(&self, what: &str, command: Command) -> Result<String> {
+    /// If the command fails, the next source may have the packages.
+    async fn run(&self, what: &str, command: Command) -> Result<()> {
         let what = format!("{what} {}", self.packages.join(" "));
         let output = command.run_async(self.cancel).await;
         match output.map_err(ArtifactError::command(&what)) {
-            Ok(output) => Ok(output.stdout),
+            Ok(_) => Ok(()),
             Err(ArtifactError::Cancelled) => Err(ArtifactError::Cancelled),
             Err(error) => Err(ArtifactError::Unavailable(error.to_string())),
         }

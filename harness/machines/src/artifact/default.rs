@@ -4,9 +4,7 @@
 
 use quorate_model::record::Recorder;
 use quorate_model::{KubernetesVersion, Release};
-use schemars::JsonSchema;
 use semver::Version;
-use serde::{Serialize, Serializer};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
@@ -19,25 +17,14 @@ use super::source::{SoftwareSource, obtain, upstream_url};
 use super::{cache, conda, download};
 
 /// The default version of Kubernetes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultKubernetes {
     /// The version, such as `1.37.2`, or `1.34` for its newest patch release.
-    #[serde(serialize_with = "display")]
-    #[schemars(with = "String")]
     pub version: KubernetesVersion,
     /// `upstream` or `conda-forge`.
-    #[serde(serialize_with = "display")]
-    #[schemars(with = "String")]
     pub source: SoftwareSource,
     /// Why it is this one.
     pub reason: String,
-}
-
-fn display<S: Serializer>(
-    value: &impl std::fmt::Display,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(value)
 }
 
 impl DefaultKubernetes {

@@ -1,11 +1,9 @@
-//! `quorate doctor`: all findings about a host and its providers, as text or JSON. `quorate run`
+//! `quorate doctor`: all findings about a host and its providers. `quorate run`
 //! makes the same checks.
 
 use std::fmt;
 
 use quorate_model::Topology;
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use super::finding::{Finding, Status};
 use super::host::Host;
@@ -13,16 +11,9 @@ use super::provider::Provider;
 use super::{MachineError, network, providers, tools};
 use crate::artifact::DefaultKubernetes;
 
-/// The version of the JSON format.
-pub const FORMAT: u32 = 2;
-
 /// What was found on a host.
-#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[derive(Debug, Clone)]
 pub struct HostFindings {
-    /// The version of this format.
-    pub format: u32,
-    /// The version of Quorate.
-    pub version: String,
     /// The topology that the host was checked for.
     pub topology: String,
     /// The private network of its machines.
@@ -38,7 +29,7 @@ pub struct HostFindings {
 }
 
 /// What was found about a provider.
-#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[derive(Debug, Clone)]
 pub struct ProviderFindings {
     /// Its name.
     pub name: String,
@@ -85,8 +76,6 @@ pub async fn examine(
         findings.push(network::finding(host, topology.network).await);
     }
     Ok(HostFindings {
-        format: FORMAT,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
         topology: topology.name,
         network: topology.network.to_string(),
         takes: chosen

@@ -5,14 +5,11 @@
 use std::fmt;
 
 use quorate_model::problem::Problem;
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use crate::artifact::ArtifactError;
 
 /// The state of one part of a host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
     /// It works.
     Ok,
@@ -29,7 +26,7 @@ pub enum Status {
 }
 
 /// What was found about one part of a host.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The part, for example a tool or a kernel module.
     pub part: String,

@@ -159,7 +159,6 @@ fn help_texts_name_the_default_versions() {
     let expected = format!("{newest}, or {conda} if it cannot be downloaded");
     for file in [
         "../cli/src/software.rs",
-        "../cli/src/init/topology.yaml",
         "../cluster/src/topology/kubernetes.rs",
     ] {
         let text =
