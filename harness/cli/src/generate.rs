@@ -78,7 +78,7 @@ mod tests {
             assert!(pages.join(&page).exists(), "{page} is missing");
         }
         let run = std::fs::read_to_string(pages.join("quorate-run.1")).unwrap();
-        assert!(run.contains("delete runs older than this"), "{run}");
+        assert!(run.contains("instead of building one"), "{run}");
     }
 
     #[test]

@@ -121,8 +121,8 @@ fn workflow_jobs_run_the_scenarios_with_a_pinned_provider_and_version() {
             .env("QUORATE_KUBERNETES_VERSION", version)
             .read()
             .unwrap();
-        let pins = format!("Provider: {provider}\nKubernetes: {version}\n");
-        assert!(printed.contains(&pins), "{printed}");
+        let pins = format!("Provider: {provider}\nKubernetes: {version}");
+        assert!(printed.ends_with(&pins), "{printed}");
     }
 }
 

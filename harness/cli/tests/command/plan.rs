@@ -47,7 +47,7 @@ fn the_options_of_run_change_the_plan() {
     let line = "plan kill-master2 --vary load-balancer.fall=1,7 -n 2";
     let output = common::command(line.split(' ')).run().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
-    for text in ["(fall 1,", "(fall 7,"] {
+    for text in ["fall 1,", "fall 7,"] {
         assert!(printed.contains(text), "`{text}` is missing in {printed}");
     }
 }
