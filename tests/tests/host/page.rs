@@ -26,7 +26,7 @@ crate::tests! {
     a_hundred_thousand_events_fit_on_a_page, needs Browser;
     a_link_opens_a_log_at_the_right_time, needs Browser;
     the_page_of_a_suite_begins_with_what_to_fix, needs Browser;
-    the_page_of_variants_has_a_dot_for_each_run, needs Browser;
+    variants_page_lists_each_variant_under_each_measurement, needs Browser;
 }
 
 fn quorate() -> OsString {
@@ -561,11 +561,9 @@ fn the_page_of_a_suite_begins_with_what_to_fix() {
     let link = browser.eval("document.querySelector('.advice a').href");
     let report = state.path().join("runs/tcp-check/report.html");
     assert_eq!(link, format!("file://{}", report.display()));
-    let widths = "[...document.querySelectorAll('.strip')].map((it) => it.offsetWidth)";
-    assert_eq!(browser.eval(&format!("new Set({widths}).size")), 1);
 }
 
-fn the_page_of_variants_has_a_dot_for_each_run() {
+fn variants_page_lists_each_variant_under_each_measurement() {
     let variants = json!({ "variants": { "scenario": "<b>", "names": ["tcp", "readyz"] } });
     let runs = [
         ("frozen-tcp", json!({ "variant": 0 })),
@@ -574,10 +572,8 @@ fn the_page_of_variants_has_a_dot_for_each_run() {
     let (_state, mut browser) = open_series(&variants, &runs);
     let title = browser.eval("document.querySelector('h1').textContent");
     assert_eq!(title, "Which variant is better in <b>?");
-    let places = browser.eval(
-        "[...[...document.querySelectorAll('.figure')].find((it) => it.textContent.includes('api.failed-requests'))
-            .querySelectorAll('.dot')].map((it) => it.offsetLeft)",
+    let variants = browser.eval(
+        "[...document.querySelector('.figure').querySelectorAll('dt')].map((term) => term.textContent)",
     );
-    let [tcp, readyz] = [0, 1].map(|index| places[index].as_f64().unwrap());
-    assert!(readyz < tcp / 2.0, "{places}");
+    assert_eq!(variants, json!(["tcp", "readyz"]));
 }

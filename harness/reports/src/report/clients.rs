@@ -19,7 +19,7 @@ const LONGER: Duration = Duration::from_secs(2);
 const FEW: usize = 4;
 
 /// What the clients of the API and of each application felt.
-pub(super) fn felt(summary: &Summary) -> Vec<String> {
+pub(crate) fn felt(summary: &Summary) -> Vec<String> {
     let Some(api) = &summary.api else {
         return Vec::new();
     };
@@ -118,7 +118,7 @@ fn sentence(name: &str, requests: &Requests) -> String {
     }
 }
 
-/// The figures of a client in words. The report of a run and the page of a series both use them.
+/// The figures of a client in words.
 impl Requests {
     /// How long the longest outage lasted.
     pub(super) fn longest(&self) -> String {
@@ -133,7 +133,7 @@ impl Requests {
     }
 
     /// The same with the number of outages, if there was a notable one.
-    pub(crate) fn worst_outage(&self) -> Option<String> {
+    fn worst_outage(&self) -> Option<String> {
         let count = self
             .outages
             .iter()
@@ -143,7 +143,7 @@ impl Requests {
     }
 
     /// The share of the requests that failed in the worst spell, and how long that lasted.
-    pub(crate) fn worst_spell(&self) -> Option<(String, String)> {
+    fn worst_spell(&self) -> Option<(String, String)> {
         let spells = self.spells.iter().filter(|spell| spell.failed >= FEW);
         let worst = spells.clone().max_by_key(|spell| spell.failed)?;
         // A few answers at the edge of an outage would make it look milder than it was.

@@ -5,7 +5,7 @@
 
 mod applications;
 mod cause;
-mod clients;
+pub(crate) mod clients;
 mod describe;
 mod failure;
 pub mod html;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 const SAME_SPELL: Duration = Duration::from_secs(5);
 /// From this length on, an outage is a trouble of its own. Shorter ones happen by chance
 /// while a share of the requests fails.
-pub(crate) const NOTABLE: Duration = Duration::from_secs(1);
+pub(super) const NOTABLE: Duration = Duration::from_secs(1);
 
 /// Requests during the steps of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -144,7 +144,7 @@ impl Requests {
 
     /// The numbers for requests that were sent after `from` and ended before `to`, if there were
     /// any.
-    pub(crate) fn among(requests: &[Request], from: Moment, to: Moment) -> Option<Self> {
+    pub(super) fn among(requests: &[Request], from: Moment, to: Moment) -> Option<Self> {
         Self::across(&Periods::default(), requests, from, to)
     }
 

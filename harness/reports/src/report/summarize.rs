@@ -140,7 +140,7 @@ impl Summary {
     }
 
     /// The start and the end of the time in which requests count.
-    pub(crate) fn measured_time(&self) -> (Moment, Moment) {
+    pub(super) fn measured_time(&self) -> (Moment, Moment) {
         if let Some(window) = self.window {
             return (window.from, window.to);
         }

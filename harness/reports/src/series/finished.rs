@@ -4,10 +4,9 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use quorate_model::event::Event;
-use quorate_model::history::{History, log};
+use quorate_model::history::log;
 use quorate_model::record::EVENTS;
 
-use super::picture::OutageChart;
 use crate::report::Summary;
 
 /// A run that has ended.
@@ -17,7 +16,6 @@ pub struct Finished {
     pub folder: PathBuf,
     /// Its verdict and its numbers.
     pub summary: Summary,
-    pub(super) picture: OutageChart,
 }
 
 impl Finished {
@@ -27,12 +25,9 @@ impl Finished {
     }
 
     pub(super) fn of(folder: &Path, events: &[Event]) -> Self {
-        let summary = Summary::of(events);
-        let history = History::of(events);
         Self {
             folder: folder.to_owned(),
-            picture: OutageChart::of(&summary, &history),
-            summary,
+            summary: Summary::of(events),
         }
     }
 }

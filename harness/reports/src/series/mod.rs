@@ -10,7 +10,6 @@ mod finished;
 mod ledger;
 pub mod merge;
 mod page;
-mod picture;
 mod plan;
 #[cfg(test)]
 mod tests;

@@ -61,8 +61,6 @@ pub struct Figure {
     pub name: String,
     /// Its unit.
     pub unit: Unit,
-    /// Its highest value.
-    pub highest: f64,
     /// Its values in each variant.
     pub samples: Vec<Sample>,
 }
@@ -74,25 +72,13 @@ pub struct Sample {
     /// The name of the variant.
     pub variant: String,
     /// The value in each run that has one.
-    pub dots: Vec<RunValue>,
+    pub values: Vec<f64>,
     /// Their median. For a share of the runs, their mean.
     pub typical: Option<f64>,
     /// The difference from the first variant, if both have values.
     pub change: Option<Change>,
     /// That and the difference in words.
     pub text: String,
-}
-
-/// A number in one run.
-#[derive(Debug, Clone, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub struct RunValue {
-    /// The id of the run.
-    pub run: String,
-    /// The value.
-    pub value: f64,
-    /// What the machines led when the faults hit them, such as `etcd`.
-    pub led: Vec<String>,
 }
 
 /// How much higher a number is than in the first variant.
@@ -197,24 +183,15 @@ impl Variants {
             let samples: Vec<Sample> = each
                 .map(|((variant, runs), changes)| {
                     let change = changes.get(&name).copied();
-                    let own = judged(runs).into_iter().zip(values.by_ref());
-                    let dots = own.filter_map(|(run, value)| Some(RunValue::of(run, value?)));
-                    Sample::of(
-                        variant,
-                        dots.collect(),
-                        change,
-                        Scale::of(&name),
-                        entry.unit,
-                    )
+                    let own = values.by_ref().take(judged(runs).len()).flatten().collect();
+                    Sample::of(variant, own, change, Scale::of(&name), entry.unit)
                 })
                 .collect();
-            let dots = samples.iter().flat_map(|sample| &sample.dots);
-            let highest = dots.map(|dot| dot.value).fold(0.0, f64::max);
-            if highest > 0.0 {
+            let mut all = samples.iter().flat_map(|sample| &sample.values);
+            if all.any(|value| *value > 0.0) {
                 figures.push(Figure {
                     name,
                     unit: entry.unit,
-                    highest,
                     samples,
                 });
             }
@@ -304,12 +281,11 @@ impl Figure {
 impl Sample {
     fn of(
         variant: &str,
-        dots: Vec<RunValue>,
+        values: Vec<f64>,
         change: Option<Change>,
         scale: Scale,
         unit: Unit,
     ) -> Self {
-        let values: Vec<f64> = dots.iter().map(|dot| dot.value).collect();
         let typical = scale.typical(&values);
         let signed = |number: f64| {
             let sign = if number < 0.0 { "−" } else { "+" };
@@ -330,7 +306,7 @@ impl Sample {
         }
         Self {
             variant: variant.to_owned(),
-            dots,
+            values,
             typical,
             change,
             text,
@@ -377,19 +353,6 @@ fn table(runs: &[&Summary]) -> Baseline {
     }
     all.figures.extend(shares);
     all
-}
-
-impl RunValue {
-    fn of(run: &Summary, value: f64) -> Self {
-        let mut led: Vec<String> = run.faults.iter().flat_map(|it| it.led.clone()).collect();
-        led.sort();
-        led.dedup();
-        Self {
-            run: run.run.id.clone(),
-            value,
-            led,
-        }
-    }
 }
 
 /// How the values of a number are summarized.

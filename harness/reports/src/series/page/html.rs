@@ -6,28 +6,19 @@ use minijinja::{Value, context};
 
 use super::{Page, file_of};
 use crate::report::html::{STYLE, environment, value};
-use crate::report::regression;
-use crate::series::variants::Figure;
 
 impl Page {
     /// The page as HTML.
     pub fn html(&self) -> Result<String, minijinja::Error> {
         let mut environment = environment()?;
-        environment.add_filter("percent", |part: f64, whole: f64| {
-            format!("{:.2}%", 100.0 * part / whole)
-        });
         environment.add_filter("file", |name: &str| file_of(name));
         let rows = self.rows.iter();
         let links: BTreeMap<_, _> = rows.map(|row| (&row.run, &row.link)).collect();
-        let figures = self.answer.iter().flat_map(|answer| &answer.figures);
-        let end = |it: &Figure| regression::value(it.highest, it.unit);
-        let ends: Vec<String> = figures.map(end).collect();
         let style = [STYLE, include_str!("series.css")].concat();
         let variables = context! {
             page => value(self),
             nothing_found => self.nothing_found(),
             links => value(&links),
-            ends,
             style => Value::from_safe_string(style),
         };
         environment.add_template("series.html", include_str!("series.html"))?;

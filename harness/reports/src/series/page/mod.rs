@@ -4,7 +4,6 @@
 mod html;
 mod text;
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Component, Path, PathBuf};
@@ -15,14 +14,13 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::explore::Coverage;
-use super::picture::OutageChart;
 use super::plan::{CompletedTask, Goal, Plan, Task, by_variant, tried};
 use super::variants::Answer;
 use super::weakness;
 use super::weakness::Weakness;
 use crate::compare::baseline::Baseline;
 use crate::report::html::PAGE;
-use crate::report::{Summary, regression};
+use crate::report::{Summary, clients, regression};
 
 /// The version of the format. It changes if readers of the old version would misread the new one.
 const SCHEMA: &str = "quorate-series/1";
@@ -51,10 +49,8 @@ pub struct Page {
     pub coverage: Option<Coverage>,
     /// For repetitions of one scenario: each number, with its median and range.
     pub figures: Vec<[String; 2]>,
-    /// The runs, the worst first.
+    /// The runs: failed ones first, then broken ones, then the rest.
     pub rows: Vec<Row>,
-    /// The seconds that the longest picture shows.
-    pub scale: f64,
 }
 
 /// A run.
@@ -77,8 +73,8 @@ pub struct Row {
     pub invariants: Vec<String>,
     /// The path of its report, relative to the page.
     pub link: String,
-    /// What clients felt.
-    pub picture: OutageChart,
+    /// The outages and errors of its clients, one sentence each.
+    pub clients: Vec<String>,
 }
 
 impl Page {
@@ -89,8 +85,7 @@ impl Page {
         rows.sort_by_key(|row| {
             let rank = [Verdict::Failed, Verdict::Broken, Verdict::Interrupted];
             let rank = rank.iter().position(|it| *it == row.verdict);
-            let cost = (row.picture.cost() * 1e3) as u64;
-            (rank.unwrap_or(usize::MAX), Reverse(cost))
+            rank.unwrap_or(usize::MAX)
         });
         let runs: Vec<&Summary> = done.iter().map(|it| &it.run.summary).collect();
         let mut page = Self {
@@ -103,7 +98,6 @@ impl Page {
             answer: None,
             coverage: None,
             figures: Vec::new(),
-            scale: rows.iter().map(|it| it.picture.seconds).fold(1.0, f64::max),
             rows,
         };
         match &plan.goal {
@@ -185,7 +179,7 @@ impl Row {
             why: summary.why().to_owned(),
             invariants: summary.results(),
             link: link(base, &run.folder.join(PAGE)),
-            picture: run.picture.clone(),
+            clients: clients::felt(summary),
         }
     }
 }

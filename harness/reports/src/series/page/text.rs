@@ -1,27 +1,19 @@
 //! The page for terminals and as Markdown. Both have the same sections.
 
 use std::path::Path;
-use std::time::Duration;
 
-use console::truncate_str;
 use quorate_model::event::Verdict;
-use quorate_model::text::time;
 
 use super::{Page, Row, file_of};
 use crate::report::paint;
 use crate::report::table::{aligned, block};
 use crate::report::text::wrapped;
 use crate::series::explore::Finding;
-use crate::series::picture::{Lane, OutageChart};
-use crate::series::variants::{Answer, Sample};
+use crate::series::variants::Answer;
 use crate::series::weakness::Weakness;
 
 /// The width of paragraphs, in characters.
 const WIDTH: usize = 110;
-/// The width of pictures.
-const CELLS: usize = 36;
-/// The width of the names of clients.
-const NAME: usize = 32;
 /// Only the HTML page has more rows.
 const MOST_ROWS: usize = 20;
 
@@ -95,11 +87,11 @@ impl Page {
             let title = title.to_owned();
             sections.extend((!lines.is_empty()).then_some(Section { title, lines }));
         };
-        add("What clients saw, the worst run first", self.pictures());
+        add("Runs", self.runs());
         add("Median and range", aligned(self.figures.clone()));
         if let Some(answer) = &self.answer {
             add("What differs", paragraphs(&answer.differences));
-            add("All runs", dots(answer));
+            add("Measurements", measurements(answer));
         }
         if let Some(coverage) = &self.coverage {
             add("What was covered", paragraphs(&coverage.sentences));
@@ -107,7 +99,7 @@ impl Page {
         sections
     }
 
-    fn pictures(&self) -> Vec<String> {
+    fn runs(&self) -> Vec<String> {
         // Variants and explorations have many runs, and a better summary of those with a verdict.
         let is_shown = |row: &&Row| self.weaknesses.is_some() || row.verdict == Verdict::Broken;
         let rows: Vec<&Row> = self.rows.iter().filter(is_shown).collect();
@@ -117,20 +109,10 @@ impl Page {
             lines.push(format!("  {result}  {}  {}", row.name, row.run));
             lines.extend((!row.why.is_empty()).then(|| format!("    {}", row.why)));
             lines.extend(row.invariants.iter().map(|it| format!("    {it}")));
-            for lane in &row.picture.lanes {
-                let name = truncate_str(&lane.name, NAME, "…");
-                let strip = strip(&row.picture, lane, self.scale);
-                lines.push(format!("    {name:<NAME$}  {strip}  {}", lane.felt));
-            }
+            lines.extend(row.clients.iter().map(|sentence| format!("    {sentence}")));
         }
         if let more @ 1.. = rows.len().saturating_sub(MOST_ROWS) {
             lines.push(format!("  and {more} more runs"));
-        }
-        if rows.iter().any(|row| !row.picture.lanes.is_empty()) {
-            lines.push(format!(
-                "  █ down  ▒ some requests fail  · no errors. Each line starts at the first fault, and a character is {}.",
-                time(Duration::from_secs_f64(self.scale / CELLS as f64))
-            ));
         }
         lines
     }
@@ -174,58 +156,14 @@ fn finding(finding: &Finding, number: usize, folder: Option<&Path>) -> Section {
     }
 }
 
-fn strip(picture: &OutageChart, lane: &Lane, scale: f64) -> String {
-    let cell = |index: usize| {
-        let start = scale * index as f64 / CELLS as f64;
-        let end = start + scale / CELLS as f64;
-        let mut bars = lane
-            .bars
-            .iter()
-            .filter(|it| it.start < end && it.end > start);
-        if bars.clone().any(|it| it.is_outage()) {
-            '█'
-        } else if bars.next().is_some() {
-            '▒'
-        } else if start < picture.seconds {
-            '·'
-        } else {
-            ' '
-        }
-    };
-    (0..CELLS).map(cell).collect()
-}
-
-fn dots(answer: &Answer) -> Vec<String> {
+/// Each measurement, with one line per variant.
+fn measurements(answer: &Answer) -> Vec<String> {
     let mut lines = Vec::new();
     for figure in &answer.figures {
         lines.push(format!("  {}", figure.name));
-        let width = figure.samples.iter().map(|it| it.variant.chars().count());
-        let width = width.max().unwrap_or(0);
-        for sample in &figure.samples {
-            let axis = axis(sample, figure.highest);
-            lines.push(format!(
-                "    {:<width$}  |{axis}|  {}",
-                sample.variant, sample.text
-            ));
-        }
-    }
-    if !lines.is_empty() {
-        lines.push(
-            "  ○ a run  ● a run whose fault hit a leader. Each line starts at zero.".to_owned(),
-        );
+        let samples = figure.samples.iter();
+        let rows = samples.map(|sample| [format!("  {}", sample.variant), sample.text.clone()]);
+        lines.extend(aligned(rows));
     }
     lines
-}
-
-fn axis(sample: &Sample, highest: f64) -> String {
-    let mut cells = [' '; CELLS];
-    for dot in &sample.dots {
-        let cell = &mut cells[(dot.value / highest * (CELLS - 1) as f64) as usize];
-        *cell = if dot.led.is_empty() && *cell != '●' {
-            '○'
-        } else {
-            '●'
-        };
-    }
-    cells.iter().collect()
 }
