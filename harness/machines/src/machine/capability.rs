@@ -13,6 +13,8 @@ pub enum Capability {
     Cable,
     /// Machines with their own clock.
     OwnClock,
+    /// Filtering outgoing packets with the egress hook of nftables.
+    EgressFilter,
     /// Limiting the rate of network traffic.
     NetworkRate,
     /// Delaying and dropping packets.

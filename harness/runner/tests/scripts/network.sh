@@ -163,8 +163,8 @@ END
 }
 
 changed_rules() {
-  expect 0 '' network partition 192.0.2.1 both - 192.0.2.2
-  expect 0 'dropped 0 packets' network restore 192.0.2.1 partition
+  expect 0 '' network block 192.0.2.1 both 2380
+  expect 0 'dropped 0 packets' network restore 192.0.2.1 block
   expect 0 '' network block 192.0.2.1 both 2380
   on m1 nft flush chain netdev quorate-block incoming
   expect 6 'some rules' network restore 192.0.2.1 block

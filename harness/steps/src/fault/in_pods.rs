@@ -8,6 +8,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use quorate_machines::machine::capability::Capability;
 use quorate_model::{FaultAction, MachineName, Peers, Selector, Service};
 use quorate_observe::probe::locate;
 use quorate_observe::probe::locate::RunningPod;
@@ -95,7 +96,7 @@ pub(super) fn spec(verb: &FaultAction, on_machines: SpecFn) -> Option<FaultSpec>
         _ => (
             "drops packets with nftables tables named `quorate-…` in the pods",
             &["nft"],
-            None,
+            Some(Capability::EgressFilter),
         ),
     };
     let id = format!(

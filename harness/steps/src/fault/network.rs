@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use futures::FutureExt;
 use quorate_machines::machine::Fleet;
+use quorate_machines::machine::capability::Capability;
 use quorate_model::{Direction, FaultAction, MachineName, Peers, Role, Target};
 use quorate_syntax::table::{Field, Words, list, number, number_schema};
 use quorate_syntax::{Problems, target};
@@ -194,6 +195,7 @@ fn partition(from: &Peers, direction: Direction) -> FaultSpec {
         details: format!(" from {peers}{}", direction.details()),
         risks_etcd: true,
         pod_parameters: args(&[&direction]),
+        requires: Some(Capability::EgressFilter),
         programs: &["nft", "ping"],
         script: Some(Box::new(move |tools, machine| {
             let addresses = named.iter().map(|peer| tools.address(peer));
@@ -263,6 +265,7 @@ fn block(ports: &[u16], direction: Direction) -> FaultSpec {
         details: format!(" on {noun} {}{}", words.join(", "), direction.details()),
         risks_etcd: ports.contains(&ETCD_PEERS),
         pod_parameters: args(&[&direction, &words.join(",")]),
+        requires: Some(Capability::EgressFilter),
         programs: &["nft"],
         script: Some(Box::new(move |tools, machine| {
             let own = tools.address(machine);

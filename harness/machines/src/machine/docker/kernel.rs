@@ -17,6 +17,10 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
             "containers share the host's clock".to_owned(),
             "use virtual machines, for example `--provider libvirt`",
         ),
+        Capability::EgressFilter if lacks_egress_hook(host) => (
+            "the kernel of this host lacks the egress hook of nftables".to_owned(),
+            "boot Linux 5.16 or newer (on Ubuntu 22.04, install `linux-generic-hwe-22.04`), or use virtual machines",
+        ),
         Capability::NetworkDelay => {
             let error = try_queue(host, &["netem", "delay", "1ms"]).await?;
             let reason = format!("this kernel cannot delay or drop packets: {error}");
@@ -58,6 +62,20 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
 /// Whether the kernel can filter the packets on a bridge, at least after loading br_netfilter.
 pub(super) fn has_bridge_filter(host: &Host) -> bool {
     host.has_file(BRIDGE_FILTER) || has_module(host, "br_netfilter")
+}
+
+/// Whether the running kernel is known to lack the egress hook of nftables. Linux 5.16 added it, but
+/// some distributions have backported it, so the kernel's configuration counts first.
+fn lacks_egress_hook(host: &Host) -> bool {
+    let release = host.read("/proc/sys/kernel/osrelease").unwrap_or_default();
+    if let Some(config) = host.read(&format!("/boot/config-{}", release.trim())) {
+        return !config.contains("CONFIG_NETFILTER_EGRESS=y");
+    }
+    let mut numbers = release.split('.').map(|part| part.trim().parse::<u32>());
+    match (numbers.next(), numbers.next()) {
+        (Some(Ok(major)), Some(Ok(minor))) => (major, minor) < (5, 16),
+        _ => false,
+    }
 }
 
 /// Tries a queueing discipline in a temporary network namespace. Returns the error if it fails.
@@ -157,6 +175,29 @@ mod tests {
         }
         assert_eq!(lacks(Capability::NetworkDelay, &host).await, None);
         assert!(lacks(Capability::NetworkRate, &host).await.is_some());
+    }
+
+    #[tokio::test]
+    async fn egress_filter_needs_linux_5_16_or_a_backport() {
+        for (release, config, is_lacking) in [
+            ("6.1.0-37-amd64", None, false),
+            ("5.15.0-91-generic", None, true),
+            ("5.14.0-427.el9", Some("CONFIG_NETFILTER_EGRESS=y"), false),
+            ("6.6.0", Some("# CONFIG_NETFILTER_EGRESS is not set"), true),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let host = Host::at(root.path(), "");
+            let write = |path: &str, text: &str| {
+                std::fs::create_dir_all(host.file(path).parent().unwrap()).unwrap();
+                std::fs::write(host.file(path), text).unwrap();
+            };
+            write("/proc/sys/kernel/osrelease", release);
+            if let Some(config) = config {
+                write(&format!("/boot/config-{release}"), config);
+            }
+            let problem = lacks(Capability::EgressFilter, &host).await;
+            assert_eq!(problem.is_some(), is_lacking, "{release}");
+        }
     }
 
     #[tokio::test]
