@@ -41,13 +41,11 @@ pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
     scenarios.dedup_by(|a, b| Rc::ptr_eq(a, b));
     let mut versions = BTreeSet::new();
     for (index, scenario) in scenarios.into_iter().enumerate() {
-        let outline = outline(
-            Scenario::clone(scenario),
-            args.common.build.provider.as_deref(),
-        )
-        .await?;
-        if let Some(recipe) = &outline.recipe {
-            versions.insert(recipe.kubernetes.clone());
+        let mut scenario = Scenario::clone(scenario);
+        let is_built = scenario.topology.recipe().is_some();
+        let outline = outline(&mut scenario, args.common.build.provider.as_deref()).await?;
+        if is_built {
+            versions.insert(outline.kubernetes_version());
         }
         match &work.plan.goal {
             Goal::Variants(it) => crate::print_text(&format!("{}: {outline}\n", it.names[index])),
@@ -77,19 +75,13 @@ fn pins(provider: Option<&str>, versions: &BTreeSet<Option<String>>) -> String {
 }
 
 /// The plan of one scenario. Fails if the chosen provider or cluster cannot take its steps.
-async fn outline(
-    mut scenario: Scenario,
+async fn outline<'a>(
+    scenario: &'a mut Scenario,
     provider: Option<&str>,
-) -> Result<Outline, Box<dyn Error>> {
+) -> Result<Outline<'a>, Box<dyn Error>> {
     let machines = providers::by_name(provider.unwrap_or("docker"))?;
     let is_chosen = provider.is_some() || scenario.topology.attachment().is_some();
-    match unsupported(
-        &scenario,
-        Some(machines.as_ref()),
-        &CancellationToken::new(),
-    )
-    .await
-    {
+    match unsupported(scenario, Some(machines.as_ref()), &CancellationToken::new()).await {
         Ok(problems) if !problems.has_errors() => crate::print_problems(&problems),
         Ok(problems) if is_chosen => return Err(problems.into()),
         // The run may use another provider.
@@ -104,16 +96,13 @@ async fn outline(
     }
     // Show the addresses that a run would use now.
     drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.topology).await);
-    let mut outline = Outline::of(&scenario);
-    if let Some(recipe) = outline
-        .recipe
-        .as_mut()
-        .filter(|_| provider != Some("docker"))
-    {
-        recipe.fence.push_str(FENCE_OF_VMS);
+    let scenario = &*scenario;
+    let mut outline = Outline::of(scenario);
+    if provider != Some("docker") {
+        outline.firewall_note = FENCE_OF_VMS;
     }
     if scenario.topology.attachment().is_some() {
-        outline.creates = quorate_runner::run::changes(&scenario)
+        outline.creates = quorate_runner::run::changes(scenario)
             .await
             .map_err(|error| error.to_string())?;
     }

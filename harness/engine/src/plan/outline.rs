@@ -1,173 +1,114 @@
 //! The output of `quorate plan`.
 
 use std::fmt;
-use std::time::Duration;
 
 use quorate_cluster::balancer;
 use quorate_model::text::{format_duration, format_size};
-use quorate_model::{LoadBalancer, Topology};
+use quorate_model::{LoadBalancer, Recipe, Topology};
 use quorate_steps::fault;
 use quorate_steps::fault::{Changes, FaultActionExt};
 
 use crate::scenario::{Action, Scenario, Step};
 
-/// What a run of a scenario would do.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Outline {
-    /// The scenario's name.
-    pub scenario: String,
-    /// The topology's name.
-    pub topology: String,
-    /// The private network of all machines.
-    pub network: String,
-    /// All machines, in the order of the topology.
-    pub machines: Vec<MachineOutline>,
-    /// What Quorate installs on them, unless somebody else built the cluster.
-    pub recipe: Option<RecipeOutline>,
-    /// What keeps the cluster busy meanwhile.
-    pub load: String,
-    /// In a cluster that somebody else built: the objects that the run creates, and the data that it
-    /// writes.
+/// Describes the machines, invariants and steps of a run.
+pub struct Outline<'a> {
+    scenario: &'a Scenario,
+    /// Text that follows the description of the egress firewall, such as a provider's limitations.
+    pub firewall_note: &'a str,
+    /// The objects and data that the run creates in an existing cluster, one line each.
     pub creates: Vec<String>,
-    /// The invariants, which must hold from the first step to the end.
-    pub always: Vec<LineOutline>,
-    /// The steps, in order.
-    pub steps: Vec<StepOutline>,
-    /// The steps that run at the end, whatever has happened.
-    pub finally: Vec<LineOutline>,
 }
 
-/// What Quorate installs on the machines.
-#[derive(Debug, Clone, PartialEq)]
-pub struct RecipeOutline {
-    /// The requested version of Kubernetes. If absent, a run uses the default version.
-    pub kubernetes: Option<String>,
-    /// Whether the cluster starts with an older version, and steps upgrade it to this one.
-    pub upgrades: bool,
-    /// That older version. If absent, it is the minor release before.
-    pub upgraded_from: Option<String>,
-    /// What connects the pods.
-    pub network_plugin: String,
-    /// The load balancer's program, settings and template files.
-    pub load_balancer: String,
-    /// What runs on the cluster.
-    pub workload: String,
-    /// What machines and pods can reach outside of the cluster.
-    pub fence: String,
-}
-
-/// A machine.
-#[derive(Debug, Clone, PartialEq)]
-pub struct MachineOutline {
-    /// Its name.
-    pub name: String,
-    /// What it is for.
-    pub role: String,
-    /// Its address on the private network.
-    pub ip: String,
-    /// Its number of CPUs, if Quorate creates it.
-    pub cpus: Option<u32>,
-    /// Its memory in bytes, if Quorate creates it.
-    pub memory: Option<u64>,
-}
-
-/// A line of the scenario.
-#[derive(Debug, Clone, PartialEq)]
-pub struct LineOutline {
-    /// Its title.
-    pub title: String,
-    /// Its number, from 1.
-    pub line: u32,
-}
-
-/// A step.
-#[derive(Debug, Clone, PartialEq)]
-pub struct StepOutline {
-    /// Its title.
-    pub title: String,
-    /// Its line in the scenario file, from 1.
-    pub line: u32,
-    /// Its time limit.
-    pub deadline: Duration,
-    /// The step that reverts it. Quorate does it at the end of the run, if the scenario does not.
-    pub reverted_by: Option<String>,
-    /// What it changes until then, if somebody else built the cluster.
-    pub changes: Option<String>,
-}
-
-impl Outline {
-    /// The outline of a scenario.
-    pub fn of(scenario: &Scenario) -> Self {
-        let topology = &scenario.topology;
-        let machines = topology.machines.values().map(|machine| MachineOutline {
-            name: machine.name.to_string(),
-            role: machine.role.to_string(),
-            ip: machine.ip.to_string(),
-            cpus: topology.recipe().map(|_| machine.cpus),
-            memory: topology.recipe().map(|_| machine.memory),
-        });
-        let always = scenario.always.iter().map(|always| LineOutline {
-            title: always.to_string(),
-            line: always.line,
-        });
-        let line = |step: &Step| LineOutline {
-            title: step.to_string(),
-            line: step.line(),
-        };
-        let reverted_by = |step: &Step| {
-            let Action::Fault(fault) = &step.action else {
-                return None;
-            };
-            Some(fault::inverse(&fault.verb)?.as_str().to_owned())
-        };
-        let changes = |step: &Step| {
-            topology.attachment()?;
-            let Changes { how, ends_itself } = step.fault()?.verb.spec().changes?;
-            let lease = format_duration(fault::LEASE);
-            Some(match ends_itself {
-                true => format!("{how}. If this host fails, the machine reverts it after {lease}"),
-                false => format!("{how}. If this host fails, it stays until `quorate clean`"),
-            })
-        };
-        let steps = scenario.steps.iter().map(|step| StepOutline {
-            title: step.to_string(),
-            line: step.line(),
-            deadline: step.deadline(),
-            reverted_by: reverted_by(step),
-            changes: changes(step),
-        });
-        let recipe = topology.recipe().map(|recipe| RecipeOutline {
-            kubernetes: recipe
-                .kubernetes
-                .first_choice(scenario.upgrades())
-                .as_ref()
-                .map(ToString::to_string),
-            upgrades: scenario.upgrades(),
-            upgraded_from: recipe
-                .kubernetes
-                .upgraded_from
-                .as_ref()
-                .map(ToString::to_string),
-            network_plugin: recipe.kubernetes.network_plugin.to_string(),
-            load_balancer: load_balancer(&recipe.load_balancer),
-            workload: match &scenario.workload {
-                own if own.parts.is_empty() => recipe.workload.to_string(),
-                own => format!("{}, and for this scenario {own}", recipe.workload),
-            },
-            fence: fence(topology),
-        });
+impl<'a> Outline<'a> {
+    /// Creates an outline without a firewall note or created objects.
+    pub fn of(scenario: &'a Scenario) -> Self {
         Self {
-            scenario: scenario.name.to_string(),
-            topology: topology.name.to_string(),
-            network: topology.network.to_string(),
-            machines: machines.collect(),
-            recipe,
-            load: scenario.load.to_string(),
+            scenario,
+            firewall_note: "",
             creates: Vec::new(),
-            always: always.collect(),
-            steps: steps.collect(),
-            finally: scenario.finally.iter().map(line).collect(),
         }
+    }
+
+    /// Returns the requested Kubernetes version, or `None` if the run uses the default version or an
+    /// existing cluster.
+    pub fn kubernetes_version(&self) -> Option<String> {
+        let kubernetes = &self.scenario.topology.recipe()?.kubernetes;
+        let version = kubernetes.first_choice(self.scenario.upgrades());
+        version.as_ref().map(ToString::to_string)
+    }
+
+    fn write_machines(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let topology = &self.scenario.topology;
+        write!(
+            f,
+            "machines ({}, network {}",
+            topology.name, topology.network
+        )?;
+        if let Some(Recipe { kubernetes, .. }) = topology.recipe() {
+            write!(f, ", ")?;
+            match &kubernetes.upgraded_from {
+                _ if !self.scenario.upgrades() => {}
+                Some(from) => write!(f, "upgraded from {from} to ")?,
+                None => write!(f, "upgraded from the previous release to ")?,
+            }
+            let version = self.kubernetes_version();
+            let version = version.as_deref().unwrap_or("(default version)");
+            let plugin = &kubernetes.network_plugin;
+            write!(f, "Kubernetes {version}, network plugin {plugin}")?;
+        }
+        writeln!(f, ")")?;
+        for machine in topology.machines.values() {
+            // These types ignore the width of a column.
+            let name = machine.name.to_string();
+            let role = machine.role.to_string();
+            write!(f, "  {name:<12} {role:<9} {:<15}", machine.ip)?;
+            if topology.recipe().is_some() {
+                let unit = if machine.cpus == 1 { "CPU" } else { "CPUs" };
+                let memory = format_size(machine.memory);
+                write!(f, " {} {unit}, {memory}", machine.cpus)?;
+            }
+            writeln!(f)?;
+        }
+        Ok(())
+    }
+
+    fn write_recipe(&self, f: &mut fmt::Formatter<'_>, recipe: &Recipe) -> fmt::Result {
+        writeln!(f, "load balancer: {}", load_balancer(&recipe.load_balancer))?;
+        write!(f, "workload: {}", recipe.workload)?;
+        if !self.scenario.workload.parts.is_empty() {
+            write!(f, ", and for this scenario {}", self.scenario.workload)?;
+        }
+        let fence = fence(&self.scenario.topology);
+        writeln!(f, "\nfence: {fence}{}", self.firewall_note)
+    }
+
+    fn write_step(&self, f: &mut fmt::Formatter<'_>, number: usize, step: &Step) -> fmt::Result {
+        let deadline = format_duration(step.deadline());
+        write!(
+            f,
+            "  {number:>2}. {step} (line {}, at most {deadline}",
+            step.line()
+        )?;
+        if let Action::Fault(injected) = &step.action
+            && let Some(inverse) = fault::inverse(&injected.verb)
+        {
+            write!(f, ", reverted by `{}`", inverse.as_str())?;
+        }
+        writeln!(f, ")")?;
+        let changes = step.fault().and_then(|fault| fault.verb.spec().changes);
+        if let Some(Changes { how, ends_itself }) = changes
+            && self.scenario.topology.attachment().is_some()
+        {
+            let fate = match ends_itself {
+                true => format!(
+                    "the machine reverts it after {}",
+                    format_duration(fault::LEASE)
+                ),
+                false => "it stays until `quorate clean`".to_owned(),
+            };
+            writeln!(f, "      {how}. If this host fails, {fate}")?;
+        }
+        Ok(())
     }
 }
 
@@ -196,114 +137,42 @@ fn load_balancer(settings: &LoadBalancer) -> String {
     parts.join(", ")
 }
 
-impl fmt::Display for Outline {
+impl fmt::Display for Outline<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            scenario,
-            topology,
-            network,
-            ..
-        } = self;
-        write!(f, "{scenario}\n\nmachines ({topology}, network {network}")?;
-        if let Some(RecipeOutline {
-            kubernetes,
-            upgrades,
-            upgraded_from,
-            network_plugin,
-            ..
-        }) = &self.recipe
-        {
-            let version = kubernetes.as_deref().unwrap_or("(default version)");
-            let from = upgraded_from.as_deref().unwrap_or("the previous release");
-            let from = if *upgrades {
-                format!("upgraded from {from} to ")
-            } else {
-                String::new()
-            };
-            write!(
-                f,
-                ", {from}Kubernetes {version}, network plugin {network_plugin}"
-            )?;
+        let scenario = self.scenario;
+        writeln!(f, "{}\n", scenario.name)?;
+        self.write_machines(f)?;
+        if let Some(recipe) = scenario.topology.recipe() {
+            self.write_recipe(f, recipe)?;
         }
-        writeln!(f, ")")?;
-        for MachineOutline {
-            name,
-            role,
-            ip,
-            cpus,
-            memory,
-        } in &self.machines
-        {
-            write!(f, "  {name:<12} {role:<9} {ip:<15}")?;
-            if let (Some(cpus), Some(memory)) = (cpus, memory) {
-                write!(
-                    f,
-                    " {cpus} CPU{}, {}",
-                    if *cpus == 1 { "" } else { "s" },
-                    format_size(*memory)
-                )?;
-            }
-            writeln!(f)?;
+        let load = scenario.load.to_string();
+        if !load.is_empty() {
+            writeln!(f, "load: {load}")?;
         }
-        if let Some(RecipeOutline {
-            load_balancer,
-            workload,
-            fence,
-            ..
-        }) = &self.recipe
-        {
-            writeln!(
-                f,
-                "load balancer: {load_balancer}\nworkload: {workload}\nfence: {fence}"
-            )?;
-        }
-        if !self.load.is_empty() {
-            writeln!(f, "load: {}", self.load)?;
-        }
-        if !self.creates.is_empty() {
-            writeln!(
-                f,
-                "\ncreated in your cluster\n  {}",
-                self.creates.join("\n  ")
-            )?;
-        }
-        write_lines(f, "always", &self.always)?;
+        write_section(f, "created in your cluster", &self.creates)?;
+        let always = scenario.always.iter();
+        let always = always.map(|always| format!("{always} (line {})", always.line));
+        write_section(f, "always", &Vec::from_iter(always))?;
         writeln!(f, "\nsteps")?;
-        for (
-            number,
-            StepOutline {
-                title,
-                line,
-                deadline,
-                reverted_by,
-                changes,
-            },
-        ) in (1..).zip(&self.steps)
-        {
-            let deadline = format_duration(*deadline);
-            let reverted = reverted_by
-                .as_ref()
-                .map(|verb| format!(", reverted by `{verb}`"))
-                .unwrap_or_default();
-            writeln!(
-                f,
-                "  {number:>2}. {title} (line {line}, at most {deadline}{reverted})"
-            )?;
-            if let Some(changes) = changes {
-                writeln!(f, "      {changes}")?;
-            }
+        for (number, step) in (1..).zip(&scenario.steps) {
+            self.write_step(f, number, step)?;
         }
-        write_lines(f, "finally, whatever has happened", &self.finally)
+        let finally = scenario.finally.iter();
+        let finally = finally.map(|step| format!("{step} (line {})", step.line()));
+        write_section(
+            f,
+            "finally, whatever has happened",
+            &Vec::from_iter(finally),
+        )
     }
 }
 
-fn write_lines(f: &mut fmt::Formatter<'_>, heading: &str, lines: &[LineOutline]) -> fmt::Result {
-    if !lines.is_empty() {
-        writeln!(f, "\n{heading}")?;
+/// Writes a heading with indented lines, or nothing if there are no lines.
+fn write_section(f: &mut fmt::Formatter<'_>, heading: &str, lines: &[String]) -> fmt::Result {
+    if lines.is_empty() {
+        return Ok(());
     }
-    lines
-        .iter()
-        .try_for_each(|LineOutline { title, line }| writeln!(f, "  {title} (line {line})"))
+    writeln!(f, "\n{heading}\n  {}", lines.join("\n  "))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_model::source::Source;
-use quorate_syntax::{Node, Problems, Value, finish, yaml};
+use quorate_syntax::{Node, Problems, finish, flow, yaml};
 use serde::{Deserialize, Serialize};
 
 use super::{Scenario, shipped};
@@ -34,15 +34,15 @@ impl Template {
                 ("name" | "description" | "steps", _) => {}
                 (key, Some(items @ [_, ..])) => {
                     keys.push(format!("{key}:"));
-                    keys.extend(items.iter().map(|it| format!("  - {}", item(it))));
+                    keys.extend(items.iter().map(|it| format!("  - {}", flow::item(it))));
                 }
-                (key, _) => keys.push(format!("{key}: {}", flow(&entry.value))),
+                (key, _) => keys.push(format!("{key}: {}", flow::value(&entry.value))),
             }
         }
         let steps = node.get("steps").and_then(Node::items).unwrap_or_default();
         let preparation = (steps.iter().zip(&scenario.steps))
             .take_while(|(_, step)| step.fault().is_none() && step.upgrade().is_none())
-            .map(|(node, _)| item(node));
+            .map(|(node, _)| flow::item(node));
         Ok(Self {
             path: scenario.path.clone(),
             keys,
@@ -70,7 +70,7 @@ impl Template {
             .iter_mut()
             .filter(|it| it.starts_with("topology: "))
         {
-            *line = format!("topology: {}", scalar(topology));
+            *line = format!("topology: {}", flow::scalar(topology));
         }
         changed
     }
@@ -85,46 +85,5 @@ impl Template {
         let steps = self.preparation.iter().chain(steps);
         lines.extend(steps.map(|step| format!("  - {step}")));
         lines.join("\n") + "\n"
-    }
-}
-
-/// An item of a list on one line. A mapping with one key needs no braces there.
-fn item(node: &Node) -> String {
-    match node.entries() {
-        Some([entry]) => format!("{}: {}", scalar(&entry.key), flow(&entry.value)),
-        _ => flow(node),
-    }
-}
-
-/// A value on one line.
-fn flow(node: &Node) -> String {
-    match &node.value {
-        Value::Null => "null".to_owned(),
-        Value::Scalar(text) => scalar(text),
-        Value::List(items) => {
-            let items: Vec<_> = items.iter().map(flow).collect();
-            format!("[{}]", items.join(", "))
-        }
-        Value::Map(entries) => {
-            let entries: Vec<_> = entries
-                .iter()
-                .map(|it| format!("{}: {}", scalar(&it.key), flow(&it.value)))
-                .collect();
-            format!("{{ {} }}", entries.join(", "))
-        }
-    }
-}
-
-/// A text, in quotes if it needs them.
-fn scalar(text: &str) -> String {
-    let is_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '.')
-        && text
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-./_%".contains(c))
-        && !text.eq_ignore_ascii_case("null");
-    if is_plain {
-        text.to_owned()
-    } else {
-        serde_json::Value::from(text).to_string()
     }
 }
