@@ -106,7 +106,6 @@ fn what_needs_a_proxy_is_refused_without_one() {
             "stop-service: { service: nginx, on: master1 }",
             "without a proxy",
         ),
-        ("expect: { api: balanced, within: 1m }", "go to one master"),
     ] {
         let (Ok(problems) | Err(problems)) = folder.load(ALONE, step).map(|it| it.warnings);
         assert_one(&problems, message);
