@@ -1,12 +1,12 @@
-//! The folders of a workload. Each manifest below one is installed, or a message says why it is not.
+//! The folders of a workload. A directory is a Kustomize base, a Helm chart or a tree of manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use quorate_model::Manifest;
-use quorate_model::source::{MAX_MANIFEST_BYTES, Source, may_read};
-use quorate_syntax::{Node, Problems, Value, yaml};
+use quorate_model::source::may_read;
+use quorate_syntax::{Node, Problems};
 
 const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// The most files and folders below a folder.
@@ -24,7 +24,10 @@ pub(super) enum FolderKind {
 
 impl FolderKind {
     pub(super) fn of(folder: &Path) -> Self {
-        if kustomization_in(folder).is_some() {
+        if KUSTOMIZATIONS
+            .iter()
+            .any(|name| folder.join(name).is_file())
+        {
             Self::Kustomization
         } else if folder.join("Chart.yaml").is_file() {
             Self::Chart
@@ -32,13 +35,6 @@ impl FolderKind {
             Self::Plain
         }
     }
-}
-
-fn kustomization_in(folder: &Path) -> Option<PathBuf> {
-    KUSTOMIZATIONS
-        .iter()
-        .map(|name| folder.join(name))
-        .find(|path| path.is_file())
 }
 
 /// What is below a folder, apart from hidden folders such as `.github`.
@@ -139,86 +135,6 @@ pub(super) fn refuse_alternatives(manifest: &Manifest, problems: &mut Problems) 
             return;
         }
     }
-}
-
-/// Warns of manifests below a Kustomize folder that none of the `parts` of the workload includes.
-/// In a repository for Flux, these can be nearly all.
-pub(super) fn warn_of_unlisted(folder: &Path, by: &Node, parts: &[Node], problems: &mut Problems) {
-    let from = by.place.source.folder();
-    let mut files = match Content::of(folder, from) {
-        Ok(content) => content.files,
-        Err(error) => {
-            let problem = format!(
-                "cannot check whether Kustomize installs all manifests in this folder: {error}"
-            );
-            problems
-                .warning(&by.place, problem)
-                .fix("keep only the kustomization and its files in the folder");
-            return;
-        }
-    };
-    let parts: Vec<PathBuf> = parts
-        .iter()
-        .filter_map(|part| part.get("apply").unwrap_or(part).scalar())
-        .filter_map(|path| from.join(path).canonicalize().ok())
-        .collect();
-    for plain in parts.iter().filter(|it| kustomization_in(it).is_none()) {
-        files.retain(|path| !path.starts_with(plain));
-    }
-    let mut known = named_by_kustomize([parts, vec![folder.to_owned()]].concat(), from);
-    files.retain(|path| {
-        path.canonicalize().is_ok_and(|it| known.insert(it)) && is_manifest(path, from)
-    });
-    if !files.is_empty() {
-        let problem = format!(
-            "the kustomization does not include these manifests, so Quorate does not install them: {}",
-            shown(&files, folder, by)
-        );
-        problems
-            .warning(&by.place, problem)
-            .fix("if the test needs them, add them or their folders to `workload`");
-    }
-}
-
-/// The files and folders that the kustomizations in some folders name, also through other ones.
-fn named_by_kustomize(mut pending: Vec<PathBuf>, from: &Path) -> BTreeSet<PathBuf> {
-    let mut named = BTreeSet::new();
-    while let Some(folder) = pending.pop() {
-        // Kustomize reports the mistakes in its files.
-        let source = kustomization_in(&folder).and_then(|it| Source::open(&it, from).ok());
-        let document = source.and_then(|it| yaml::parse(&it, &mut Problems::default()));
-        for text in document.iter().flat_map(scalars) {
-            // Generators take `KEY=PATH`.
-            let written = text.split_once('=').map_or(text, |(_, path)| path);
-            if let Ok(path) = folder.join(written).canonicalize()
-                && named.insert(path.clone())
-            {
-                pending.push(path);
-            }
-        }
-    }
-    named
-}
-
-/// The values in a kustomization that may be paths. A name or a label may equal that of a subfolder.
-fn scalars(node: &Node) -> Vec<&str> {
-    match &node.value {
-        Value::Null => Vec::new(),
-        Value::Scalar(text) => vec![text],
-        Value::List(items) => items.iter().flat_map(scalars).collect(),
-        Value::Map(entries) => entries
-            .iter()
-            .filter(|it| it.key == "path" || it.value.scalar().is_none())
-            .flat_map(|it| scalars(&it.value))
-            .collect(),
-    }
-}
-
-fn is_manifest(path: &Path, from: &Path) -> bool {
-    !KUSTOMIZATIONS.iter().any(|name| path.ends_with(name))
-        && Source::open_up_to(path, from, MAX_MANIFEST_BYTES)
-            .ok()
-            .is_none_or(|it| it.text.contains("apiVersion") && it.text.contains("metadata"))
 }
 
 /// The first few paths below a folder, as the user would write them.

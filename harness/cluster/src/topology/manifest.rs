@@ -236,15 +236,11 @@ fn claims(item: &Node, object: &Object) -> Vec<Object> {
 
 /// Reports a document that `kubectl apply` would refuse. Returns its object otherwise.
 fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -> Option<Object> {
-    if let Some((problem, fix)) = other_file(item) {
-        problems.error(&item.place, problem).fix(fix);
-        return None;
-    }
     let Some(object) = object(item, namespace) else {
-        let fix = "give each object an `apiVersion`, a `kind` and a `metadata.name`; the values of \
-                   a chart belong in `{ chart: FOLDER, values: FILE }`";
+        let fix = "give each object an `apiVersion`, a `kind` and a `metadata.name`. For Kustomize or Helm, \
+                   name the directory instead; chart values belong in `{ chart: DIRECTORY, values: FILE }`";
         problems
-            .error(&item.place, "this is not an object of Kubernetes")
+            .error(&item.place, "this is not a Kubernetes object")
             .fix(fix);
         return None;
     };
@@ -258,35 +254,6 @@ fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -
             .fix("remove `namespace` here, or from the workload");
     }
     Some(object)
-}
-
-/// The problem and its fix, if a document belongs to another tool.
-fn other_file(item: &Node) -> Option<(&'static str, &'static str)> {
-    let version = text_at(item, &["apiVersion"]).unwrap_or_default();
-    let (group, _) = version.split_once('/').unwrap_or_default();
-    let has = |key| item.get(key).is_some();
-    let is_untyped = !has("kind");
-    if group == "kustomize.config.k8s.io" || is_untyped && has("resources") && !has("image") {
-        Some((
-            "this is a kustomization, not a manifest",
-            "name its folder instead",
-        ))
-    } else if is_untyped && has("apiVersion") && has("name") && has("version") {
-        Some((
-            "this describes a Helm chart, and is not a manifest",
-            "name its folder instead",
-        ))
-    } else if group == "kubeadm.k8s.io"
-        || group == "kubelet.config.k8s.io"
-        || group == "kubeproxy.config.k8s.io"
-    {
-        Some((
-            "this is a configuration of kubeadm, not a manifest",
-            "name the file in `kubernetes: { kubeadm: FILE }` instead",
-        ))
-    } else {
-        None
-    }
 }
 
 /// Reports a kind that the cluster will not have. `defined` is missing if a program may define it.

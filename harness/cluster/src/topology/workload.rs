@@ -162,7 +162,6 @@ fn decode_after(
         at_most(node, MOST_PARTS, "parts", problems)?;
     }
     let mut reader = Reader {
-        items,
         definitions: earlier,
         text: 0,
     };
@@ -188,16 +187,14 @@ fn definitions(parts: &[WorkloadPart]) -> Option<Vec<(String, String)>> {
 }
 
 /// Reads the parts of a workload in their order.
-struct Reader<'a> {
-    /// All parts, as they are written.
-    items: &'a [Node],
+struct Reader {
     /// The custom kinds of the parts so far, while they are known.
     definitions: Option<Vec<(String, String)>>,
     /// The size of their manifests in bytes.
     text: usize,
 }
 
-impl Reader<'_> {
+impl Reader {
     fn part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
         let part = self.decode_part(node, problems);
         if part.as_ref().and_then(WorkloadPart::manifest).is_none() {
@@ -263,10 +260,7 @@ impl Reader<'_> {
         }
         let folder = existing(node, problems)?;
         Some(match FolderKind::of(&folder) {
-            FolderKind::Kustomization => {
-                folder::warn_of_unlisted(&folder, node, self.items, problems);
-                WorkloadSource::Kustomization(folder)
-            }
+            FolderKind::Kustomization => WorkloadSource::Kustomization(folder),
             FolderKind::Chart => WorkloadSource::Chart(Chart {
                 reference: folder.display().to_string(),
                 release: release_of(&folder.display().to_string()),

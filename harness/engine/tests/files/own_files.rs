@@ -193,29 +193,6 @@ fn subfolders_that_cannot_be_applied_together_must_be_listed() {
 }
 
 #[test]
-fn manifests_that_a_kustomization_leaves_out_get_a_warning() {
-    let folder = Folder::new()
-        .with(
-            "app/kustomization.yaml",
-            "namespace: db\nresources: [./a.yaml]",
-        )
-        .with("app/a.yaml", object("a"))
-        .with("app/values.yaml", "replicas: 1")
-        .with(
-            "app/db/kustomization.yaml",
-            "resources: [b.yaml]\npatches: [path: c.yaml]",
-        )
-        .with("app/db/b.yaml", object("b"))
-        .with("app/db/c.yaml", object("b"));
-    let warnings = folder.load("workload: app", STEP).unwrap().warnings;
-    assert_one(&warnings, "them: `app/db/b.yaml`, `app/db/c.yaml`");
-    folder.recipe("workload: [app, app/db]");
-    folder
-        .with("app/kustomization.yaml", "resources: [a.yaml, db]")
-        .recipe("workload: app");
-}
-
-#[test]
 fn kube_vip_is_a_static_program_in_the_repository() {
     const KEYS: &str = "load-balancer: { kube-vip: program }";
     let dynamic = fs::read("/bin/bash").unwrap();
