@@ -34,8 +34,10 @@ fn an_unknown_flag_ends_the_run_with_the_error_of_its_component(bench: Bench) {
 fn a_cluster_has_the_settings_of_a_kubeadm_file(bench: Bench) {
     let run = bench.run(&fixture("kubeadm/settings.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
-    let report = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
-    assert!(report.contains("node-monitor-grace-period"));
+    let read = |name| std::fs::read_to_string(run.folder().join(name)).unwrap();
+    assert!(read("report.json").contains("node-monitor-grace-period"));
     let encryption_key = "MDEyMzQ1Njc4OWFiY2RlZg";
-    assert!(!report.contains(encryption_key));
+    for report in ["report.json", "report.html"] {
+        assert!(!read(report).contains(encryption_key), "{report}");
+    }
 }
