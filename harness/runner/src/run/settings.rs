@@ -144,7 +144,7 @@ fn flatten(path: &str, value: &Json, settings: &mut BTreeMap<String, String>) {
             for (index, item) in items.iter().enumerate() {
                 match (item["name"].as_str(), item.get("value")) {
                     (Some(name), Some(value)) => {
-                        flatten(&format!("{path}.{name}"), value, settings)
+                        flatten(&format!("{path}.{name}"), value, settings);
                     }
                     _ => flatten(&format!("{path}.{index}"), item, settings),
                 }
