@@ -238,7 +238,8 @@ fn claims(item: &Node, object: &Object) -> Vec<Object> {
 fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -> Option<Object> {
     let Some(object) = object(item, namespace) else {
         let fix = "give each object an `apiVersion`, a `kind` and a `metadata.name`. For Kustomize or Helm, \
-                   name the directory instead; chart values belong in `{ chart: DIRECTORY, values: FILE }`";
+                   name the directory instead; chart values belong in `{ chart: DIRECTORY, values: FILE }`, and \
+                   kubeadm settings in `kubernetes: { kubeadm: FILE }`";
         problems
             .error(&item.place, "this is not a Kubernetes object")
             .fix(fix);
