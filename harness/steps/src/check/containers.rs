@@ -62,7 +62,8 @@ pub(super) fn none_is_hidden(
         }
     }
     for power_cut in history.injected().filter(|fault| fault.verb.powers_off()) {
-        let (node, before) = (power_cut.machine.as_str(), power_cut.begun.just_before());
+        let node = power_cut.machine.as_str();
+        let before = power_cut.begun.just_before();
         if counts(node, before) && was_impaired(node, before, topology, history) {
             return inconclusive(format!("{node} was powered off during another fault"));
         }

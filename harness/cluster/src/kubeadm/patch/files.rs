@@ -45,7 +45,8 @@ pub(super) fn read_for_flag(
     component: &Node,
     problems: &mut Problems,
 ) -> Option<UploadedFile> {
-    let (written, place) = (value.scalar()?, &value.place);
+    let written = value.scalar()?;
+    let place = &value.place;
     let Some(path) = host_path(Path::new(written), component) else {
         problems
             .error(place, format!("no volume contains {}", quoted(written)))
@@ -77,7 +78,8 @@ pub(super) fn read_patches(
     problems: &mut Problems,
 ) -> Option<()> {
     let directory = patches.get("directory").unwrap_or(patches);
-    let (written, place) = (text(directory, problems)?, &directory.place);
+    let written = text(directory, problems)?;
+    let place = &directory.place;
     let found = candidates(place, Path::new(written)).find_map(|local| local.read_dir().ok());
     let Some(entries) = found else {
         problems
