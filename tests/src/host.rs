@@ -161,7 +161,7 @@ impl Resources {
                 output(
                     "virsh",
                     &[
-                        &["--connect", quorate_machines::machine::libvirt::URI],
+                        &["--connect", quorate_providers::machine::libvirt::URI],
                         list,
                     ]
                     .concat(),

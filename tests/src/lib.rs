@@ -30,13 +30,13 @@ use std::time::{Duration, Instant};
 
 use duct::{Expression, Handle};
 use ipnet::Ipv4Net;
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_machines::machine::host::Host;
-use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
-use quorate_machines::machine::providers;
 use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_model::history::log::read as read_log;
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::network::{Reservation, reserve as reserve_network};
+use quorate_providers::machine::providers;
 use quorate_reports::report::Summary;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -761,7 +761,7 @@ fn assert_judges_agree(folder: &Path) {
 
 /// The label of a run's containers and networks.
 pub fn label(folder: &Path) -> String {
-    quorate_machines::machine::site::prefix(&folder.file_name().unwrap().to_string_lossy())
+    quorate_providers::machine::site::prefix(&folder.file_name().unwrap().to_string_lossy())
 }
 
 /// The folders of all runs that have an event log.

@@ -2,8 +2,8 @@
 
 use std::sync::OnceLock;
 
-use quorate_machines::machine::providers;
-use quorate_machines::process::is_on_path;
+use quorate_providers::machine::providers;
+use quorate_providers::process::is_on_path;
 
 use crate::{block_on, host, trials};
 

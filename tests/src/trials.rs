@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use quorate_machines::machine::finding::Finding;
-use quorate_machines::machine::host::Host;
-use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::providers;
-use quorate_machines::process::is_on_path;
+use quorate_providers::machine::finding::Finding;
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::providers;
+use quorate_providers::process::is_on_path;
 
 use crate::needs::Need;
 

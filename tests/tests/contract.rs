@@ -7,7 +7,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 use libtest_mimic::Failed;
-use quorate_machines::machine::providers;
+use quorate_providers::machine::providers;
 use quorate_scenarios::trials::ProviderTests;
 use quorate_scenarios::{block_on, contract, trials};
 use tokio::signal::unix::{SignalKind, signal};

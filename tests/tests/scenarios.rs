@@ -8,11 +8,11 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load;
-use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::providers;
 use quorate_model::event::Verdict;
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::providers;
 use quorate_runner::run::can_share_cluster;
 use quorate_runner::support::unsupported as unsupported_steps;
 use quorate_scenarios::shared::Cluster;

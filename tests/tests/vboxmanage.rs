@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use libtest_mimic::{Arguments, Failed};
-use quorate_machines::machine::power::Switch;
-use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::site::{MachineSite, VmBox};
-use quorate_machines::machine::{MachineError, providers};
 use quorate_model::State;
+use quorate_providers::machine::power::Switch;
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::site::{MachineSite, VmBox};
+use quorate_providers::machine::{MachineError, providers};
 use quorate_scenarios::needs::Need;
 use quorate_scenarios::{block_on, host, trials};
 use tempfile::TempDir;

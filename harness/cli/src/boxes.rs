@@ -9,12 +9,12 @@ use std::io::IsTerminal;
 use std::pin::pin;
 
 use quorate_engine::scenario::Scenario;
-use quorate_machines::artifact::{self, ArtifactError, ImageFormat, NodeImage, SoftwareRequest};
-use quorate_machines::machine::host::Host;
-use quorate_machines::machine::providers;
-use quorate_machines::process::{Signals, SudoSession};
 use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
+use quorate_providers::artifact::{self, ArtifactError, ImageFormat, NodeImage, SoftwareRequest};
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::providers;
+use quorate_providers::process::{Signals, SudoSession};
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_runner::run::{Options, software};
 use tokio_util::sync::CancellationToken;

@@ -76,7 +76,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     }
     if let Some(idle) = args.unused_for {
         for removal in
-            quorate_machines::unused::remove_unused(idle, &CancellationToken::new()).await?
+            quorate_providers::unused::remove_unused(idle, &CancellationToken::new()).await?
         {
             match removal {
                 Ok(removed) => drop(writeln!(out, "{removed}")),

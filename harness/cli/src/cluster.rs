@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{CommandFactory, FromArgMatches, Parser};
 use ipnet::Ipv4Net;
-use quorate_cluster::topology::{LoadOptions, Override};
+use quorate_builder::topology::{LoadOptions, Override};
 use quorate_engine::scenario::{Scenario, load_for_console};
 use quorate_model::problem::Problem;
 use quorate_runner::run::standing::Standing;

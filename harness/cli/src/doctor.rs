@@ -5,10 +5,10 @@ use std::process::ExitCode;
 
 use ipnet::Ipv4Net;
 use quorate_engine::scenario;
-use quorate_machines::artifact::SoftwareRequest;
-use quorate_machines::machine::doctor;
-use quorate_machines::machine::finding::Finding;
-use quorate_machines::machine::host::Host;
+use quorate_providers::artifact::SoftwareRequest;
+use quorate_providers::machine::doctor;
+use quorate_providers::machine::finding::Finding;
+use quorate_providers::machine::host::Host;
 use quorate_runner::run::store::{Owner, RunFolder};
 use tokio_util::sync::CancellationToken;
 

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::Scenario;
-use quorate_machines::process::Signals;
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_model::record::Recorder;
+use quorate_providers::process::Signals;
 use quorate_reports::report::terminal::Mode;
 use quorate_reports::series::{Goal, Partition, Plan, Task};
 use quorate_runner::run::retention::Retention;

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Action, LoadedScenario, Scenario, Template};
 use quorate_engine::{plan, scenario};
 use quorate_model::output;

@@ -4,18 +4,18 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
 use quorate_engine::scenario::ShippedScenario;
-use quorate_machines::artifact;
-use quorate_machines::artifact::{
-    ArtifactError, Calico, ImageFormat, NodeImage, Programs, SoftwareRequest,
-};
-use quorate_machines::machine::site::VmBox;
-use quorate_machines::machine::{providers, vagrant};
 use quorate_model::KubernetesVersion;
 use quorate_model::event::{Phase, Verdict};
 use quorate_model::problem::Problem;
+use quorate_providers::artifact;
+use quorate_providers::artifact::{
+    ArtifactError, Calico, ImageFormat, NodeImage, Programs, SoftwareRequest,
+};
+use quorate_providers::machine::site::VmBox;
+use quorate_providers::machine::{providers, vagrant};
 use quorate_reports::report::terminal::Mode;
 use quorate_runner::run::software;
 

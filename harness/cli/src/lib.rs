@@ -13,11 +13,11 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use ipnet::Ipv4Net;
-use quorate_machines::artifact::ArtifactError;
-use quorate_machines::machine::setup::enter_new_groups;
-use quorate_machines::machine::{MachineError, providers};
 use quorate_model::event::Verdict;
 use quorate_model::output;
+use quorate_providers::artifact::ArtifactError;
+use quorate_providers::machine::setup::enter_new_groups;
+use quorate_providers::machine::{MachineError, providers};
 use quorate_syntax::{Problems, Rendering};
 use tracing_subscriber::EnvFilter;
 

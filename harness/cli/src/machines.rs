@@ -4,8 +4,8 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use jiff::Timestamp;
-use quorate_machines::machine::providers;
 use quorate_model::{output, text};
+use quorate_providers::machine::providers;
 use quorate_runner::run::store::{Owner, RunFolder};
 
 use crate::Exit;

@@ -7,13 +7,13 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quorate_cluster::topology::{LoadOptions, Override};
+use quorate_builder::topology::{LoadOptions, Override};
 use quorate_engine::plan;
 use quorate_engine::scenario::{Scenario, ShippedScenario, StepSource};
-use quorate_machines::artifact;
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
 use quorate_model::{KubernetesVersion, output};
+use quorate_providers::artifact;
 use quorate_reports::series::{Goal, Plan, Task, Variants};
 use quorate_runner::run::{Ending, Options, can_share_cluster};
 use quorate_runner::series::Baselines;

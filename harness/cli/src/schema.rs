@@ -1,8 +1,8 @@
 //! The JSON Schemas of the files that Quorate reads, and of its output for programs.
 
 use clap::ValueEnum;
-use quorate_cluster::topology::attached::CLUSTER;
-use quorate_cluster::topology::schema as topology_schema;
+use quorate_builder::topology::attached::CLUSTER;
+use quorate_builder::topology::schema as topology_schema;
 use quorate_engine::scenario::SCENARIO;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;

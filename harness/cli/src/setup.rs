@@ -3,16 +3,16 @@
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario;
-use quorate_machines::machine::approval::Approval;
-use quorate_machines::machine::doctor::examine;
-use quorate_machines::machine::host::Host;
-use quorate_machines::machine::setup;
-use quorate_machines::machine::setup::{Plan, SetupProvider, User};
-use quorate_machines::process::Command;
 use quorate_model::output;
 use quorate_model::problem::Problem;
+use quorate_providers::machine::approval::Approval;
+use quorate_providers::machine::doctor::examine;
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::setup;
+use quorate_providers::machine::setup::{Plan, SetupProvider, User};
+use quorate_providers::process::Command;
 
 use crate::{Exit, fetch, generate};
 

@@ -1,10 +1,10 @@
 //! The options for the software of a cluster, which `run`, `doctor` and `fetch` share.
 
 use ipnet::Ipv4Net;
-use quorate_cluster::topology::LoadOptions;
-use quorate_machines::artifact::Sources;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::KubernetesVersion;
 use quorate_model::problem::Problem;
+use quorate_providers::artifact::Sources;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct SoftwareArgs {

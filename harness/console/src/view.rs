@@ -317,7 +317,7 @@ fn short_name(name: &str) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use quorate_cluster::topology::LoadOptions;
+    use quorate_builder::topology::LoadOptions;
     use quorate_engine::scenario::load_topology;
     use serde_json::{Value as Json, json};
 

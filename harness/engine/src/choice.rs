@@ -14,7 +14,7 @@ use quorate_model::{
     ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Moment, Obstacle, Peers,
     Replicated, Selector, Service, Target, Topology, qualified_name,
 };
-use quorate_observe::probe::locate::{NodeOrPod, RunningPod};
+use quorate_observers::probe::locate::{NodeOrPod, RunningPod};
 use quorate_steps::fault::Fault;
 use sha2::{Digest, Sha256};
 

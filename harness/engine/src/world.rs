@@ -4,8 +4,8 @@
 use async_trait::async_trait;
 use quorate_model::history::History;
 use quorate_model::{App, Doubt, FaultAction, MachineName, Selector};
-use quorate_observe::client::ClientSpec;
-use quorate_observe::probe::locate::{Holder, NodeOrPod, RunningPod};
+use quorate_observers::client::ClientSpec;
+use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::RevertedFaults;
 use quorate_steps::procedure::Procedure;

@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use quorate_cluster::topology::LoadOptions;
-use quorate_machines::artifact::Sources;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::slowness;
+use quorate_providers::artifact::Sources;
 use quorate_runner::run::Options;
 use quorate_runner::run::retention::Retention;
 

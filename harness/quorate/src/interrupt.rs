@@ -5,8 +5,8 @@
 use std::io;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
-use quorate_machines::process::Signals;
 use quorate_model::event::Verdict;
+use quorate_providers::process::Signals;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;

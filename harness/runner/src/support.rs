@@ -2,11 +2,11 @@
 
 use quorate_engine::plan::walk::Walk;
 use quorate_engine::scenario::{Scenario, Step};
-use quorate_machines::machine::attached::AttachedMachines;
-use quorate_machines::machine::capability::Capability;
-use quorate_machines::machine::provider::Provider;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Direction, FaultAction, MachineName, Service};
+use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::capability::Capability;
+use quorate_providers::machine::provider::Provider;
 use quorate_steps::check::Check;
 use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_syntax::Problems;

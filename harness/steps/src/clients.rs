@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use http::Uri;
 use minijinja::context;
-use quorate_cluster::topology::manifest;
-use quorate_machines::template::render;
+use quorate_builder::topology::manifest;
 use quorate_model::source::Place;
 use quorate_model::text::{format_duration, quoted};
 use quorate_model::{DEFAULT_NAMESPACE, ImageName, Object, WorkloadPart, WorkloadSource};
-use quorate_observe::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
+use quorate_observers::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
+use quorate_providers::template::render;
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::table::{Fields, TableUnion};
 use quorate_syntax::{

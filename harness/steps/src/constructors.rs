@@ -23,7 +23,7 @@ use std::marker::PhantomData;
 use std::ops::Not;
 
 pub use clients::{Containers, Requests, Watch, Writes};
-use quorate_observe::client::Factory;
+use quorate_observers::client::Factory;
 use quorate_syntax::known_failure;
 use serde::{Serialize, Serializer};
 use serde_json::{Value as Json, json};

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use quorate_cluster::topology::kubernetes;
+use quorate_builder::topology::kubernetes;
 use quorate_syntax::{Field, Node, Problems, Scope, Table, target};
 use serde_json::{Value as Json, json};
 

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use quorate_engine::plan::check as check_steps;
 use quorate_engine::plan::outline::Outline;
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_syntax::Rendering;
 use quorate_engine::scenario::validate;
 

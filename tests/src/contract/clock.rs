@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use jiff::SignedDuration;
-use quorate_machines::access::Access;
-use quorate_machines::machine::capability::Capability;
-use quorate_machines::machine::clock::Clock;
 use quorate_model::record::Recorder;
 use quorate_model::{FaultAction, Layout};
+use quorate_providers::access::Access;
+use quorate_providers::machine::capability::Capability;
+use quorate_providers::machine::clock::Clock;
 use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::FaultTracker;
 

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use quorate_machines::artifact::ImageFormat;
-use quorate_machines::machine::MachineError;
-use quorate_machines::machine::capability::Capability;
-use quorate_machines::machine::finding::Finding;
-use quorate_machines::machine::host::Host;
-use quorate_machines::machine::power::{Link, Power, PowerCutBarrier, PowerReport, Switch};
-use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::site::MachineSite;
-use quorate_machines::machine::vagrant::Vagrant;
-use quorate_machines::process::Command;
 use quorate_model::problem::Problem;
 use quorate_model::{Machine, State, Topology};
+use quorate_providers::artifact::ImageFormat;
+use quorate_providers::machine::MachineError;
+use quorate_providers::machine::capability::Capability;
+use quorate_providers::machine::finding::Finding;
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::power::{Link, Power, PowerCutBarrier, PowerReport, Switch};
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::site::MachineSite;
+use quorate_providers::machine::vagrant::Vagrant;
+use quorate_providers::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use super::findings::{Findings, Point};

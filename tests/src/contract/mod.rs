@@ -19,7 +19,7 @@ use std::panic::AssertUnwindSafe;
 pub use findings::{Finding, Findings, Point};
 use futures::FutureExt;
 pub use lies::check_lies;
-use quorate_machines::machine::provider::Provider;
+use quorate_providers::machine::provider::Provider;
 use rig::Rig;
 use tokio_util::sync::CancellationToken;
 
@@ -71,5 +71,5 @@ async fn check_half_created(provider: &str, findings: &mut Findings, cancel: &Ca
 
 /// A provider that must exist.
 fn named(provider: &str) -> Box<dyn Provider> {
-    quorate_machines::machine::providers::by_name(provider).unwrap()
+    quorate_providers::machine::providers::by_name(provider).unwrap()
 }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_machines::machine::power::PowerCutBarrier;
 use quorate_model::State;
+use quorate_providers::machine::power::PowerCutBarrier;
 
 use super::findings::{Finding, Findings, Point};
 use super::peer;

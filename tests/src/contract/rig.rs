@@ -5,20 +5,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_machines::artifact::{SoftwareRequest, node_image};
-use quorate_machines::machine::host::Host;
-use quorate_machines::machine::network::{Reservation, reserve as reserve_network};
-use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::site::{MachineSite, VmBox};
-use quorate_machines::machine::ssh::Ssh;
-use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
-use quorate_machines::machine::{Fleet, MachineError};
-use quorate_machines::process::{Command, ProcessError};
 use quorate_model::event::REMOVAL_LOG;
 use quorate_model::record::Recorder;
 use quorate_model::{MachineName, State, Topology};
+use quorate_providers::artifact::{SoftwareRequest, node_image};
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::network::{Reservation, reserve as reserve_network};
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::site::{MachineSite, VmBox};
+use quorate_providers::machine::ssh::Ssh;
+use quorate_providers::machine::vagrant::{Vagrant, render as render_vagrantfile};
+use quorate_providers::machine::{Fleet, MachineError};
+use quorate_providers::process::{Command, ProcessError};
 use quorate_runner::run::store::{Entry, RunFolder, RunLock};
 use quorate_syntax::Rendering;
 use tempfile::TempDir;
@@ -266,7 +266,7 @@ impl Rig {
     /// Removes the machines like a run does, with the given provider.
     pub(super) async fn remove_with(&self, provider: &dyn Provider) -> Result<(), MachineError> {
         let log = self.site.folder.join(REMOVAL_LOG);
-        quorate_machines::machine::remove(provider, &self.site.run, &self.site.folder, &log).await
+        quorate_providers::machine::remove(provider, &self.site.run, &self.site.folder, &log).await
     }
 
     /// Removes the machines and stops everything.

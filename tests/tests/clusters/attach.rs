@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 
 use duct::{Expression, cmd};
 use ipnet::Ipv4Net;
-use quorate_machines::artifact::{ImageFormat, SoftwareRequest, node_image};
-use quorate_machines::machine::network::Reservation;
-use quorate_machines::machine::providers;
-use quorate_machines::machine::site::{MachineSite, VmBox};
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::record::Recorder;
+use quorate_providers::artifact::{ImageFormat, SoftwareRequest, node_image};
+use quorate_providers::machine::network::Reservation;
+use quorate_providers::machine::providers;
+use quorate_providers::machine::site::{MachineSite, VmBox};
 use quorate_scenarios::{Bench, block_on, fixture, free_network, host, planted, timing, workspace};
 use quorate_steps::fault::LEASE;
 use rustix::process::Signal;

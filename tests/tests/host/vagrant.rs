@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_machines::machine::provider::Provider;
-use quorate_machines::machine::providers;
-use quorate_machines::machine::site::{MachineSite, VmBox};
-use quorate_machines::machine::vagrant::{Vagrant, render as render_vagrantfile};
 use quorate_model::Topology;
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::providers;
+use quorate_providers::machine::site::{MachineSite, VmBox};
+use quorate_providers::machine::vagrant::{Vagrant, render as render_vagrantfile};
 use quorate_scenarios::workspace;
 use quorate_syntax::Rendering;
 use tokio_util::sync::CancellationToken;

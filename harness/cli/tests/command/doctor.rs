@@ -7,13 +7,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_machines::machine::doctor::{HostFindings, examine};
-use quorate_machines::machine::finding::{Finding, Status};
-use quorate_machines::machine::host::Host;
-use quorate_machines::machine::providers;
 use quorate_model::Topology;
+use quorate_providers::machine::doctor::{HostFindings, examine};
+use quorate_providers::machine::finding::{Finding, Status};
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::providers;
 use tempfile::TempDir;
 
 use crate::common;

@@ -7,7 +7,7 @@ pub mod walk;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::Topology;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_cluster::balancer;
+use quorate_builder::balancer;
 use quorate_model::text::{format_duration, format_size};
 use quorate_model::{LoadBalancer, Recipe, Topology};
 use quorate_steps::fault;
@@ -179,7 +179,7 @@ fn write_section(f: &mut fmt::Formatter<'_>, heading: &str, lines: &[String]) ->
 mod tests {
     use std::path::Path;
 
-    use quorate_cluster::topology::LoadOptions;
+    use quorate_builder::topology::LoadOptions;
 
     use super::*;
     use crate::scenario::load;

@@ -1,6 +1,6 @@
 use std::path::Path;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 
 use super::*;
 use crate::scenario::load;

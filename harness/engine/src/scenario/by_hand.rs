@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use quorate_cluster::topology::{LoadOptions, attached};
-use quorate_cluster::{foreign, topology};
+use quorate_builder::topology::{LoadOptions, attached};
+use quorate_builder::{foreign, topology};
 use quorate_model::source::Source;
-use quorate_observe::client::ClientSpec;
+use quorate_observers::client::ClientSpec;
 use quorate_steps::clients;
 use quorate_syntax::{Node, Problems, Scope, Value, finish, yaml};
 

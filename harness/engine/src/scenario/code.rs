@@ -5,10 +5,10 @@ use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::source::{Place, Source};
 use quorate_model::text::format_duration;
-use quorate_observe::client::{Factory, Kind};
+use quorate_observers::client::{Factory, Kind};
 use quorate_steps::constructors::{Check, Clients, factory_of, json_of, merged};
 use quorate_syntax::{MapEntry, Node, Problems, Value, finish, known_failure};
 use serde::Serialize;

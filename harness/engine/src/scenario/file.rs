@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_cluster::topology::{LoadOptions, attached, images, library, overrides, workload};
-use quorate_cluster::{foreign, topology};
+use quorate_builder::topology::{LoadOptions, attached, images, library, overrides, workload};
+use quorate_builder::{foreign, topology};
 use quorate_model::source::{Place, Source};
 use quorate_model::{DEFAULT_NETWORK, Machine, Origin, Role, Topology, relocate};
 use quorate_steps::check::{Invariant, invariant};

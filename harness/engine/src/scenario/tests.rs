@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use quorate_cluster::topology::workload;
+use quorate_builder::topology::workload;
 use quorate_steps::check::registry as check;
 use quorate_steps::fault;
 use quorate_steps::fault::{Changes, FaultActionExt};
@@ -31,8 +31,8 @@ const END: &str = "<!-- end -->";
 /// The mappings whose keys make up one table.
 fn mappings(table: &str) -> Vec<Json> {
     let scenario = super::SCENARIO.schema();
-    let mut topology = quorate_cluster::topology::schema();
-    let cluster = quorate_cluster::topology::attached::CLUSTER.schema();
+    let mut topology = quorate_builder::topology::schema();
+    let cluster = quorate_builder::topology::attached::CLUSTER.schema();
     // The required keys of a topology without `extends`.
     topology["required"] = topology["else"]["required"].clone();
     let steps = scenario["properties"]["steps"]["items"]["oneOf"]

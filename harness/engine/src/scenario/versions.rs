@@ -1,6 +1,6 @@
 //! The two versions of Kubernetes that a scenario with the step `upgrade` needs.
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::Origin;
 use quorate_model::problem::Problem;
 use quorate_syntax::Problems;
@@ -64,7 +64,7 @@ pub(super) fn choose(scenario: &mut Scenario, options: &LoadOptions, problems: &
 
 #[cfg(test)]
 mod tests {
-    use quorate_cluster::topology::LoadOptions;
+    use quorate_builder::topology::LoadOptions;
 
     use crate::scenario::load;
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::Topology;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 use quorate_model::history::History;

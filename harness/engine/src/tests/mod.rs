@@ -18,7 +18,7 @@ mod world;
 
 use std::time::Duration;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::event::{Event, Verdict};
 use quorate_model::record::Recorder;
 use quorate_reports::report::Summary;

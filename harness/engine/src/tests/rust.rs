@@ -4,7 +4,7 @@ use std::panic::Location;
 use std::time::Duration;
 
 use futures::future::join;
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
 use quorate_reports::report::Summary;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_judge::{Clock, Review};
 use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_reports::report::Summary;

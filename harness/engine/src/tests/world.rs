@@ -18,7 +18,7 @@ use quorate_model::{
     App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Replicated, Selector,
     Service, State,
 };
-use quorate_observe::probe::locate::{Holder, NodeOrPod, RunningPod};
+use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::active::ActiveFaults;
 use quorate_steps::fault::{FaultActionExt, RevertedFaults};
@@ -897,7 +897,7 @@ fn script_error() -> Doubt {
 
 #[async_trait(?Send)]
 impl World for Script<'_> {
-    async fn add_clients(&self, _: &[quorate_observe::client::ClientSpec]) -> Result<()> {
+    async fn add_clients(&self, _: &[quorate_observers::client::ClientSpec]) -> Result<()> {
         Ok(())
     }
 

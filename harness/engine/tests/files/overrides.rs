@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Scenario, Template, load_text};
 use quorate_syntax::Rendering;
 

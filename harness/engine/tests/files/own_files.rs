@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use quorate_cluster::balancer::Balancer;
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::balancer::Balancer;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan::load;
 use quorate_engine::scenario::LoadedScenario;
 use quorate_model::{Recipe, Service};

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Action, load, load_text, load_topology, validate};
 use quorate_model::Target;
 use quorate_steps::check::EtcdIs;

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use quorate_machines::access::{Access, only_certificates};
-use quorate_machines::machine::Fleet;
 use quorate_model::problem::Error;
 use quorate_model::{Attachment, Layout, MachineName, Topology};
+use quorate_providers::access::{Access, only_certificates};
+use quorate_providers::machine::Fleet;
 
 use super::balancer;
 

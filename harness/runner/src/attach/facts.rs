@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use indexmap::IndexMap;
 use ipnet::Ipv4Net;
-use quorate_machines::machine::Fleet;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Layout, MachineName};
+use quorate_providers::machine::Fleet;
 use tokio_util::sync::CancellationToken;
 
 /// The address of the first network card of every VirtualBox machine.

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kube::Api;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
-use quorate_machines::access::Access;
-use quorate_machines::machine::attached::AttachedMachines;
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, Topology};
+use quorate_providers::access::Access;
+use quorate_providers::machine::attached::AttachedMachines;
 use tokio_util::sync::CancellationToken;
 
 use super::access::credentials;

@@ -19,18 +19,18 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 pub(crate) use lacks::{Needs, lacks};
-use quorate_cluster::topology::attached::only_address;
-use quorate_machines::access::Access;
-use quorate_machines::machine::attached::AttachedMachines;
-use quorate_machines::machine::capability::Capability;
-use quorate_machines::machine::{Fleet, vagrant};
+use quorate_builder::topology::attached::only_address;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
 use quorate_model::{
     API_PORT, Attachment, Layout, Login, Machine, MachineAccess, MachineName, Origin, Role,
     Topology,
 };
-use quorate_observe::probe;
+use quorate_observers::probe;
+use quorate_providers::access::Access;
+use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::capability::Capability;
+use quorate_providers::machine::{Fleet, vagrant};
 
 /// Describes the cluster whose Vagrantfile is in a folder, or whose machines have these
 /// destinations for `ssh`.

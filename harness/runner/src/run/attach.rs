@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use quorate_engine::failure::{Result, broken, end, stopped, within};
 use quorate_engine::scenario::Scenario;
-use quorate_machines::machine::{Fleet, vagrant};
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
 use quorate_model::{Attachment, FaultAction, Machine, MachineName};
-use quorate_observe::probe::NAMESPACE;
+use quorate_observers::probe::NAMESPACE;
+use quorate_providers::machine::{Fleet, vagrant};
 use quorate_steps::fault::active::FaultTracker;
 use tokio_util::sync::CancellationToken;
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use quorate_cluster::balancer::Balancer;
-use quorate_cluster::provisioner::{Provisioner, Secrets};
+use quorate_builder::balancer::Balancer;
+use quorate_builder::provisioner::{Provisioner, Secrets};
 use quorate_engine::failure::{Result, broken, end, stopped};
-use quorate_machines::artifact::NodeImage;
-use quorate_machines::machine::{BuiltMachines, disk, vagrant};
 use quorate_model::Recipe;
 use quorate_model::event::Phase;
+use quorate_providers::artifact::NodeImage;
+use quorate_providers::machine::{BuiltMachines, disk, vagrant};
 use tokio_util::sync::CancellationToken;
 
 use super::store::Entry;

@@ -15,10 +15,10 @@ use quorate_model::MachineName;
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
 use quorate_model::record::{Recorder, Span};
-use quorate_observe::client::{
+use quorate_observers::client::{
     Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
 };
-use quorate_observe::{Relay, client};
+use quorate_observers::{Relay, client};
 use quorate_steps::check::Invariant;
 use tokio::time::timeout;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ipnet::Ipv4Net;
 use quorate_engine::scenario::Scenario;
-use quorate_machines::machine::provider::Provider;
+use quorate_providers::machine::provider::Provider;
 use sha2::{Digest, Sha256};
 
 use super::Options;
@@ -181,7 +181,7 @@ mod tests {
             let topology = format!("{{ extends: single, kubernetes: {{ kubeadm: {kubeadm} }} }}");
             let text = format!("name: a\ntopology: {topology}\nsteps: [kill: master1]");
             std::fs::write(&file, text).unwrap();
-            let options = quorate_cluster::topology::LoadOptions::default();
+            let options = quorate_builder::topology::LoadOptions::default();
             quorate_engine::scenario::load(file.path(), &options)
                 .unwrap()
                 .scenario

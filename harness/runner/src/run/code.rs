@@ -10,9 +10,9 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
 use quorate_engine::scenario::StepSource;
 use quorate_engine::{Engine, StepServer, TestRequest};
-use quorate_machines::access::Recipient;
 use quorate_model::Topology;
 use quorate_model::event::Phase;
+use quorate_providers::access::Recipient;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 

@@ -12,11 +12,11 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::future::{join_all, try_join};
 use jiff::Timestamp;
-use quorate_machines::process::Command;
 use quorate_model::Moment;
 use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, State, secret};
+use quorate_providers::process::Command;
 use tempfile::NamedTempFile;
 use tokio_util::sync::CancellationToken;
 

@@ -2,11 +2,11 @@
 
 use std::io::ErrorKind;
 
-use quorate_cluster::registry::Registry;
+use quorate_builder::registry::Registry;
 use quorate_engine::failure::{Failure, Result};
-use quorate_machines::artifact::images::{Digests, Images};
 use quorate_model::ImageName;
 use quorate_model::record::Recorder;
+use quorate_providers::artifact::images::{Digests, Images};
 use tokio_util::sync::CancellationToken;
 
 use super::store::{RunFolder, StoreError};

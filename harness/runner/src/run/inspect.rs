@@ -9,12 +9,12 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Failure, Result, broken};
-use quorate_machines::machine::Fleet;
-use quorate_machines::machine::clock::Clock;
-use quorate_machines::process::ProcessError;
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::{Machine, MachineName, Service, Supervisor, Topology};
+use quorate_providers::machine::Fleet;
+use quorate_providers::machine::clock::Clock;
+use quorate_providers::process::ProcessError;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

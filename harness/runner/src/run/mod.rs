@@ -44,7 +44,7 @@ mod world;
 pub use attach::changes;
 pub use cluster::{HeldCluster, can_share_cluster};
 pub use code::{Link, Ready};
-use quorate_machines::artifact::Sources;
+use quorate_providers::artifact::Sources;
 pub use session::Session;
 
 /// The options of a run.

@@ -5,7 +5,7 @@ use futures::future::join_all;
 use quorate_engine::failure::{Result, broken, unseen};
 use quorate_model::problem::Problem;
 use quorate_model::{Direction, FaultAction, MachineName, Obstacle};
-use quorate_observe::Relay;
+use quorate_observers::Relay;
 use quorate_steps::check::reach;
 use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
 use quorate_steps::fault;

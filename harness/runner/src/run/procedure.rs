@@ -6,11 +6,11 @@ use std::path::Path;
 use futures::future::join_all;
 use jiff::Timestamp;
 use quorate_engine::failure::{Failure, Result, broken};
-use quorate_machines::access::Recipient;
-use quorate_machines::process::{Command, ProcessError};
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::Problem;
 use quorate_model::{MachineName, output};
+use quorate_providers::access::Recipient;
+use quorate_providers::process::{Command, ProcessError};
 use quorate_steps::procedure::Procedure;
 use quorate_syntax::command;
 use tokio_util::sync::CancellationToken;
@@ -245,7 +245,7 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     ];
     variables.extend(HELM_OVERRIDES.map(|name| (name.to_owned(), String::new())));
     variables.extend(testbed.variables());
-    variables.extend(quorate_machines::proxy::bypass(&testbed.scenario.topology));
+    variables.extend(quorate_providers::proxy::bypass(&testbed.scenario.topology));
     Ok(variables)
 }
 

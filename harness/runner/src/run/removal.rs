@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use quorate_machines::machine::providers;
 use quorate_model::event::REMOVAL_LOG;
 use quorate_model::problem::Problem;
+use quorate_providers::machine::providers;
 
 use super::restoration::{Restoration, RestorationNotes};
 use super::store::{Entry, RunFolder, StoreError, remove_folder};
@@ -22,7 +22,7 @@ impl RunFolder {
                     let removed = async {
                         let provider = providers::by_name(provider)?;
                         let log = self.path().join(REMOVAL_LOG);
-                        quorate_machines::machine::remove(
+                        quorate_providers::machine::remove(
                             provider.as_ref(),
                             self.run(),
                             self.path(),

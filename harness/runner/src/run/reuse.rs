@@ -14,7 +14,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
-use quorate_observe::probe::{CANARY, NAMESPACE};
+use quorate_observers::probe::{CANARY, NAMESPACE};
 use serde::de::DeserializeOwned;
 
 use super::code;

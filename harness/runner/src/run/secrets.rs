@@ -12,9 +12,9 @@ use futures::future::select_all;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::runtime::{WatchStreamExt, watcher};
-use quorate_machines::access::Access;
 use quorate_model::secret;
-use quorate_observe::probe::NAMESPACE;
+use quorate_observers::probe::NAMESPACE;
+use quorate_providers::access::Access;
 use tokio::time::sleep;
 
 use super::testbed::Testbed;

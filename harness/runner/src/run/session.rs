@@ -11,13 +11,13 @@ use quorate_engine::console::Console;
 use quorate_engine::failure::{Failure, Result, broken, bug, end, last_event};
 use quorate_engine::record_plan;
 use quorate_engine::scenario::{Scenario, StepSource};
-use quorate_machines::artifact::images::Images;
 use quorate_model::event::{
     EventKind, FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict,
 };
 use quorate_model::paths;
 use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::slowness::slowness;
+use quorate_providers::artifact::images::Images;
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::HeldCluster;

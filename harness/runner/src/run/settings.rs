@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster::balancer;
+use quorate_builder::balancer;
 use quorate_engine::scenario::Scenario;
 use quorate_model::text::format_size;
 use quorate_model::{Kubeadm, Kubernetes, Machine, Origin, Recipe, Topology};

@@ -1,8 +1,8 @@
 //! The software that a run needs, so that commands can prepare it before the run starts.
 
 use quorate_engine::scenario::Scenario;
-use quorate_machines::artifact::{SoftwareRequest, Sources, Upgrade};
 use quorate_model::Kubernetes;
+use quorate_providers::artifact::{SoftwareRequest, Sources, Upgrade};
 
 use super::Options;
 use super::standing::Standing;

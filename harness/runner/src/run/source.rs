@@ -2,8 +2,8 @@
 
 use futures::FutureExt;
 use quorate_engine::failure::{Failure, Result};
-use quorate_machines::artifact::NodeImage;
 use quorate_model::{Attachment, Recipe};
+use quorate_providers::artifact::NodeImage;
 
 use super::session::{Outcome, Session};
 use super::standing::{self, BorrowedCluster, ClusterRecord};

@@ -11,13 +11,13 @@ use ipnet::Ipv4Net;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use quorate_machines::machine::{MachineError, providers, site};
 use quorate_model::event::EventKind;
 use quorate_model::history::log;
 use quorate_model::named::named;
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_model::{FaultAction, MachineName, Object, paths};
+use quorate_providers::machine::{MachineError, providers, site};
 use quorate_steps::fault;
 use serde::{Deserialize, Serialize};
 

@@ -19,7 +19,7 @@ fn the_login_of_a_mirror_is_left_out() {
     // The rest of the script needs root.
     let image = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../machines/src/artifact/node/image.sh"
+        "/../providers/src/artifact/node/image.sh"
     );
     let script = r#"eval "$(sed -n '/^hide_logins/,/^}/p' "$0")" && hide_logins"#;
     let hide = bash(["-c", script, image], folder.path());

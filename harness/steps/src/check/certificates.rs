@@ -8,7 +8,7 @@ use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::Silence;
 use quorate_model::{Doubt, Judgement, Machine, Obstacle, Service};
-use quorate_observe::probe::{Route, chain};
+use quorate_observers::probe::{Route, chain};
 use quorate_syntax::duration;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;

@@ -14,7 +14,7 @@ use quorate_model::event::names::{
 };
 use quorate_model::history::{History, between, kubelet};
 use quorate_model::{Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Topology};
-use quorate_observe::probe::ANSWER_TIMEOUT;
+use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 

@@ -10,7 +10,7 @@ use kube::{Api, ResourceExt};
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
 use quorate_model::{Judgement, Machine, Service};
-use quorate_observe::probe::{NAMESPACE, NoAnswer, within};
+use quorate_observers::probe::{NAMESPACE, NoAnswer, within};
 use quorate_syntax::table::{Field, Words};
 use serde_json::{Value as Json, json};
 

@@ -6,13 +6,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use quorate_machines::access::Access;
-use quorate_machines::machine::Fleet;
-use quorate_machines::process::Command;
 use quorate_model::history::History;
 use quorate_model::{App, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Target, Topology};
-use quorate_observe::client::Application;
-use quorate_observe::probe::Observers;
+use quorate_observers::client::Application;
+use quorate_observers::probe::Observers;
+use quorate_providers::access::Access;
+use quorate_providers::machine::Fleet;
+use quorate_providers::process::Command;
 use serde_json::Value as Json;
 use tokio_util::sync::CancellationToken;
 

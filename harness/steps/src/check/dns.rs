@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::history::History;
 use quorate_model::{Destination, Doubt, Judgement, MachineName, Moment, Obstacle, Topology};
-use quorate_observe::Relay;
-use quorate_observe::probe::{ANSWER_TIMEOUT, failures};
+use quorate_observers::Relay;
+use quorate_observers::probe::{ANSWER_TIMEOUT, failures};
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 

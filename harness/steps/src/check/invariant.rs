@@ -8,7 +8,7 @@ use quorate_model::event::names;
 use quorate_model::history::{History, Request, SHORTEST_OUTAGE};
 use quorate_model::text::format_duration;
 use quorate_model::{App, Destination, MachineName, Moment, Probe, Role, Target};
-use quorate_observe::probe::ANSWER_TIMEOUT;
+use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::share::Share;

@@ -8,8 +8,8 @@ use quorate_model::{
     Destination, Doubt, Judgement, MachineName, Moment, NetworkPlugin, Obstacle, Placement,
     Topology,
 };
-use quorate_observe::Relay;
-use quorate_observe::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
+use quorate_observers::Relay;
+use quorate_observers::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Words, number, number_schema};
 use serde_json::json;

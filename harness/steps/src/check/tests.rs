@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use jiff::SignedDuration;
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
 use quorate_model::{

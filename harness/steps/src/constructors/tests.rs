@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{SCENARIO, load};
 use quorate_model::ChoiceRule;
 use quorate_syntax::Rendering;

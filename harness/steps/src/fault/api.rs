@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::{Doubt, Obstacle, Role};
-use quorate_observe::probe::{NoAnswer, within};
+use quorate_observers::probe::{NoAnswer, within};
 use tokio::time::Instant;
 
 use super::error::{FaultError, Result};

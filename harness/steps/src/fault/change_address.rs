@@ -1,8 +1,8 @@
 //! `change-address`: the machine has another address on the private network, as after a restart
 //! with DHCP.
 
-use quorate_machines::machine::capability::Capability;
 use quorate_model::FaultAction;
+use quorate_providers::machine::capability::Capability;
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};

@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
-use quorate_machines::machine::capability::Capability;
 use quorate_model::{FaultAction, MachineName, Selector, Service};
+use quorate_providers::machine::capability::Capability;
 
 use super::error::Result;
 use super::tools::FaultTools;

@@ -3,11 +3,11 @@
 
 use futures::FutureExt;
 use kube::ResourceExt;
-use quorate_machines::machine::capability::Capability;
 use quorate_model::text::format_size;
 use quorate_model::{
     ChoiceArgument, ETCD_DISK, FaultAction, MachineName, Selector, Service, Target,
 };
+use quorate_providers::machine::capability::Capability;
 use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, size, text_schema};
 use serde_json::json;

@@ -9,7 +9,7 @@ use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
 use quorate_model::{FaultAction, MachineName, Service};
-use quorate_observe::probe;
+use quorate_observers::probe;
 use quorate_syntax::{Field, Problems, duration, target};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;

@@ -8,10 +8,10 @@ use futures::FutureExt;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use quorate_machines::machine::capability::Capability;
 use quorate_model::{FaultAction, MachineName, Peers, Selector, Service};
-use quorate_observe::probe::locate;
-use quorate_observe::probe::locate::RunningPod;
+use quorate_observers::probe::locate;
+use quorate_observers::probe::locate::RunningPod;
+use quorate_providers::machine::capability::Capability;
 use quorate_syntax::{Field, Problems, target, text_schema};
 use sha2::{Digest, Sha256};
 

@@ -1,8 +1,8 @@
 //! `isolate`: the provider unplugs the machine's cable to the private network.
 
 use jiff::Timestamp;
-use quorate_machines::machine::capability::Capability;
 use quorate_model::{FaultAction, MachineName};
+use quorate_providers::machine::capability::Capability;
 use quorate_syntax::Field;
 use serde_json::json;
 

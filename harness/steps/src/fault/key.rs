@@ -1,10 +1,10 @@
 //! How faults are written in a scenario: what their modules have in common.
 
-use quorate_machines::machine::capability::Capability;
 use quorate_model::source::Place;
 use quorate_model::{
     ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Role, Selector, Service, Target,
 };
+use quorate_providers::machine::capability::Capability;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table};
 use quorate_syntax::yaml::Node;

@@ -4,9 +4,9 @@
 use std::net::IpAddr;
 
 use futures::FutureExt;
-use quorate_machines::machine::Fleet;
-use quorate_machines::machine::capability::Capability;
 use quorate_model::{Direction, FaultAction, MachineName, Peers, Role, Target};
+use quorate_providers::machine::Fleet;
+use quorate_providers::machine::capability::Capability;
 use quorate_syntax::table::{Field, Words, list, number, number_schema};
 use quorate_syntax::{Problems, target};
 use serde_json::json;

@@ -148,8 +148,8 @@ impl constructors::Fault {
 mod tests {
     use std::path::PathBuf;
 
-    use quorate_machines::machine::ssh::with_functions;
-    use quorate_machines::process::{Command, ProcessError};
+    use quorate_providers::machine::ssh::with_functions;
+    use quorate_providers::process::{Command, ProcessError};
     use tempfile::TempDir;
     use tokio_util::sync::CancellationToken;
 

@@ -7,7 +7,7 @@ use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
 use quorate_model::{FaultAction, MachineName, Selector, Service};
-use quorate_observe::probe::locate;
+use quorate_observers::probe::locate;
 use quorate_syntax::{Field, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;

@@ -5,11 +5,11 @@
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use quorate_machines::machine::MachineError;
-use quorate_machines::machine::capability::Capability;
-use quorate_machines::machine::power::PowerReport;
-use quorate_machines::process::ProcessError;
 use quorate_model::{FaultAction, MachineName, State};
+use quorate_providers::machine::MachineError;
+use quorate_providers::machine::capability::Capability;
+use quorate_providers::machine::power::PowerReport;
+use quorate_providers::process::ProcessError;
 use quorate_syntax::Field;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;

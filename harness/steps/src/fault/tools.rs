@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
-use quorate_machines::access::Access;
-use quorate_machines::machine::Fleet;
-use quorate_machines::machine::power::PowerCutBarrier;
-use quorate_machines::process::ProcessError;
 use quorate_model::{FaultAction, Layout, MachineName};
+use quorate_providers::access::Access;
+use quorate_providers::machine::Fleet;
+use quorate_providers::machine::power::PowerCutBarrier;
+use quorate_providers::process::ProcessError;
 use tokio_util::sync::CancellationToken;
 
 use super::error::{FaultError, Result};

@@ -6,9 +6,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 pub use files::{Files, files, on_machine};
-use quorate_machines::process::{Command, ProcessError};
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
+use quorate_providers::process::{Command, ProcessError};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Node, Problems, text};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_cluster::topology::Override;
+use quorate_builder::topology::Override;
 use quorate_syntax::{Node, Problems, Value, command, flow};
 
 use crate::console::diary::Diary;

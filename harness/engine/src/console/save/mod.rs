@@ -11,7 +11,7 @@ mod targets;
 
 use std::path::Path;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_model::history::History;
 use quorate_model::secret;
 use quorate_syntax::{Node, Rendering, flow};

@@ -1,6 +1,6 @@
 use std::path::Path;
 
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
 use quorate_engine::scenario::load_text;
 use quorate_syntax::Rendering;

@@ -129,7 +129,7 @@ pub(super) fn images(
 mod tests {
     use std::path::Path;
 
-    use quorate_cluster::topology::manifest;
+    use quorate_builder::topology::manifest;
     use quorate_model::WorkloadPart;
     use quorate_model::source::Source;
 

@@ -65,7 +65,7 @@ fn by_value(values: &[(&Machine, &String)]) -> Vec<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_cluster::topology::LoadOptions;
+    use quorate_builder::topology::LoadOptions;
     use quorate_engine::plan::load;
 
     use super::*;

@@ -8,10 +8,10 @@ mod objects;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use quorate_machines::access::Access;
 use quorate_model::MachineName;
 use quorate_model::event::EventKind;
 use quorate_model::snapshot::{MachineSnapshot, Snapshot};
+use quorate_providers::access::Access;
 use tokio::time::Instant;
 
 use self::flags::Flags;

@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use quorate_model::event::FileRole;
 use quorate_model::secret;
 use quorate_model::snapshot::{NodeConstraint, PodSnapshot, ServiceSnapshot, Snapshot};
-use quorate_observe::probe::{self, watch};
+use quorate_observers::probe::{self, watch};
 use serde_json::{Map, Value, json};
 
 use crate::run::evidence::visible_namespaces;

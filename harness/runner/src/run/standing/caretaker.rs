@@ -3,12 +3,12 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quorate_cluster::registry::Registry;
-use quorate_machines::artifact::images::Images;
-use quorate_machines::machine::ssh::Ssh;
-use quorate_machines::machine::{Fleet, disk};
+use quorate_builder::registry::Registry;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
+use quorate_providers::artifact::images::Images;
+use quorate_providers::machine::ssh::Ssh;
+use quorate_providers::machine::{Fleet, disk};
 use tokio::time::sleep;
 
 use super::{ClusterRecord, SERVING, Standing, is_clean};

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use quorate_machines::machine::Fleet;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
 use quorate_model::{Layout, MachineName, State};
+use quorate_providers::machine::Fleet;
 use quorate_steps::fault::FaultContext;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;

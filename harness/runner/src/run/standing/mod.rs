@@ -15,9 +15,9 @@ mod update;
 
 use std::time::Duration;
 
-use quorate_machines::machine::Fleet;
 use quorate_model::State;
 use quorate_model::problem::{Error, Problem};
+use quorate_providers::machine::Fleet;
 pub use record::ClusterRecord;
 use tokio_util::sync::CancellationToken;
 pub(super) use update::{apply, renew_images};

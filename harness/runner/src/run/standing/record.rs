@@ -5,17 +5,17 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use ipnet::Ipv4Net;
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Scenario, load_topology};
-use quorate_machines::access::Access;
-use quorate_machines::artifact::NodeImage;
-use quorate_machines::machine::site::{MachineSite, VmBox};
-use quorate_machines::machine::{Fleet, providers};
-use quorate_machines::proxy;
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
 use quorate_model::{API_PORT, DEFAULT_NETWORK, Machine, MachineName, Role, Topology, relocate};
+use quorate_providers::access::Access;
+use quorate_providers::artifact::NodeImage;
+use quorate_providers::machine::site::{MachineSite, VmBox};
+use quorate_providers::machine::{Fleet, providers};
+use quorate_providers::proxy;
 use quorate_syntax::command::quote;
 use serde::{Deserialize, Serialize};
 

@@ -7,11 +7,11 @@ use kube::api::Preconditions;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
-use quorate_machines::access::Recipient;
-use quorate_machines::artifact::images::Images;
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
 use quorate_model::{ImageName, Object, Recipe};
+use quorate_providers::access::Recipient;
+use quorate_providers::artifact::images::Images;
 
 use super::configuration::Configuration;
 use super::{ClusterRecord, REBUILD};

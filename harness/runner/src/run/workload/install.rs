@@ -7,14 +7,14 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
-use quorate_cluster::topology::manifest;
+use quorate_builder::topology::manifest;
 use quorate_engine::failure::{Failure, Result, broken, end, stopped, within};
 use quorate_engine::scenario::StepSource;
-use quorate_machines::process::{Command, ProcessError};
-use quorate_machines::proxy;
 use quorate_model::event::{FileRole, Phase};
 use quorate_model::record::Span;
 use quorate_model::{Chart, Machine, Manifest, WorkloadPart, WorkloadSource};
+use quorate_providers::process::{Command, ProcessError};
+use quorate_providers::proxy;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ready::Pods;

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_model::Object;
-use quorate_observe::probe::watch;
+use quorate_observers::probe::watch;
 
 use super::ready::Pods;
 use super::{objects, ready};

@@ -11,11 +11,11 @@ use kube::{Api, Client, ResourceExt};
 use minijinja::context;
 use quorate_engine::failure::{Failure, Result, broken, end, within};
 use quorate_engine::scenario::Scenario;
-use quorate_machines::template::render;
 use quorate_model::App;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
-use quorate_observe::probe;
+use quorate_observers::probe;
+use quorate_providers::template::render;
 use quorate_steps::check::Requirement;
 use serde_json::Value as Json;
 

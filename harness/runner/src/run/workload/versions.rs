@@ -15,7 +15,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken};
 use quorate_model::Object;
 use quorate_model::event::EventKind;
-use quorate_observe::probe;
+use quorate_observers::probe;
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 

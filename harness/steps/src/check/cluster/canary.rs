@@ -10,7 +10,7 @@ use kube::{Client, ResourceExt};
 use quorate_model::Machine;
 use quorate_model::slowness::slowness;
 use quorate_model::{Judgement, Obstacle};
-use quorate_observe::probe::{self, ANSWER_TIMEOUT, CANARY, NAMESPACE, within};
+use quorate_observers::probe::{self, ANSWER_TIMEOUT, CANARY, NAMESPACE, within};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

@@ -11,8 +11,8 @@ use kube::api::{Api, ListParams};
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
 use quorate_model::{Destination, Doubt, Judgement, Machine, MachineName, Obstacle};
-use quorate_observe::Relay;
-use quorate_observe::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
+use quorate_observers::Relay;
+use quorate_observers::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 

@@ -8,7 +8,7 @@ use quorate_model::seconds;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{App, Moment};
-use quorate_observe::probe::WRITE_INTERVAL;
+use quorate_observers::probe::WRITE_INTERVAL;
 use quorate_syntax::share::Share;
 
 use super::{Client, ENOUGH_REQUESTS, Limit};

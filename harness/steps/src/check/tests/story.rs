@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
-use quorate_cluster::topology::LoadOptions;
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{Etcd, EtcdHash, Event, EventKind, Pod, Ready, Silence, Window, names};
 use quorate_model::history::History;

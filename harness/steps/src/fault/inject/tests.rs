@@ -1,6 +1,6 @@
-use quorate_machines::machine::attached::AttachedMachines;
-use quorate_machines::process::{Command, ProcessError};
 use quorate_model::Service;
+use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::process::{Command, ProcessError};
 
 use super::*;
 use crate::fault::tools::{COMMON, REFUSED};
@@ -23,7 +23,7 @@ machines:
 ";
     std::fs::write(&file, cluster).unwrap();
     let topology =
-        quorate_cluster::topology::attached::load(&file, &std::fs::read_to_string(&file).unwrap())
+        quorate_builder::topology::attached::load(&file, &std::fs::read_to_string(&file).unwrap())
             .unwrap();
     let attached = AttachedMachines::new(topology.attachment().unwrap()).unwrap();
     let recorder = Recorder::unwritten();

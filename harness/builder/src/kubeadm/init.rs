@@ -1,0 +1,84 @@
+//! Initializes the cluster with `kubeadm init` on the first master.
+
+use std::path::Path;
+use std::time::Duration;
+
+use quorate_model::Machine;
+use quorate_model::event::EventKind;
+use quorate_providers::access::Recipient;
+use quorate_providers::access::only_certificates;
+
+use super::config;
+use crate::provisioner::{Provisioner, Result, save};
+
+const DEADLINE: Duration = Duration::from_secs(300);
+const PKI: &str = "/etc/kubernetes/pki/etcd";
+
+/// Initializes the cluster and fetches its credentials. Returns the hash of its certificate
+/// authority, which joining nodes check.
+pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<String> {
+    let machine = provisioner.first_master();
+    let work = |_| async {
+        let config = config::init(provisioner, machine, driver)?;
+        provisioner
+            .upload(machine, "/etc/kubernetes/kubeadm.yaml", "600", &config)
+            .await?;
+        let args = [&config::ignored(provisioner), config::skipped(provisioner)];
+        provisioner
+            .script(machine, "init", include_str!("init.sh"), &args)
+            .await?;
+        provisioner
+            .script(machine, "credentials", include_str!("credentials.sh"), &[])
+            .await?;
+        let kubeconfig = provisioner
+            .read(machine, "/etc/kubernetes/quorate.conf")
+            .await?;
+        save(
+            &provisioner.access.identity(),
+            &only_certificates(&kubeconfig)?,
+        )?;
+        if provisioner.topology.has_local_balancers() {
+            let server = (machine.ip, provisioner.topology.api_port());
+            provisioner.access.use_server(server.into())?;
+        }
+        if !provisioner.topology.external_etcd() {
+            fetch_etcd_credentials(provisioner, machine).await?;
+        }
+        let hash = provisioner
+            .script(machine, "ca-hash", include_str!("ca-hash.sh"), &[])
+            .await?;
+        Ok(hash.trim().to_owned())
+    };
+    let ca_hash = provisioner
+        .step("initialize the cluster", Some(machine), DEADLINE, work)
+        .await?;
+    let path = provisioner
+        .access
+        .hand_out(Recipient::Person)?
+        .display()
+        .to_string();
+    provisioner.recorder.record(EventKind::Kubeconfig { path });
+    Ok(ca_hash)
+}
+
+/// Fetches the client credentials of etcd from a machine with a member.
+pub(super) async fn fetch_etcd_credentials(provisioner: &Provisioner, machine: &Machine) -> Result {
+    for (remote, local) in [
+        ("ca.crt", "ca.crt"),
+        ("healthcheck-client.crt", "client.crt"),
+        ("healthcheck-client.key", "client.key"),
+    ] {
+        fetch(
+            provisioner,
+            machine,
+            &format!("{PKI}/{remote}"),
+            &provisioner.access.etcd(local),
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+async fn fetch(provisioner: &Provisioner, machine: &Machine, from: &str, to: &Path) -> Result {
+    save(to, &provisioner.read(machine, from).await?)
+}

@@ -1,0 +1,123 @@
+//! Lets kubeadm validate the patched configuration. This happens on a machine, so that the user's
+//! settings are only ever read behind the egress firewall.
+
+use std::time::Duration;
+
+use quorate_model::Role;
+use quorate_model::event::CHECK_SETTINGS;
+use quorate_model::problem::{Error, Problem};
+use quorate_providers::process::ProcessError;
+
+use super::config;
+use crate::provisioner::{Provisioner, Result};
+
+const DEADLINE: Duration = Duration::from_secs(60);
+/// Stands in for the hash of the certificate authority, which does not exist yet.
+const CA_HASH: &str = "sha256:00";
+
+/// Fails with kubeadm's message if kubeadm rejects the configuration of any role.
+///
+/// `kubeadm init` and `kubeadm join` only warn about unknown fields, so without this step a typo
+/// would be ignored.
+pub(crate) async fn validate(provisioner: &Provisioner, driver: &str) -> Result {
+    let settings = &provisioner.recipe.kubernetes.kubeadm;
+    if settings
+        .documents()
+        .iter()
+        .all(|(_, patch)| patch.is_null())
+    {
+        return Ok(());
+    }
+    let work = |_| async {
+        let ssh = provisioner.fleet.ssh(&provisioner.first_master().name)?;
+        for file in files(provisioner, driver)? {
+            let command = ssh.command(["kubeadm", "config", "validate", "--config=/dev/stdin"]);
+            command
+                .stdin(file.as_str())
+                .output()
+                .await
+                .map_err(explain)?;
+        }
+        Ok(())
+    };
+    provisioner.step(CHECK_SETTINGS, None, DEADLINE, work).await
+}
+
+/// One file of each kind that the cluster needs. Machines with the same role get the same patches.
+fn files(provisioner: &Provisioner, driver: &str) -> Result<Vec<String>> {
+    let topology = &provisioner.topology;
+    let mut files = vec![config::init(
+        provisioner,
+        provisioner.first_master(),
+        driver,
+    )?];
+    let joining = [
+        topology.masters().nth(1),
+        topology.of_role(Role::Worker).next(),
+    ];
+    for machine in joining.into_iter().flatten() {
+        files.push(config::join(provisioner, machine, CA_HASH)?);
+    }
+    if let Some(member) = topology.of_role(Role::Etcd).next() {
+        files.push(config::etcd(provisioner, member)?);
+    }
+    Ok(files)
+}
+
+/// Quotes kubeadm if it rejected the file. It exits with 1 or, for an invalid value, with 3; other
+/// statuses come from ssh or the shell.
+fn explain(error: ProcessError) -> Error {
+    match &error {
+        ProcessError::Status { status, tail, .. } if matches!(status.code(), Some(1 | 3)) => {
+            let lines = tail
+                .iter()
+                .filter(|line| !line.starts_with("To see the stack trace"));
+            let quoted: String = lines.map(|line| format!("\n    {line}")).collect();
+            let fix = "correct or remove that setting in `kubernetes.kubeadm`, or select the \
+                       release that it was written for with `kubernetes.version`";
+            Problem::new(format!("kubeadm rejects the configuration:{quoted}"), fix).into()
+        }
+        _ => error.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::ExitStatus;
+
+    use super::*;
+    use crate::testing;
+
+    #[test]
+    fn files_cover_every_role() {
+        for (topology, count) in [
+            ("single", 1),
+            ("stacked-3", 2),
+            ("stacked-3-workers", 3),
+            ("external-etcd", 3),
+        ] {
+            let provisioner = testing::with_settings(topology, "1.34.3");
+            let files = files(&provisioner, "systemd").unwrap();
+            assert_eq!(files.len(), count, "{topology}");
+        }
+    }
+
+    #[test]
+    fn explain_blames_the_settings_only_if_kubeadm_rejected_them() {
+        let explained = |code: i32, tail: &[&str]| {
+            let error = ProcessError::Status {
+                command: "ssh".to_owned(),
+                status: ExitStatus::from_raw(code << 8),
+                tail: tail.iter().map(ToString::to_string).collect(),
+                log: None,
+            };
+            explain(error).to_string()
+        };
+        let message = r#"error: strict decoding error: unknown field "maxPodz""#;
+        let rejected = explained(1, &[message, "To see the stack trace of this error"]);
+        assert!(rejected.contains(message) && rejected.contains("`kubernetes.kubeadm`"));
+        assert!(!rejected.contains("stack trace"));
+        assert!(!explained(255, &["Connection refused"]).contains("kubeadm"));
+    }
+}

@@ -1,0 +1,281 @@
+//! Starts HAProxy or nginx in front of the API servers, and keepalived if they share an address. Or
+//! only kube-vip or keepalived, on the masters.
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
+
+use futures::future::{select_ok, try_join_all};
+use minijinja::context;
+use quorate_model::{API_PORT, Machine, Service};
+use quorate_providers::template::render;
+
+use crate::balancer::{ConfigFile, INTERFACE};
+use crate::provisioner::{Provisioner, Result};
+
+const DEADLINE: Duration = Duration::from_secs(60);
+/// How long a proxy may take to start using a master that has just joined. For example, kubespray's
+/// HAProxy needs two checks 15 s apart, followed by a slow start of 60 s.
+const BACKEND_DEADLINE: Duration = Duration::from_secs(120);
+
+/// Configures and starts the balancers, and waits until they listen.
+pub(super) async fn start(provisioner: &Provisioner) -> Result {
+    if let Some(program) = &provisioner.recipe.load_balancer.kube_vip {
+        return kube_vip(provisioner, provisioner.first_master(), program).await;
+    }
+    let start_one = async |machine: &Machine| {
+        let files = &provisioner.balancer.files[&machine.name];
+        let explain = |message: String, file: &ConfigFile| file.explain(&message);
+        let work = |_| async {
+            let started = start_on(provisioner, machine, files).await;
+            started.map_err(|error| files.iter().fold(error.to_string(), explain).into())
+        };
+        provisioner
+            .step("start the balancer", Some(machine), DEADLINE, work)
+            .await
+    };
+    try_join_all(provisioner.topology.balancers().map(start_one)).await?;
+    detour(provisioner, "begin", "reach the API at the first master").await
+}
+
+async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigFile]) -> Result {
+    for ConfigFile {
+        path, mode, text, ..
+    } in files
+    {
+        let text = match text.contains(INTERFACE) {
+            true => text.replace(INTERFACE, &interface(provisioner, machine).await?),
+            false => text.clone(),
+        };
+        provisioner.upload(machine, path, mode, &text).await?;
+    }
+    let proxy = provisioner.balancer.program.map(Service::as_str);
+    if let Some(program) = proxy {
+        confine(provisioner, machine, program).await?;
+        let args = [program, &provisioner.balancer.port.to_string()];
+        provisioner
+            .script(machine, "balancer", include_str!("balancer.sh"), &args)
+            .await?;
+    }
+    if provisioner.topology.virtual_address().is_none() {
+        return Ok(());
+    }
+    confine(provisioner, machine, "keepalived").await?;
+    if has_own_keepalived(provisioner) {
+        keepalived(provisioner, machine, "check-confinement").await?;
+    }
+    if proxy.is_none() {
+        return keepalived(provisioner, machine, "check").await;
+    }
+    keepalived(provisioner, machine, "start").await?;
+    keepalived(provisioner, machine, "await-proxy").await
+}
+
+/// Fails unless the user's proxy forwards connections to every master.
+///
+/// This runs before the workload, so scenarios can still misconfigure the proxy on purpose. A proxy
+/// with backup servers or source affinity cannot be probed without injecting a fault; validation has
+/// already confirmed that it lists every master.
+pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
+    let Provisioner {
+        topology,
+        balancer,
+        recipe,
+        ..
+    } = provisioner;
+    let (Some(program), Some(_)) = (balancer.program, &recipe.load_balancer.file) else {
+        return Ok(());
+    };
+    if !balancer.spreads_connections {
+        return Ok(());
+    }
+    let port = balancer.port.to_string();
+    let seconds = provisioner
+        .fleet
+        .timeout(BACKEND_DEADLINE)
+        .as_secs()
+        .to_string();
+    let masters: Vec<String> = topology
+        .masters()
+        .map(|master| format!("{}={}", master.name, master.ip))
+        .collect();
+    let verify = async |machine: &Machine| {
+        let address = match topology.has_local_balancers() {
+            true => Ipv4Addr::LOCALHOST.to_string(),
+            false => machine.ip.to_string(),
+        };
+        let mut args = vec![
+            program.as_str(),
+            address.as_str(),
+            port.as_str(),
+            seconds.as_str(),
+        ];
+        args.extend(masters.iter().map(String::as_str));
+        let script = include_str!("balancer-backends.sh");
+        let work = |_| provisioner.script(machine, "balancer-backends", script, &args);
+        let title = "reach every master through the load balancer";
+        provisioner
+            .step(title, Some(machine), BACKEND_DEADLINE + DEADLINE, work)
+            .await
+    };
+    try_join_all(topology.balancers().map(verify))
+        .await
+        .map(drop)
+}
+
+fn has_own_keepalived(provisioner: &Provisioner) -> bool {
+    !provisioner.recipe.load_balancer.keepalived.is_empty()
+}
+
+/// Fails if the user's check scripts succeed on no balancer of the finished cluster. They would
+/// never move the virtual address, but not because of a fault.
+pub(super) async fn try_scripts(provisioner: &Provisioner) -> Result {
+    if !has_own_keepalived(provisioner) {
+        return Ok(());
+    }
+    let balancers = provisioner.topology.balancers();
+    let each = balancers.map(|it| Box::pin(keepalived(provisioner, it, "try-scripts")));
+    provisioner
+        .step("try the scripts of keepalived", None, DEADLINE, |_| {
+            select_ok(each)
+        })
+        .await
+        .map(drop)
+}
+
+async fn keepalived(provisioner: &Provisioner, machine: &Machine, verb: &str) -> Result {
+    let prefix = provisioner.topology.network.prefix_len();
+    let address = format!("{}/{prefix}", provisioner.api_address().ip());
+    let port = provisioner.api_address().port().to_string();
+    let patience = (provisioner.fleet.timeout(DEADLINE) / 2)
+        .as_secs()
+        .to_string();
+    let args = [verb, &address, &machine.ip.to_string(), &port, &patience];
+    let script = include_str!("keepalived.sh");
+    provisioner
+        .script(machine, "keepalived", script, &args)
+        .await
+        .map(drop)
+}
+
+/// Gives the virtual address to the first master until the cluster is formed, if there is no proxy.
+/// keepalived could give it to a master without an API server, or to none.
+pub(super) async fn hold_address(provisioner: &Provisioner) -> Result {
+    if !provisioner.recipe.load_balancer.is_keepalived_alone() {
+        return Ok(());
+    }
+    let master = provisioner.first_master();
+    let work = |_| keepalived(provisioner, master, "hold");
+    provisioner
+        .step("take the virtual address", Some(master), DEADLINE, work)
+        .await
+}
+
+/// Leaves that address to keepalived.
+pub(super) async fn hand_over(provisioner: &Provisioner) -> Result {
+    if !provisioner.recipe.load_balancer.is_keepalived_alone() {
+        return Ok(());
+    }
+    for (verb, title) in [
+        ("await-server", "wait for the API server"),
+        ("take-over", "start keepalived"),
+        (
+            "await-address",
+            "wait until keepalived gives the virtual address to a master",
+        ),
+    ] {
+        let each = provisioner.topology.masters().map(|master| {
+            let work = move |_| keepalived(provisioner, master, verb);
+            provisioner.step(title, Some(master), DEADLINE, work)
+        });
+        try_join_all(each).await?;
+    }
+    Ok(())
+}
+
+/// The name of a machine's interface on the private network.
+async fn interface(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
+    let address = machine.ip.to_string();
+    let ssh = provisioner.fleet.ssh(&machine.name)?;
+    let show = ssh.command(["ip", "-o", "-4", "address", "show", "to", &address]);
+    let shown = show.output().await?.stdout;
+    let name = shown.split_whitespace().nth(1);
+    Ok(name
+        .ok_or(format!("no interface has the address {address}"))?
+        .to_owned())
+}
+
+/// Keeps a unit inside of the cluster.
+async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Result {
+    let port = provisioner.balancer.port;
+    let values = context! {
+        unit,
+        port,
+        redirect => provisioner.topology.has_local_balancers() && port != API_PORT,
+        program => provisioner.balancer.program.map(Service::as_str),
+        network => provisioner.topology.network.to_string(),
+        pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
+    };
+    let text = render(include_str!("balancer-unit.conf"), values)?;
+    let path = format!("/etc/systemd/system/{unit}.service.d/quorate-{unit}.conf");
+    provisioner.upload(machine, &path, "644", &text).await
+}
+
+/// Begins or ends the detour of the masters that join, if all nodes reach the API at localhost.
+async fn detour(provisioner: &Provisioner, verb: &str, title: &str) -> Result {
+    if !provisioner.topology.has_local_balancers() {
+        return Ok(());
+    }
+    let first = provisioner.first_master().ip.to_string();
+    let on = async |master: &Machine| {
+        let args = [verb, &master.ip.to_string(), &first];
+        let work = |_| provisioner.script(master, "detour", include_str!("detour.sh"), &args);
+        provisioner.step(title, Some(master), DEADLINE, work).await
+    };
+    let others = provisioner.topology.masters().skip(1);
+    try_join_all(others.map(on)).await.map(drop)
+}
+
+/// Does what needs an API server on the masters that have joined: starts kube-vip there, or ends
+/// their detour.
+pub(super) async fn extend(provisioner: &Provisioner) -> Result {
+    let Some(program) = &provisioner.recipe.load_balancer.kube_vip else {
+        return detour(provisioner, "end", "reach the API at localhost").await;
+    };
+    let others = provisioner.topology.masters().skip(1);
+    try_join_all(others.map(|master| kube_vip(provisioner, master, program)))
+        .await
+        .map(drop)
+}
+
+async fn kube_vip(provisioner: &Provisioner, master: &Machine, program: &Path) -> Result {
+    let work = |_| async {
+        let install = [
+            "install",
+            "-m",
+            "755",
+            "/dev/stdin",
+            "/usr/local/bin/kube-vip",
+        ];
+        provisioner
+            .fleet
+            .ssh(&master.name)?
+            .command(install)
+            .stdin_file(program)
+            .output()
+            .await?;
+        let [address, own] = [provisioner.api_address().ip(), &master.ip].map(ToString::to_string);
+        provisioner
+            .script(
+                master,
+                "kube-vip",
+                include_str!("kube-vip.sh"),
+                &[&address, &own],
+            )
+            .await
+    };
+    provisioner
+        .step("install kube-vip", Some(master), DEADLINE, work)
+        .await
+        .map(drop)
+}

@@ -1,0 +1,96 @@
+//! Installs Calico. The health check waits until it is ready on every node.
+
+use std::time::Duration;
+
+use minijinja::{Value, context};
+use quorate_providers::artifact::{Calico, CalicoImage};
+use quorate_providers::template::render;
+
+use crate::provisioner::{Provisioner, Result};
+
+const DEADLINE: Duration = Duration::from_secs(120);
+/// The folder for the manifest on the first master.
+const FOLDER: &str = "/etc/kubernetes/calico";
+
+/// Applies the manifest of the release with our settings.
+pub(super) async fn install(provisioner: &Provisioner, calico: &Calico) -> Result {
+    let first = provisioner.first_master();
+    let work = |_| async {
+        let manifest = std::fs::read_to_string(&calico.manifest)
+            .map_err(|error| format!("cannot read {}: {error}", calico.manifest.display()))?;
+        let customised = kustomization(provisioner, &calico.images)?;
+        provisioner
+            .upload(first, &format!("{FOLDER}/calico.yaml"), "644", &manifest)
+            .await?;
+        provisioner
+            .upload(
+                first,
+                &format!("{FOLDER}/kustomization.yaml"),
+                "644",
+                &customised,
+            )
+            .await?;
+        provisioner
+            .script(first, "calico", include_str!("calico.sh"), &[FOLDER])
+            .await
+    };
+    provisioner
+        .step("install Calico", Some(first), DEADLINE, work)
+        .await
+        .map(drop)
+}
+
+/// The settings that differ from the release's manifest.
+fn kustomization(provisioner: &Provisioner, images: &[CalicoImage]) -> Result<String> {
+    let repository = |name: &str| {
+        name.rsplit_once(':')
+            .map_or(name, |(repository, _)| repository)
+            .to_owned()
+    };
+    let images = images
+        .iter()
+        .map(|image| (repository(&image.named), repository(&image.imported)));
+    let renamed: Vec<Value> = images
+        .filter(|(from, to)| from != to)
+        .map(|(from, to)| context! { from, to })
+        .collect();
+    let topology = &provisioner.topology;
+    let values = context! {
+        renamed,
+        network => topology.network.to_string(),
+        pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
+    };
+    Ok(render(include_str!("calico-kustomization.yaml"), values)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing;
+
+    fn image(named: &str, imported: &str) -> CalicoImage {
+        CalicoImage {
+            named: named.into(),
+            imported: imported.into(),
+            archive: "/nowhere".into(),
+        }
+    }
+
+    #[test]
+    fn the_kustomization_has_the_networks_and_renamed_images() {
+        let provisioner = testing::provisioner("stacked-3", "1.36.2");
+        let same = image("quay.io/calico/cni:v3.32.1", "quay.io/calico/cni:v3.32.1");
+        insta::assert_snapshot!(
+            "none-renamed",
+            kustomization(&provisioner, std::slice::from_ref(&same)).unwrap()
+        );
+        let other = image(
+            "quay.io/calico/node:v3.32.1",
+            "docker.io/calico/node:v3.32.1",
+        );
+        insta::assert_snapshot!(
+            "one-renamed",
+            kustomization(&provisioner, &[same, other]).unwrap()
+        );
+    }
+}

@@ -1,0 +1,34 @@
+//! Gives etcd's data a disk of its own if the scenario fills it: see docs/decisions/0011.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use quorate_model::{ETCD_DISK, Machine};
+use quorate_providers::machine::disk::Disk;
+
+use crate::provisioner::{Provisioner, Result};
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// Creates and mounts the file system on all machines with an etcd member. kubeadm must run
+/// afterwards.
+pub(super) async fn create(provisioner: &Provisioner) -> Result {
+    let members = provisioner
+        .topology
+        .members()
+        .filter(|_| provisioner.etcd_disk);
+    try_join_all(members.map(|machine| create_on(provisioner, machine)))
+        .await
+        .map(drop)
+}
+
+async fn create_on(provisioner: &Provisioner, machine: &Machine) -> Result {
+    let work = |_| async {
+        let add = Disk::of_etcd().add(&provisioner.fleet.ssh(&machine.name)?, ETCD_DISK);
+        provisioner.logged(machine, "etcd-disk", add).await
+    };
+    provisioner
+        .step("create the etcd disk", Some(machine), DEADLINE, work)
+        .await
+        .map(drop)
+}

@@ -1,0 +1,112 @@
+//! Fences each machine in from the inside. This fence works with every provider, and knows which pod
+//! has sent a packet. Containers get a second one on the host: see docs/decisions/0050.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use ipnet::Ipv4Net;
+use minijinja::context;
+use minijinja::value::Serde;
+use quorate_model::fence::Destination;
+use quorate_providers::template::render;
+
+use crate::provisioner::{Provisioner, Result};
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// The `allowed` destinations and the networks `inside` the cluster, each with whether it is allowed. The
+/// most specific one comes first, because a server of the user's may have an address in the range of Services.
+fn rules(allowed: &[Destination], inside: &[Ipv4Net]) -> Vec<(Destination, bool)> {
+    let inside = inside.iter().map(|&network| Destination {
+        network,
+        port: None,
+    });
+    let allowed = allowed.iter().map(|to| (*to, true));
+    let mut rules = Vec::from_iter(inside.map(|to| (to, false)).chain(allowed));
+    rules.sort_by_key(|(to, _)| Reverse(to.network.prefix_len()));
+    rules
+}
+
+/// Raises the fence on all machines, now and after each boot.
+pub(super) async fn raise(provisioner: &Provisioner) -> Result {
+    let topology = &provisioner.topology;
+    let kubernetes = &provisioner.recipe.kubernetes;
+    let services = kubernetes.kubeadm.service_subnet();
+    let inside = [topology.network, kubernetes.pod_subnet, services];
+    let values = context! {
+        host => topology.host_address().to_string(),
+        services => services.to_string(),
+        rules => Serde(rules(topology.allowed_egress(), &inside)),
+    };
+    let rules = render(include_str!("fence.nft"), values)?;
+    let files = [rules.as_str(), include_str!("fence.service")];
+    let machines = topology.machines.values();
+    let each = machines.map(|it| provisioner.script(it, "fence", include_str!("fence.sh"), &files));
+    provisioner
+        .step("fence the machines in", None, DEADLINE, |_| {
+            try_join_all(each)
+        })
+        .await
+        .map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs `fence.sh` with `route` as the only link route, and returns its rules or its error.
+    fn rules_with_route(route: &str) -> std::result::Result<String, String> {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(directory.path().join("etc/systemd/system")).unwrap();
+        let stubs = r#"
+            systemctl() { :; }
+            nft() { cat "$2"; }
+            ip() {
+              case $* in
+                *default) echo 'default via 10.0.2.2 dev enp0s3 proto dhcp src 10.0.2.15 metric 1002' ;;
+                *'dev enp0s3 scope link'*) echo "$ROUTE" ;;
+              esac
+            }
+        "#;
+        let script = stubs.to_owned() + &include_str!("fence.sh").replace("/etc/", "etc/");
+        let output = std::process::Command::new("bash")
+            .args(["-c", &script, "fence.sh", "", ""])
+            .env("ROUTE", route)
+            .current_dir(directory.path())
+            .output()
+            .unwrap();
+        if output.status.success() {
+            Ok(String::from_utf8(output.stdout).unwrap())
+        } else {
+            Err(String::from_utf8(output.stderr).unwrap())
+        }
+    }
+
+    #[test]
+    fn script_finds_the_login_network_with_any_dhcp_client() {
+        for route in [
+            "10.0.2.0/24 proto kernel src 10.0.2.15",
+            "10.0.2.0/24 proto dhcp src 10.0.2.15 metric 1002",
+        ] {
+            assert_eq!(
+                rules_with_route(route).unwrap(),
+                "define gateway = 10.0.2.2\ndefine login_network = 10.0.2.0/24\n"
+            );
+        }
+    }
+
+    #[test]
+    fn script_reports_a_missing_subnet_route() {
+        let error = rules_with_route("10.0.2.2 proto dhcp src 10.0.2.15").unwrap_err();
+        assert!(error.contains("enp0s3 has no route"), "{error}");
+    }
+
+    #[test]
+    fn a_server_in_the_range_of_services_can_be_allowed_without_opening_that_range() {
+        let allowed = ["0.0.0.0/0:443", "10.100.0.5"].map(|it| Destination::parse(it).unwrap());
+        let rules = rules(&allowed, &["10.96.0.0/12".parse().unwrap()]);
+        let order = Vec::from_iter(rules.iter().map(|(to, _)| to.to_string()));
+        assert_eq!(order, ["10.100.0.5", "10.96.0.0/12", "0.0.0.0/0:443"]);
+    }
+}

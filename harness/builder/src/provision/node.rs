@@ -1,0 +1,78 @@
+//! Prepares every machine with a kubelet for kubeadm: iptables, no swap, a container
+//! runtime, and the right node address.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use minijinja::context;
+use quorate_model::slowness::slowness;
+use quorate_model::{Machine, Role};
+use quorate_providers::template::render;
+
+use crate::kubeadm::config::PATCHES;
+use crate::provisioner::{Provisioner, Result};
+use crate::registry;
+
+const DEADLINE: Duration = Duration::from_secs(90);
+/// Tells containerd where to pull images from, whatever their registry is.
+const HOSTS: &str = "/etc/containerd/certs.d/_default/hosts.toml";
+
+/// Prepares all nodes and etcd machines. Returns the cgroup driver, which is the same on all
+/// machines.
+pub(super) async fn prepare(provisioner: &Provisioner) -> Result<String> {
+    let machines = provisioner
+        .topology
+        .nodes()
+        .chain(provisioner.topology.of_role(Role::Etcd));
+    let drivers = try_join_all(machines.map(|machine| prepare_one(provisioner, machine))).await?;
+    Ok(drivers.into_iter().next().unwrap_or_default())
+}
+
+async fn prepare_one(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
+    let work = |_| async {
+        let hosts = render(
+            include_str!("hosts.toml"),
+            context! { port => registry::PORT },
+        )?;
+        provisioner.upload(machine, HOSTS, "644", &hosts).await?;
+        follow_settings(provisioner, machine).await?;
+        let address = machine.ip.to_string();
+        let slowness = slowness().to_string();
+        let output = provisioner
+            .script(
+                machine,
+                "node",
+                include_str!("node.sh"),
+                &[&address, &slowness],
+            )
+            .await?;
+        Ok(output.lines().last().unwrap_or_default().to_owned())
+    };
+    provisioner
+        .step("prepare the machine", Some(machine), DEADLINE, work)
+        .await
+}
+
+/// Gives a machine what the user's settings for kubeadm need. Files may contain keys, so they do
+/// not become evidence.
+async fn follow_settings(provisioner: &Provisioner, machine: &Machine) -> Result {
+    let user = &provisioner.recipe.kubernetes.kubeadm;
+    for file in user.files.iter().filter(|_| machine.role == Role::Master) {
+        provisioner
+            .write(machine, &file.path, "600", &file.content)
+            .await?;
+    }
+    for patch in user.patches.iter().filter(|_| machine.role != Role::Worker) {
+        let path = format!("{PATCHES}/{}", patch.path);
+        provisioner
+            .write(machine, &path, "600", &patch.content)
+            .await?;
+    }
+    if let Some(grace) = user.shutdown_grace().filter(|_| machine.role != Role::Etcd) {
+        let seconds = grace.as_secs_f64().ceil().to_string();
+        provisioner
+            .script(machine, "logind", include_str!("logind.sh"), &[&seconds])
+            .await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,290 @@
+//! Runs the steps of provisioning with a time limit, records them, and keeps their scripts and
+//! files as evidence.
+
+use std::fs::File;
+use std::io::Write;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_model::event::{FileRole, Phase, Verdict};
+use quorate_model::problem::Error;
+use quorate_model::record::{Recorder, Span};
+use quorate_model::{API_PORT, Machine, Recipe, Release, Topology, paths, secret};
+use quorate_providers::access::Access;
+use quorate_providers::artifact::NodeImage;
+use quorate_providers::machine::Fleet;
+use quorate_providers::process::Command;
+use tokio_util::sync::CancellationToken;
+
+use crate::balancer::Balancer;
+
+/// Everything that the steps need.
+#[derive(Debug)]
+pub struct Provisioner {
+    /// The cluster to build.
+    pub topology: Topology,
+    /// What is installed on them.
+    pub recipe: Recipe,
+    /// The configuration of the balancer.
+    pub balancer: Balancer,
+    /// Its machines.
+    pub fleet: Arc<Fleet>,
+    /// The software for the machines.
+    pub image: NodeImage,
+    /// The folder for the credentials of the cluster.
+    pub access: Access,
+    /// What machines need to join the cluster.
+    pub secrets: Secrets,
+    /// Records the progress.
+    pub recorder: Recorder,
+    /// Whether etcd's data gets its own small file system, which a scenario can fill.
+    pub etcd_disk: bool,
+    /// Stops the work when the run is interrupted.
+    pub cancel: CancellationToken,
+    /// The run's folder.
+    pub folder: PathBuf,
+}
+
+/// The secrets that the machines share to form a cluster.
+#[derive(Debug)]
+pub struct Secrets {
+    /// A bootstrap token of kubeadm: six characters, a dot, and sixteen characters.
+    pub(super) token: String,
+    /// The key for the uploaded certificates: 32 bytes in hexadecimal.
+    pub(super) certificate_key: String,
+}
+
+impl Secrets {
+    /// New secrets for one cluster.
+    pub fn random() -> Self {
+        const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
+        let token = format!("{}.{}", random(LETTERS, 6), random(LETTERS, 16));
+        let certificate_key = random(b"0123456789abcdef", 64);
+        secret::remember(&token);
+        secret::remember(&certificate_key);
+        Self {
+            token,
+            certificate_key,
+        }
+    }
+}
+
+/// The result of a step, or of a part of it.
+pub(super) type Result<T = ()> = std::result::Result<T, Error>;
+
+impl Provisioner {
+    /// The master that initializes the cluster.
+    pub(super) fn first_master(&self) -> &Machine {
+        self.topology
+            .masters()
+            .next()
+            .expect("a valid topology has a master")
+    }
+
+    /// The address of the API for clients.
+    pub(super) fn api_address(&self) -> SocketAddrV4 {
+        if self.topology.has_local_balancers() {
+            return SocketAddrV4::new(Ipv4Addr::LOCALHOST, API_PORT);
+        }
+        let balancer = self
+            .topology
+            .balancers()
+            .next()
+            .expect("a valid topology has a balancer");
+        let port = self.balancer.port;
+        SocketAddrV4::new(self.topology.virtual_address().unwrap_or(balancer.ip), port)
+    }
+
+    /// What the release of Kubernetes needs.
+    pub(super) fn release(&self) -> &'static Release {
+        self.image.software.kubernetes.release()
+    }
+
+    /// Runs a step, and records its start and its end.
+    pub(super) async fn step<T, F: Future<Output = Result<T>>>(
+        &self,
+        title: &str,
+        machine: Option<&Machine>,
+        deadline: Duration,
+        work: impl FnOnce(Arc<Span>) -> F,
+    ) -> Result<T> {
+        let machine = machine.map(|machine| machine.name.to_string());
+        let deadline = self.fleet.timeout(deadline);
+        let span = Arc::new(self.recorder.span_about(
+            Phase::BringUp,
+            title.to_owned(),
+            machine.clone(),
+            None,
+        ));
+        let bounded = tokio::time::timeout(deadline, work(Arc::clone(&span)));
+        let ended = match self.cancel.run_until_cancelled(bounded).await {
+            Some(ended) => ended.unwrap_or_else(|_| Err(span.overdue(deadline).into())),
+            None => Err("interrupted".into()),
+        };
+        let verdict = match &ended {
+            Ok(_) => Verdict::Passed,
+            Err(_) if self.cancel.is_cancelled() => Verdict::Interrupted,
+            Err(_) => Verdict::Broken,
+        };
+        span.end(verdict, ended.as_ref().err().map(ToString::to_string));
+        let place = machine
+            .map(|machine| format!(" on {machine}"))
+            .unwrap_or_default();
+        ended.map_err(|error| format!("cannot {title}{place}: {error}").into())
+    }
+
+    /// Runs a script on a machine, and returns its output, which also goes to
+    /// `logs/MACHINE/NAME.log` in the run's folder.
+    pub(super) async fn script(
+        &self,
+        machine: &Machine,
+        name: &str,
+        script: &str,
+        args: &[&str],
+    ) -> Result<String> {
+        self.keep(machine, &format!("{name}.sh"), script)?;
+        self.logged(
+            machine,
+            name,
+            self.fleet.ssh(&machine.name)?.script(script, args),
+        )
+        .await
+    }
+
+    /// Reads a file on a machine.
+    pub(super) async fn read(&self, machine: &Machine, path: &str) -> Result<String> {
+        let read = self.fleet.ssh(&machine.name)?.command(["cat", path]);
+        Ok(read
+            .label(format!("reading {path} on {}", machine.name))
+            .output()
+            .await?
+            .stdout)
+    }
+
+    /// Writes a file on a machine, and keeps a copy as evidence.
+    pub(super) async fn upload(
+        &self,
+        machine: &Machine,
+        path: &str,
+        mode: &str,
+        content: &str,
+    ) -> Result {
+        let name = path.rsplit('/').next().unwrap_or(path);
+        self.keep(machine, name, content)?;
+        self.write(machine, path, mode, content).await
+    }
+
+    /// Writes a file on a machine without keeping a copy as evidence, for example a key.
+    pub(super) async fn write(
+        &self,
+        machine: &Machine,
+        path: &str,
+        mode: &str,
+        content: &str,
+    ) -> Result {
+        let install = self.fleet.ssh(&machine.name)?.command([
+            "install",
+            "-D",
+            "-m",
+            mode,
+            "/dev/stdin",
+            path,
+        ]);
+        install
+            .stdin(content)
+            .label(format!("writing {path} on {}", machine.name))
+            .output()
+            .await?;
+        Ok(())
+    }
+
+    /// Runs a command of a step, whose deadline also ends the command.
+    pub(super) async fn logged(
+        &self,
+        machine: &Machine,
+        name: &str,
+        command: Command,
+    ) -> Result<String> {
+        let log = format!("logs/{}/{name}.log", machine.name);
+        self.recorder
+            .log_file(&log, FileRole::Log, Some(machine.name.as_str()));
+        let command = command
+            .label(format!("{name}.sh on {}", machine.name))
+            .deadline(Duration::MAX);
+        Ok(command.log(self.folder.join(log)).output().await?.stdout)
+    }
+
+    /// Keeps a copy of a file without the secrets: people share evidence, perhaps while the cluster
+    /// is still running.
+    fn keep(&self, machine: &Machine, name: &str, content: &str) -> Result {
+        let relative = format!("rendered/{}/{name}", machine.name);
+        let content = secret::mask(content);
+        self.recorder
+            .config_file(&relative, Some(machine.name.as_str()), &content);
+        save(&self.folder.join(relative), &content)
+    }
+}
+
+/// Writes a file on this host that only its owner can read.
+pub(super) fn save(path: &Path, content: &str) -> Result {
+    let write = || {
+        std::fs::create_dir_all(path.parent().unwrap_or(path))?;
+        let mut file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(path)?;
+        file.write_all(content.as_bytes())
+    };
+    write().map_err(|error| {
+        format!(
+            "cannot write {}: {}",
+            path.display(),
+            paths::explain(&error)
+        )
+        .into()
+    })
+}
+
+fn random(alphabet: &[u8], length: usize) -> String {
+    use rand::seq::IndexedRandom;
+    let mut generator = rand::rng();
+    (0..length)
+        .filter_map(|_| alphabet.choose(&mut generator))
+        .map(|byte| char::from(*byte))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::event::EventKind;
+
+    use crate::kubeadm::config;
+    use crate::testing;
+
+    #[test]
+    fn evidence_contains_configuration_files_without_secrets() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut provisioner = testing::provisioner("stacked-3", "1.31.0");
+        provisioner.folder = folder.path().to_owned();
+        let mut recorded = provisioner.recorder.follow();
+        let machine = provisioner.topology.masters().next().unwrap();
+        let config = config::init(&provisioner, machine, "systemd").unwrap();
+        provisioner.keep(machine, "kubeadm.yaml", &config).unwrap();
+        let kept =
+            std::fs::read_to_string(folder.path().join("rendered/master1/kubeadm.yaml")).unwrap();
+        assert!(
+            kept.contains("token: (secret)\n") && kept.contains("certificateKey: (secret)\n"),
+            "{kept}"
+        );
+        assert_eq!(kept.lines().count(), config.lines().count());
+        let EventKind::File { text, .. } = recorded.try_recv().unwrap().what else {
+            panic!("no file")
+        };
+        assert_eq!(text, Some(kept));
+    }
+}

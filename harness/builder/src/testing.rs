@@ -1,0 +1,97 @@
+//! A provisioner for tests that render files without machines.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_engine::scenario::load_topology;
+use quorate_model::record::Recorder;
+use quorate_model::{API_PORT, Topology};
+use quorate_providers::access::Access;
+use quorate_providers::artifact::{Kubernetes, NodeImage, Programs, Software};
+use quorate_providers::machine::site::{MachineSite, VmBox};
+use quorate_providers::machine::{Fleet, providers};
+use tokio_util::sync::CancellationToken;
+
+use crate::balancer::Balancer;
+use crate::provisioner::{Provisioner, Secrets};
+
+/// A shipped topology.
+pub(super) fn topology(name: &str) -> Topology {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join(format!("../../scenarios/topologies/{name}.yaml"));
+    load_topology(Some(&file), &Default::default()).expect("the shipped topology is valid")
+}
+
+/// A provisioner with the kubeadm file of the tests on real machines.
+pub(super) fn with_settings(name: &str, version: &str) -> Provisioner {
+    let file =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/kubeadm/topology.yaml");
+    let own = load_topology(Some(&file), &Default::default()).expect("the fixture is valid");
+    let mut provisioner = provisioner(name, version);
+    provisioner.recipe.kubernetes = own.recipe().expect("Quorate builds it").kubernetes.clone();
+    provisioner
+}
+
+/// A provisioner for containers, with fixed secrets.
+pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
+    let topology = topology(name);
+    let recorder = Recorder::unwritten();
+    let site = MachineSite {
+        run: "20260102-030405-abcd".into(),
+        folder: "/the-run".into(),
+        log: "/the-run/logs/vagrant.log".into(),
+        network: topology.network,
+        vm_box: VmBox::default(),
+    };
+    let docker = providers::by_name("docker").expect("docker is a provider");
+    let fleet = Fleet::built(
+        docker,
+        site,
+        &topology,
+        "/the-sockets".into(),
+        recorder.clone(),
+    );
+    let programs = |version: &str| Programs {
+        version: version.parse().expect("the test names a version"),
+        source: "a test".into(),
+        folder: None,
+        sha256: BTreeMap::new(),
+    };
+    let software = Software {
+        kubernetes: Kubernetes {
+            programs: programs(version),
+            images: Vec::new(),
+        },
+        etcd: programs("3.5.16"),
+        containerd: programs("1.7.24"),
+        coredns: Some(programs("1.8.4")),
+        crictl: None,
+        calico: None,
+    };
+    let recipe = topology.recipe().expect("Quorate builds it").clone();
+    Provisioner {
+        balancer: Balancer::of(&topology, &recipe.load_balancer)
+            .expect("the built-in configuration is valid"),
+        recipe,
+        topology,
+        fleet: Arc::new(fleet),
+        image: NodeImage {
+            reference: String::new(),
+            vm_box: None,
+            bundle: None,
+            software,
+            next: None,
+            upgrade: None,
+        },
+        access: Access::new("/the-run/credentials".into(), API_PORT),
+        recorder,
+        etcd_disk: false,
+        cancel: CancellationToken::new(),
+        folder: "/the-run".into(),
+        secrets: Secrets {
+            token: "abcdef.0123456789abcdef".into(),
+            certificate_key: "0123456789abcdef".repeat(4),
+        },
+    }
+}

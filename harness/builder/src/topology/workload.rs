@@ -1,0 +1,466 @@
+//! `workload` in a topology or a scenario. Reading it installs and renders nothing.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use quorate_model::source::{MAX_MANIFEST_BYTES, Place, Source};
+use quorate_model::{Chart, DEFAULT_WORKLOAD, Manifest, Workload, WorkloadPart, WorkloadSource};
+use quorate_syntax::command::CommandLocation;
+use quorate_syntax::file::existing;
+use quorate_syntax::table::Fields;
+use quorate_syntax::{
+    Field, Node, Problems, Scope, Table, TableUnion, at_most, command, duration, name, text,
+    text_schema,
+};
+use serde_json::{Value as Json, json};
+
+use super::folder::FolderKind;
+use super::kind::WORKLOADS;
+use super::{folder, manifest};
+
+/// The time limit of a part that has no `within`.
+const DEFAULT_LIMIT: Duration = Duration::from_secs(300);
+const MOST_PARTS: usize = 100;
+/// The most text in all manifests of a workload, in bytes.
+const MOST_TEXT: usize = 32 << 20;
+
+const NAMESPACE: Field = Field::optional(
+    "namespace: shop",
+    "Namespace of its objects, which is created if it is missing. Default: `default`",
+    name::label_schema,
+);
+const WITHIN: Field = Field::optional(
+    "within: 10m",
+    "Time limit until it is installed and ready. Default: 5m",
+    duration::schema,
+);
+
+/// The keys of a part that `kubectl` applies.
+pub static APPLY: Table = Table {
+    what: "`apply`",
+    fields: &[
+        Field::required(
+            "apply: deploy/shop.yaml",
+            "A manifest, a folder of manifests with its subfolders, a Kustomize folder, or the `https` address of a manifest",
+            text_schema,
+        ),
+        NAMESPACE,
+        WITHIN,
+    ],
+};
+
+/// The keys of a Helm chart.
+pub static CHART: Table = Table {
+    what: "`chart`",
+    fields: &[
+        Field::required(
+            "chart: ./charts/shop",
+            "Helm chart as `helm install` takes it: a folder, an archive, a name in a repository, or an `oci://` address",
+            text_schema,
+        ),
+        Field::optional(
+            "values: values.yaml",
+            "File with its values, or a list of files",
+            || one_or_list(&text_schema()),
+        ),
+        Field::optional(
+            "set: { replicas: 3 }",
+            "Single values, as for `helm --set`. They win over `values`",
+            || json!({ "type": "object" }),
+        ),
+        Field::optional(
+            "release: shop",
+            "Name of the release. Default: the last part of `chart`",
+            name::label_schema,
+        ),
+        Field::optional(
+            "repo: https://charts.example.com",
+            "Repository of the chart",
+            text_schema,
+        ),
+        Field::optional(
+            "version: 1.2.3",
+            "Version of the chart. Default: the newest",
+            || json!({ "type": ["string", "number"] }),
+        ),
+        NAMESPACE,
+        WITHIN,
+    ],
+};
+
+/// The keys of a part that a command installs.
+pub static COMMAND: Table = Table {
+    what: "`command`",
+    fields: &[
+        Field::required(
+            "command: ./install.sh",
+            "Bash commands that run on this host, in the folder of this file, with the variables of `run`. Only in a topology",
+            text_schema,
+        ),
+        WITHIN,
+    ],
+};
+
+static PART: LazyLock<TableUnion> = LazyLock::new(|| TableUnion {
+    what: "a part of a workload",
+    example: "apply: shop.yaml",
+    tables: vec![APPLY, CHART, COMMAND],
+});
+
+/// The JSON Schema of `workload`.
+pub fn schema() -> Json {
+    one_or_list(&json!({ "anyOf": [text_schema(), PART.schema()] }))
+}
+
+fn one_or_list(item: &Json) -> Json {
+    json!({ "anyOf": [item, { "type": "array", "items": item }] })
+}
+
+/// The workload of a topology that names none.
+pub(super) fn default(problems: &mut Problems) -> Option<Workload> {
+    let source = WORKLOADS.shipped(DEFAULT_WORKLOAD)?;
+    let manifest = manifest::decode(&source, None, None, problems)?;
+    let part = WorkloadPart {
+        name: DEFAULT_WORKLOAD.to_owned(),
+        source: WorkloadSource::Shipped(manifest),
+        namespace: None,
+        within: DEFAULT_LIMIT,
+        place: source.line(0),
+    };
+    Some(Workload { parts: vec![part] })
+}
+
+/// Reads the workload of a topology.
+pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
+    decode_after(node, Some(Vec::new()), problems)
+}
+
+/// Reads the workload of a scenario, which comes after that of its topology.
+pub fn decode_own(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Workload> {
+    for command in one_or_many(node).iter().filter_map(|it| it.get("command")) {
+        problems
+            .error(
+                &command.place,
+                "Quorate cannot remove what a command creates",
+            )
+            .fix("move it to the `workload` of the topology, or use a `run` step and `finally`");
+    }
+    let shared = scope.workload.as_ref();
+    let definitions = shared.and_then(|shared| definitions(&shared.parts));
+    decode_after(node, definitions, problems)
+}
+
+/// Reads a workload for a cluster that has these custom kinds, if they are known.
+fn decode_after(
+    node: &Node,
+    earlier: Option<Vec<(String, String)>>,
+    problems: &mut Problems,
+) -> Option<Workload> {
+    let items = one_or_many(node);
+    if node.items().is_some() {
+        at_most(node, MOST_PARTS, "parts", problems)?;
+    }
+    let mut reader = Reader {
+        definitions: earlier,
+        text: 0,
+    };
+    let parts: Vec<_> = items
+        .iter()
+        .map(|item| reader.part(item, problems))
+        .collect();
+    Some(Workload {
+        parts: parts.into_iter().collect::<Option<_>>()?,
+    })
+}
+
+fn one_or_many(node: &Node) -> &[Node] {
+    node.items().unwrap_or(std::slice::from_ref(node))
+}
+
+/// The custom kinds that parts define. Unknown unless all of them are plain manifests.
+fn definitions(parts: &[WorkloadPart]) -> Option<Vec<(String, String)>> {
+    let each = parts
+        .iter()
+        .map(|part| Some(part.manifest()?.defines.clone()));
+    Some(each.collect::<Option<Vec<_>>>()?.concat())
+}
+
+/// Reads the parts of a workload in their order.
+struct Reader {
+    /// The custom kinds of the parts so far, while they are known.
+    definitions: Option<Vec<(String, String)>>,
+    /// The size of their manifests in bytes.
+    text: usize,
+}
+
+impl Reader {
+    fn part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
+        let part = self.decode_part(node, problems);
+        if part.as_ref().and_then(WorkloadPart::manifest).is_none() {
+            self.definitions = None;
+        }
+        part
+    }
+
+    fn decode_part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
+        if node.entries().is_none() {
+            return Some(WorkloadPart {
+                source: self.locate(node, None, problems)?,
+                name: node.scalar()?.to_owned(),
+                namespace: None,
+                within: DEFAULT_LIMIT,
+                place: node.place.clone(),
+            });
+        }
+        let (key, fields) = PART.open(node, problems)?;
+        let within = fields.read("within", problems, duration::decode);
+        let namespace = node.get("namespace").filter(|_| key != "command");
+        let namespace = namespace.and_then(|it| name::decode_label(it, "a namespace", problems));
+        let value = fields.get(key)?;
+        let source = match key {
+            "apply" => self.locate(value, namespace.as_deref(), problems)?,
+            "chart" => WorkloadSource::Chart(decode_chart(&fields, problems)?),
+            _ => WorkloadSource::Command {
+                command: command::decode(value, CommandLocation::OnHost, problems)?,
+                folder: Path::new(".").join(value.place.source.folder()),
+            },
+        };
+        Some(WorkloadPart {
+            name: value.scalar()?.trim().lines().next()?.to_owned(),
+            source,
+            namespace,
+            within: within.unwrap_or(DEFAULT_LIMIT),
+            place: value.place.clone(),
+        })
+    }
+
+    /// Finds out what a name, a path or an address stands for.
+    fn locate(
+        &mut self,
+        node: &Node,
+        namespace: Option<&str>,
+        problems: &mut Problems,
+    ) -> Option<WorkloadSource> {
+        let written = text(node, problems)?;
+        let place = &node.place;
+        if written.contains("://") {
+            return check_url(written, place, problems)
+                .then(|| WorkloadSource::Url(written.into()));
+        }
+        let folder = place.source.folder().join(written);
+        if !folder.is_dir() {
+            let source = WORKLOADS.find(written, place, problems)?;
+            let manifest = self.manifest(&[Arc::clone(&source)], namespace, place, problems)?;
+            return Some(if source.path.is_file() {
+                WorkloadSource::Manifest(manifest)
+            } else {
+                WorkloadSource::Shipped(manifest)
+            });
+        }
+        let folder = existing(node, problems)?;
+        Some(match FolderKind::of(&folder) {
+            FolderKind::Kustomization => WorkloadSource::Kustomization(folder),
+            FolderKind::Chart => WorkloadSource::Chart(Chart {
+                reference: folder.display().to_string(),
+                release: release_of(&folder.display().to_string()),
+                repo: None,
+                version: None,
+                values: Vec::new(),
+                set: Vec::new(),
+            }),
+            FolderKind::Plain => {
+                let paths = folder::manifests(&folder, node, problems)?;
+                let files = read_manifests(paths, place, problems)?;
+                self.add_later_definitions(&files);
+                let manifest = self.manifest(&files, namespace, place, problems)?;
+                folder::refuse_alternatives(&manifest, problems);
+                WorkloadSource::Manifest(manifest)
+            }
+        })
+    }
+
+    /// The files of a folder are applied together, so each may use the kinds that a later one defines.
+    fn add_later_definitions(&mut self, files: &[Arc<Source>]) {
+        if let Some(definitions) = &mut self.definitions {
+            let later = files
+                .iter()
+                .skip(1)
+                .filter(|it| it.text.contains("CustomResourceDefinition"));
+            let manifests = later.filter_map(|it| manifest::rendered(&it.text, None).ok());
+            definitions.extend(manifests.flat_map(|it| it.defines));
+        }
+    }
+
+    /// Reads files as one manifest. `by` is the place that names them.
+    fn manifest(
+        &mut self,
+        files: &[Arc<Source>],
+        namespace: Option<&str>,
+        by: &Place,
+        problems: &mut Problems,
+    ) -> Option<Manifest> {
+        let mut all = Manifest::default();
+        for file in files {
+            self.text += file.text.len();
+            if self.text > MOST_TEXT {
+                problems
+                    .error(by, "the manifests of this workload have more than 32 MiB")
+                    .fix("put some of them into a Kustomize folder");
+                return None;
+            }
+            let one = manifest::decode(file, namespace, self.definitions.as_deref(), problems)?;
+            if let Some(definitions) = &mut self.definitions {
+                definitions.extend(one.defines.iter().cloned());
+            }
+            all.append(one);
+        }
+        if all.objects.is_empty() && all.companions.is_empty() && !problems.has_errors() {
+            problems
+                .error(by, "this has no objects of Kubernetes")
+                .fix("name a manifest, or a folder with manifests, a `kustomization.yaml` or a `Chart.yaml`");
+        }
+        Some(all)
+    }
+}
+
+/// Reads files, and stops when they are too large for a workload.
+fn read_manifests(
+    paths: Vec<PathBuf>,
+    by: &Place,
+    problems: &mut Problems,
+) -> Option<Vec<Arc<Source>>> {
+    let mut size = 0;
+    let mut files = Vec::new();
+    for path in paths {
+        let file =
+            quorate_syntax::file::read_up_to(&path, by, "manifest", MAX_MANIFEST_BYTES, problems)?;
+        size += file.text.len();
+        files.push(file);
+        if size > MOST_TEXT {
+            break;
+        }
+    }
+    Some(files)
+}
+
+fn check_url(url: &str, place: &Place, problems: &mut Problems) -> bool {
+    let is_safe = quorate_providers::artifact::is_safe(url) && url.starts_with("http");
+    if !is_safe {
+        problems
+            .error(place, "a manifest can only be downloaded with `https`")
+            .fix("write an `https://` address; for a Helm chart, write `{ chart: ADDRESS }`");
+    }
+    is_safe
+}
+
+fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
+    let own_text = |node: &Node, problems: &mut Problems| text(node, problems).map(str::to_owned);
+    let repo = fields.read("repo", problems, own_text);
+    let version = fields.read("version", problems, own_text);
+    let release = fields.read("release", problems, |node, problems| {
+        name::decode_label(node, "a release", problems)
+    });
+    let values = fields.get("values").map(one_or_many).unwrap_or_default();
+    let values: Vec<_> = values.iter().map(|it| existing(it, problems)).collect();
+    let set = fields.read("set", problems, assignments);
+    for key in ["chart", "repo"] {
+        fields
+            .get(key)
+            .into_iter()
+            .for_each(|it| refuse_plain_http(it, problems));
+    }
+    let node = fields.get("chart")?;
+    let written = text(node, problems)?;
+    let is_remote = repo.is_some()
+        || written.contains("://")
+        || written.split('/').count() == 2
+            && !written.starts_with(['.', '/'])
+            && !node.place.source.folder().join(written).exists();
+    let reference = if is_remote {
+        written.to_owned()
+    } else {
+        local_chart(node, problems)?.display().to_string()
+    };
+    Some(Chart {
+        release: release.unwrap_or_else(|| release_of(&reference)),
+        reference,
+        repo,
+        version,
+        values: values.into_iter().collect::<Option<_>>()?,
+        set: set.unwrap_or_default(),
+    })
+}
+
+fn refuse_plain_http(node: &Node, problems: &mut Problems) {
+    let address = node.scalar().unwrap_or_default().to_ascii_lowercase();
+    if address.starts_with("http:") && !quorate_providers::artifact::is_safe(&address) {
+        problems
+            .error(&node.place, "a chart can only be downloaded with `https`")
+            .fix("write an `https://` address, or download the chart with `helm pull` and name its archive");
+    }
+}
+
+/// The values of a mapping as `helm --set` takes them, such as `image.tag=v2`.
+fn assignments(node: &Node, problems: &mut Problems) -> Option<Vec<String>> {
+    let Some(entries) = node.entries() else {
+        node.expected("a mapping", problems)
+            .fix("write `set: { replicas: 3 }`, and put lists into the file of `values`");
+        return None;
+    };
+    let mut all = Vec::new();
+    for entry in entries {
+        let key = &entry.key;
+        if let Some(value) = entry.value.scalar() {
+            let escaped = value.replace('\\', "\\\\").replace(',', "\\,");
+            all.push(format!("{key}={escaped}"));
+        } else {
+            let below = assignments(&entry.value, problems)?;
+            all.extend(below.iter().map(|it| format!("{key}.{it}")));
+        }
+    }
+    Some(all)
+}
+
+fn local_chart(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
+    let path = existing(node, problems)?;
+    let is_chart =
+        path.join("Chart.yaml").is_file() || path.extension().is_some_and(|it| it == "tgz");
+    if !is_chart {
+        problems
+            .error(&node.place, "this is not a Helm chart")
+            .fix("name the folder with its `Chart.yaml`, or its `.tgz` archive");
+    }
+    is_chart.then_some(path)
+}
+
+/// The name of a chart's release: the last part of its path, without a version.
+fn release_of(reference: &str) -> String {
+    let last = reference.trim_end_matches('/').rsplit('/').next();
+    let last = last.unwrap_or_default().to_ascii_lowercase();
+    let name = last.split([':', '@', '.']).next().unwrap_or_default();
+    // What is left of the version in `shop-1.2.3.tgz`.
+    let name = match name.rsplit_once('-') {
+        Some((name, _)) if last.ends_with(".tgz") => name,
+        _ => name,
+    };
+    name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_is_named_after_its_chart() {
+        for (reference, release) in [
+            ("/deploy/charts/shop/", "shop"),
+            ("cnpg/cloudnative-pg", "cloudnative-pg"),
+            ("oci://registry.example.com/charts/my-shop:1.2.3", "my-shop"),
+            ("/deploy/my-shop-1.2.3.tgz", "my-shop"),
+            ("/deploy/My_Shop", "my-shop"),
+        ] {
+            assert_eq!(release_of(reference), release);
+        }
+    }
+}

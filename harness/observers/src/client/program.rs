@@ -1,0 +1,221 @@
+//! A client that is a program of the user's. It answers lines on its standard input:
+//! docs/reference/clients.md has the protocol.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::FutureExt;
+use quorate_model::MachineName;
+use quorate_providers::machine::Fleet;
+use quorate_providers::process::{Command, Output, ProcessError};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::UnixStream;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{AnyClient, ClientLoss, Endpoint, Factory, Outcome, ReadError};
+
+/// How a program in a pod ends if something else has ended it: by SIGKILL, by SIGTERM, or because
+/// ssh or the pod is gone.
+const ENDED_BY_OTHERS: [i32; 3] = [137, 143, 255];
+
+/// Clients that run a command on this host.
+pub fn on_host(command: Command) -> Factory {
+    Factory(Arc::new(move |endpoint: Endpoint| {
+        let command = command
+            .clone()
+            .env("HOST", &endpoint.host)
+            .env("PORT", endpoint.port.to_string())
+            .env("PASSWORD", endpoint.password.clone().unwrap_or_default())
+            .env("PYTHONUNBUFFERED", "1");
+        Box::new(Program::new(Ok(command), endpoint, &[]))
+    }))
+}
+
+/// Clients that run in the pod which the application with this name has on a node.
+pub fn in_pod(name: &str, node: MachineName, fleet: Arc<Fleet>) -> Factory {
+    let name = name.to_owned();
+    Factory(Arc::new(move |endpoint: Endpoint| {
+        let script = include_str!("in-pod.sh");
+        let port = endpoint.port.to_string();
+        let words = [
+            "bash",
+            "-c",
+            script,
+            "in-pod.sh",
+            &name,
+            &endpoint.host,
+            &port,
+        ];
+        let command = match fleet.ssh(&node) {
+            Ok(ssh) => Ok(ssh.command(words).label("its program")),
+            Err(error) => Err(error.to_string()),
+        };
+        Box::new(Program::new(command, endpoint, &ENDED_BY_OTHERS))
+    }))
+}
+
+struct Program {
+    /// Or why it could not start.
+    running: Result<Running, String>,
+    endpoint: Endpoint,
+    /// The exit codes that are no crash.
+    excused: &'static [i32],
+}
+
+struct Running {
+    lines: BufReader<UnixStream>,
+    ended: AbortOnDropHandle<Result<Output, ProcessError>>,
+}
+
+impl Running {
+    fn start(command: Command) -> io::Result<Self> {
+        let (command, ours) = command
+            .deadline(Duration::MAX)
+            .kill_leftovers()
+            .connected()?;
+        Ok(Self {
+            lines: BufReader::new(ours),
+            ended: AbortOnDropHandle::new(tokio::spawn(command.output())),
+        })
+    }
+}
+
+impl Program {
+    fn new(command: Result<Command, String>, endpoint: Endpoint, excused: &'static [i32]) -> Self {
+        let start = |command| Running::start(command).map_err(|error| error.to_string());
+        Self {
+            running: command.and_then(start),
+            endpoint,
+            excused,
+        }
+    }
+
+    fn running(&mut self) -> Result<&mut Running, ClientLoss> {
+        self.running
+            .as_mut()
+            .map_err(|why| ClientLoss::Gone(why.clone()))
+    }
+
+    async fn send(&mut self, line: &str) -> Result<(), ClientLoss> {
+        let lines = &mut self.running()?.lines;
+        // It would be taken for the answer to this request.
+        if let Some(Ok(spare @ [_, ..])) = lines.fill_buf().now_or_never() {
+            let spare = String::from_utf8_lossy(spare);
+            let spare = spare.trim();
+            return Err(ClientLoss::Crashed(format!(
+                "it has printed `{spare:.80}` without being asked"
+            )));
+        }
+        // If the program has ended, the next read tells why.
+        let _ = lines.write_all(line.as_bytes()).await;
+        Ok(())
+    }
+
+    /// The next line of its answer. Before that, it may ask where to connect for other servers.
+    async fn receive(&mut self) -> Result<String, ClientLoss> {
+        loop {
+            let line = self.next_line().await?;
+            let Some(address) = line.strip_prefix("connect ") else {
+                return Ok(line);
+            };
+            let parts = address.split_once(' ');
+            let Some((host, Ok(port))) = parts.map(|(host, port)| (host, port.parse())) else {
+                return Err(ClientLoss::Crashed(format!(
+                    "it has printed `{line:.80}` instead of `connect HOST PORT`"
+                )));
+            };
+            let other = self
+                .endpoint
+                .other(host, port)
+                .map_err(|error| ClientLoss::Gone(error.to_string()))?;
+            self.send(&format!("{} {}\n", other.host, other.port))
+                .await?;
+        }
+    }
+
+    async fn next_line(&mut self) -> Result<String, ClientLoss> {
+        let excused = self.excused;
+        let running = self.running()?;
+        let mut line = Vec::new();
+        let ended = tokio::select! {
+            biased;
+            read = running.lines.read_until(b'\n', &mut line) => {
+                if read.is_ok() && line.ends_with(b"\n") {
+                    return Ok(String::from_utf8_lossy(&line).trim().to_owned());
+                }
+                (&mut running.ended).await
+            }
+            // A process that it has left behind may keep its output open.
+            ended = &mut running.ended => ended,
+        };
+        Err(match ended {
+            Ok(Ok(_)) => ClientLoss::Crashed("it has ended before its input did".to_owned()),
+            Ok(Err(error)) if has_status(&error, excused) => ClientLoss::Gone(error.to_string()),
+            Ok(Err(error)) => ClientLoss::Crashed(error.to_string()),
+            Err(panic) => ClientLoss::Crashed(panic.to_string()),
+        })
+    }
+}
+
+fn has_status(error: &ProcessError, codes: &[i32]) -> bool {
+    let ProcessError::Status { status, .. } = error else {
+        return false;
+    };
+    status.code().is_some_and(|code| codes.contains(&code))
+}
+
+#[async_trait]
+impl AnyClient for Program {
+    async fn write(&mut self, number: u64) -> Result<Outcome, ClientLoss> {
+        self.send(&format!("write {number}\n")).await?;
+        let line = self.receive().await?;
+        outcome(&line).ok_or_else(|| unexpected(&line, "write", "`ok`, `refused` or `unknown`"))
+    }
+
+    async fn read(&mut self) -> Result<Result<Vec<u64>, ReadError>, ClientLoss> {
+        self.send("read\n").await?;
+        let mut numbers = Vec::new();
+        loop {
+            let line = self.receive().await?;
+            match outcome(&line) {
+                // A client that prints its numbers after `ok` must not seem to have lost them.
+                Some(Outcome::Acknowledged { primary: None }) => return Ok(Ok(numbers)),
+                Some(Outcome::Refused(why) | Outcome::Unknown(why)) => return Ok(Err(why.into())),
+                _ => {}
+            }
+            for word in line.split_whitespace() {
+                let expected = "numbers, and then a line with only `ok`";
+                numbers.push(
+                    word.parse()
+                        .map_err(|_| unexpected(&line, "read", expected))?,
+                );
+            }
+        }
+    }
+
+    async fn clean_up(&mut self) -> Result<(), ReadError> {
+        Ok(())
+    }
+}
+
+/// The outcome that a line stands for.
+fn outcome(line: &str) -> Option<Outcome> {
+    let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
+    let rest = Some(rest.trim().to_owned()).filter(|rest| !rest.is_empty());
+    let why = || rest.clone().unwrap_or_else(|| word.to_owned());
+    match word {
+        "ok" => Some(Outcome::Acknowledged { primary: rest }),
+        "refused" => Some(Outcome::Refused(why())),
+        "unknown" => Some(Outcome::Unknown(why())),
+        _ => None,
+    }
+}
+
+fn unexpected(line: &str, request: &str, expected: &str) -> ClientLoss {
+    ClientLoss::Crashed(format!(
+        "it has answered `{request}` with `{line:.80}`, instead of {expected}. \
+         Print one line for an error, and everything else to standard error"
+    ))
+}

@@ -1,0 +1,180 @@
+//! The clients of applications. A Rust test can ask for another one at any time.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use quorate_connector::{Connector, ReusedConnection};
+use quorate_model::{App, Destination, Probe, Topology};
+use quorate_providers::access::AccessError;
+use quorate_providers::machine::Fleet;
+use tokio::task::JoinError;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::certificates::ServerCertificates;
+use super::http_client::HttpClient;
+use super::request::Request;
+use super::reused::PinnedConnection;
+use super::sampler::Sampler;
+use super::{ObserverContext, pod};
+use crate::Relay;
+
+/// One client for each application. They end when the observers are cancelled.
+pub(super) struct AppClients {
+    tasks: Mutex<BTreeMap<App, AbortOnDropHandle<()>>>,
+    /// Leads to the API through the balancer.
+    connector: Connector,
+    certificates: ServerCertificates,
+    /// The relay of each client that runs on a machine. Its reused connections share it.
+    relays: Mutex<BTreeMap<App, Relay>>,
+    context: ObserverContext,
+}
+
+impl AppClients {
+    pub(super) fn new(
+        connector: Connector,
+        certificates: ServerCertificates,
+        context: ObserverContext,
+    ) -> Self {
+        Self {
+            tasks: Mutex::default(),
+            connector,
+            certificates,
+            relays: Mutex::default(),
+            context,
+        }
+    }
+
+    /// Starts the client of an application, unless it runs already.
+    pub(super) fn start(
+        &self,
+        app: &App,
+        topology: &Topology,
+        fleet: &Arc<Fleet>,
+    ) -> Result<(), AccessError> {
+        if self.tasks().contains_key(app) {
+            return Ok(());
+        }
+        // The writers and readers of applications start when the workload is ready.
+        let Some(probe) = app.probe() else {
+            return Ok(());
+        };
+        let sampler = Sampler {
+            name: app.to_string(),
+            probe: with_addresses(&probe, &app.host(), topology),
+            relay: self.relay(app, fleet),
+            context: self.context.clone(),
+        };
+        let client = match app {
+            App::ApiFromWorker(_) => {
+                let request = Request::to_api(self.api_connector(&sampler, topology));
+                sampler.sample(request).boxed()
+            }
+            App::ReusedApi(_, master) => {
+                let connector = self.api_connector(&sampler, topology);
+                let pinned = PinnedConnection {
+                    connection: Arc::new(ReusedConnection::new(connector.clone())),
+                    master: master.clone(),
+                    masters: topology.masters().count(),
+                    connector,
+                    certificates: self.certificates.clone(),
+                };
+                let request = Request::Reused(Arc::clone(&pinned.connection));
+                Box::pin(async move {
+                    tokio::select! {
+                        () = sampler.sample(request) => {}
+                        () = pinned.maintain() => {}
+                    }
+                })
+            }
+            _ => self.probe(sampler, topology)?,
+        };
+        let task = AbortOnDropHandle::new(tokio::spawn(client));
+        self.tasks().insert(app.clone(), task);
+        Ok(())
+    }
+
+    /// The relay that carries a client's requests, unless it runs on this host.
+    fn relay(&self, app: &App, fleet: &Arc<Fleet>) -> Option<Relay> {
+        if let App::ReusedApi(route, _) = app {
+            return self.relay(route, fleet);
+        }
+        let machine = app.machine()?;
+        let mut relays = self.relays.lock().unwrap_or_else(PoisonError::into_inner);
+        let relay = relays.entry(app.clone()).or_insert_with(|| {
+            if app.is_in_pod() {
+                Relay::in_observer_pod(fleet, machine)
+            } else {
+                Relay::on_machine(fleet, machine, "")
+            }
+        });
+        Some(relay.clone())
+    }
+
+    /// Connects to the API from where a client runs: this host, a pod, or a worker with its own
+    /// load balancer.
+    fn api_connector(&self, sampler: &Sampler, topology: &Topology) -> Connector {
+        match &sampler.relay {
+            None => self.connector.clone(),
+            Some(relay) if sampler.probe.from.is_some() => {
+                pod::in_cluster(&self.connector, relay.clone())
+            }
+            Some(relay) => {
+                let own_balancer = (Ipv4Addr::LOCALHOST, topology.api_port());
+                relay.carry(&self.connector.at(own_balancer.into()))
+            }
+        }
+    }
+
+    /// The work of a probe.
+    fn probe(
+        &self,
+        mut sampler: Sampler,
+        topology: &Topology,
+    ) -> Result<BoxFuture<'static, ()>, AccessError> {
+        let Sampler { probe, relay, .. } = &sampler;
+        let request = match (probe.to.clone(), relay.clone(), probe.is_reused) {
+            (Destination::Api, None, false) => Request::to_api(self.connector.clone()),
+            (Destination::Api, _, true) => {
+                let connector = self.api_connector(&sampler, topology);
+                Request::Reused(Arc::new(ReusedConnection::new(connector)))
+            }
+            (Destination::Http(url), relay, true) => {
+                let client = HttpClient::new(&url, probe, relay.as_ref())?;
+                return Ok(sampler.sample_in_turn(client).boxed());
+            }
+            (Destination::Tcp(address), _, true) => {
+                let relay = sampler.relay.get_or_insert_with(Relay::on_host).clone();
+                return Ok(sampler.sample_probes(relay, address).boxed());
+            }
+            _ => Request::new(probe, relay.as_ref())?,
+        };
+        Ok(sampler.sample(request).boxed())
+    }
+
+    fn tasks(&self) -> MutexGuard<'_, BTreeMap<App, AbortOnDropHandle<()>>> {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until all clients have ended. Fails if one has panicked.
+    pub(super) async fn join(&self) -> Result<(), JoinError> {
+        let tasks = std::mem::take(&mut *self.tasks());
+        for task in tasks.into_values() {
+            task.await?;
+        }
+        Ok(())
+    }
+}
+
+/// The same probe with an IP address instead of its host, if that names a machine.
+fn with_addresses(probe: &Probe, host: &str, topology: &Topology) -> Probe {
+    let mut probe = probe.clone();
+    if let Some(machine) = topology.machine_at(host)
+        && let Destination::Http(address) | Destination::Tcp(address) = &mut probe.to
+    {
+        *address = address.replacen(host, &machine.ip.to_string(), 1);
+    }
+    probe
+}

@@ -1,0 +1,420 @@
+//! The observers: they watch the cluster in the background and record its changes as events.
+
+mod answer;
+mod apps;
+mod audit;
+mod certificates;
+mod etcd;
+mod exits;
+mod grpc;
+mod hash;
+mod http_client;
+mod load;
+pub mod locate;
+pub mod object;
+mod pod;
+mod poll;
+mod pressure;
+mod readyz;
+mod request;
+mod restarts;
+mod reused;
+mod route;
+mod sampler;
+mod stream;
+mod under_way;
+mod virtual_address;
+pub mod watch;
+mod writer;
+
+pub use writer::WRITE_INTERVAL;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use answer::{NoAnswer, chain, within};
+use apps::AppClients;
+use certificates::ServerCertificates;
+use etcd::{Member, Poller};
+use futures::FutureExt;
+use kube::Client;
+use quorate_model::event::{EventKind, WritesAudit, names};
+use quorate_model::record::Recorder;
+use quorate_model::slowness::slowness;
+use quorate_model::{App, Destination, Doubt, MachineName, Probe, Role, Topology};
+use quorate_providers::access::{Access, AccessError};
+use quorate_providers::machine::Fleet;
+use readyz::ApiServer;
+use request::Request;
+pub use request::failures;
+pub use route::Route;
+use sampler::Sampler;
+use stream::LongWatch;
+use tokio::sync::Mutex;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Interval, MissedTickBehavior};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+pub use watch::{machine, workload};
+pub use writer::NAMESPACE;
+use writer::{Writer, Writes};
+
+/// The label of the pods that `cluster: working` starts.
+pub const CANARY: &str = "quorate-canary";
+
+/// The time limit for one API server to list all writes.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it is asked alone, before the next one is asked too.
+const AUDIT_HEAD_START: Duration = Duration::from_secs(1);
+
+/// How long clients wait for an answer. It is shorter than the balancer's default `timeout server`.
+pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+/// How often observers report a state that stays the same. Otherwise nobody could tell it from an
+/// observer that has stopped.
+const REPEAT: Duration = Duration::from_secs(5);
+
+/// The pause before a failed request is repeated, or a script on a machine starts again. It ends
+/// with its machine.
+const RESTART: Duration = Duration::from_secs(1);
+
+/// What every observer needs.
+#[derive(Clone)]
+struct ObserverContext {
+    recorder: Recorder,
+    /// Changes when all observers must report the current state again, even if nothing has
+    /// changed.
+    refresh: tokio::sync::watch::Receiver<u64>,
+    under_way: under_way::RequestsUnderWay,
+    cancel: CancellationToken,
+}
+
+impl ObserverContext {
+    /// Ticks in this interval. On a slow host, it is longer, so that observers do not slow the
+    /// machines down even more.
+    fn ticks(&self, interval: Duration) -> Interval {
+        let mut ticks = tokio::time::interval(interval * slowness());
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        ticks
+    }
+
+    /// A number that changes whenever it is time to report the same state again.
+    fn period(&self) -> u64 {
+        (self.recorder.now().since_start() / REPEAT.as_secs_f64()) as u64
+    }
+
+    /// Keeps a script running on a machine until cancelled, but not while the machine is off.
+    /// `on_line` gets all that it prints.
+    async fn keep_running(
+        &self,
+        script: &str,
+        args: &[&str],
+        machine: &MachineName,
+        fleet: &Fleet,
+        on_line: impl Fn(&str) + Clone + Send + Sync + 'static,
+    ) {
+        while !self.cancel.is_cancelled() {
+            if let Ok(session) = fleet.ssh(machine) {
+                let script = session
+                    .script(script, args)
+                    .label(format!("an observer on {machine}"))
+                    .deadline(Duration::MAX)
+                    .on_line(on_line.clone());
+                if let Err(error) = script.run_async(&self.cancel).await
+                    && !error.is_cancelled()
+                {
+                    tracing::debug!(%error, "a script of an observer ended");
+                }
+            }
+            self.cancel
+                .run_until_cancelled(tokio::time::sleep(RESTART))
+                .await;
+        }
+    }
+}
+
+/// The observers of a cluster. They end when this value is stopped or dropped.
+pub struct Observers {
+    tasks: JoinSet<()>,
+    apps: AppClients,
+    /// The writer and the watch of its writes, until they are stopped.
+    writing: Mutex<Option<Writing>>,
+    writes: Writes,
+    /// The background load. Its result says how many writes succeeded.
+    load: Option<AbortOnDropHandle<u64>>,
+    /// A client that goes through the balancer.
+    balancer: Client,
+    /// All ways to the API: each master with a client of its API server, and then the balancer.
+    servers: Vec<(String, Client)>,
+    refresh: tokio::sync::watch::Sender<u64>,
+    context: ObserverContext,
+}
+
+struct Writing {
+    task: AbortOnDropHandle<()>,
+    stop: CancellationToken,
+}
+
+/// What the observers look at.
+pub struct ObserverTargets<'a> {
+    /// The cluster.
+    pub topology: &'a Topology,
+    /// The applications to send requests to.
+    pub apps: BTreeSet<&'a App>,
+    /// Whether to watch the Leases of applications.
+    pub leases: bool,
+    /// Whether to watch for restarts of the control plane.
+    pub restarts: bool,
+    /// Whether to watch for containers that end.
+    pub exits: bool,
+    /// How many writes per second keep the cluster busy.
+    pub writes: Option<u32>,
+}
+
+impl Observers {
+    /// Starts to observe these subjects.
+    pub async fn start(
+        access: &Access,
+        subjects: ObserverTargets<'_>,
+        recorder: &Recorder,
+        fleet: &Arc<Fleet>,
+    ) -> Result<Self, AccessError> {
+        let topology = subjects.topology;
+        let (refresh, refreshed) = tokio::sync::watch::channel(0);
+        let cancel = CancellationToken::new();
+        let context = ObserverContext {
+            recorder: recorder.clone(),
+            refresh: refreshed,
+            under_way: Default::default(),
+            cancel,
+        };
+        let mut tasks = JoinSet::new();
+        let balancer = access.through_balancer().await?;
+        watch::start(&mut tasks, &balancer, &context);
+        tasks.spawn(pressure::record(context.clone()));
+        if subjects.leases {
+            tasks.spawn(watch::other_leases(balancer.clone(), context.clone()));
+        }
+        if subjects.exits {
+            tasks.spawn(exits::record(balancer.clone(), context.clone()));
+        }
+        let certificates = ServerCertificates::default();
+        let connector = access.balancer_connector().await?;
+        let api = Request::Api {
+            connector: connector.clone(),
+            certificates: certificates.clone(),
+        };
+        let sampler = Sampler {
+            name: names::API.to_owned(),
+            relay: None,
+            probe: Probe::to(Destination::Api),
+            context: context.clone(),
+        };
+        tasks.spawn(sampler.sample(api));
+        let workers = topology
+            .balancers()
+            .filter(|_| topology.has_local_balancers());
+        let usual: Vec<App> = workers
+            .map(|it| App::ApiFromWorker(it.name.clone()))
+            .chain(App::reused_api_clients(topology))
+            .collect();
+        let clients = AppClients::new(connector, certificates.clone(), context.clone());
+        for app in subjects.apps.into_iter().chain(&usual) {
+            clients.start(app, topology, fleet)?;
+        }
+        if let Some(address) = topology.virtual_address() {
+            for machine in topology.address_candidates() {
+                let watch = virtual_address::watch(
+                    address,
+                    machine.name.clone(),
+                    Arc::clone(fleet),
+                    context.clone(),
+                );
+                tasks.spawn(watch);
+            }
+        }
+        if subjects.restarts {
+            for machine in topology.masters().chain(topology.of_role(Role::Etcd)) {
+                tasks.spawn(restarts::watch(
+                    topology.layout,
+                    machine.name.clone(),
+                    Arc::clone(fleet),
+                    context.clone(),
+                ));
+            }
+        }
+        let mut servers = Vec::new();
+        for master in topology.masters() {
+            let machine = master.name.to_string();
+            let connector = access.api_server_connector(master.ip).await?;
+            servers.push((machine.clone(), access.directly(master.ip).await?));
+            let server = ApiServer {
+                machine,
+                connector,
+                certificates: certificates.clone(),
+                connection: None,
+            };
+            tasks.spawn(poll::poll(server, readyz::INTERVAL, context.clone()));
+        }
+        servers.push(("the balancer".to_owned(), balancer.clone()));
+        let mut members = Vec::new();
+        for machine in topology.members() {
+            let route = Route::new(
+                access.etcd_connector(machine.ip).await?,
+                &machine.name,
+                fleet,
+            );
+            let member = Member::new(machine.name.to_string(), route);
+            tasks.spawn(poll::poll(
+                Poller::new(member.clone()),
+                etcd::INTERVAL,
+                context.clone(),
+            ));
+            members.push(member);
+        }
+        tasks.spawn(hash::compare(members, context.clone()));
+        let load = subjects.writes.map(|per_second| {
+            AbortOnDropHandle::new(tokio::spawn(load::write(
+                balancer.clone(),
+                per_second,
+                context.clone(),
+            )))
+        });
+        let writes = Writes::default();
+        let writing = Writing::start(access, &writes, &context).await?;
+        Ok(Self {
+            tasks,
+            apps: clients,
+            writing: Mutex::new(Some(writing)),
+            writes,
+            load,
+            balancer,
+            servers,
+            refresh,
+            context,
+        })
+    }
+
+    /// Waits until the requests that the clients with these names have sent so far are recorded.
+    pub async fn await_requests(&self, clients: &[String]) {
+        self.context.under_way.ended(clients).await;
+    }
+
+    /// Makes every observer report the current state again, even if nothing has changed.
+    pub fn refresh(&self) {
+        self.refresh.send_modify(|count| *count += 1);
+    }
+
+    /// Starts the client of an application, unless it runs already.
+    pub fn use_app(
+        &self,
+        app: &App,
+        topology: &Topology,
+        fleet: &Arc<Fleet>,
+    ) -> Result<(), AccessError> {
+        self.apps.start(app, topology, fleet)
+    }
+
+    /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given
+    /// up.
+    pub async fn settle(&self) -> Result<(), JoinError> {
+        let Some(writing) = self.writing.lock().await.take() else {
+            return Ok(());
+        };
+        writing.stop.cancel();
+        writing.task.await
+    }
+
+    /// How many writes have been acknowledged.
+    pub fn acknowledged(&self) -> usize {
+        self.writes.lock().len()
+    }
+
+    /// Expects only the writes from before a snapshot of etcd, which was restored. Each pair says
+    /// how many writes had been acknowledged before and after a command: the one that saved the
+    /// snapshot, and the one that restored it. Returns whether an audit can tell that
+    /// it was restored, because objects that were created in between must be gone.
+    pub fn restored(&self, saved: (usize, usize), restored: (usize, usize)) -> bool {
+        self.writes.restored(saved, restored)
+    }
+
+    /// Lists all writes at the first API server that answers.
+    pub async fn audit(&self) -> Result<WritesAudit, Doubt> {
+        let each = (0..).zip(&self.servers).map(|(index, (name, client))| {
+            async move {
+                tokio::time::sleep(AUDIT_HEAD_START * index).await;
+                let writes = self.writes.lock().clone();
+                within(
+                    AUDIT_TIMEOUT * slowness(),
+                    "answer",
+                    audit::read(client.clone(), name, writes),
+                )
+                .await
+            }
+            .boxed()
+        });
+        let (audit, _) = futures::future::select_ok(each).await.map_err(|error| {
+            Doubt::new(
+                error.obstacle(),
+                format!("no API server lists the writes: {error}"),
+            )
+        })?;
+        self.context
+            .recorder
+            .record(EventKind::WritesAudit(audit.clone()));
+        Ok(audit)
+    }
+
+    /// A client that goes through the balancer.
+    pub fn balancer(&self) -> &Client {
+        &self.balancer
+    }
+
+    /// Stops all observers and waits until they have ended. Fails if one has panicked. Returns how
+    /// many writes of the background load succeeded, if there was one.
+    pub async fn stop(mut self) -> Result<Option<u64>, JoinError> {
+        self.context.cancel.cancel();
+        while let Some(ended) = self.tasks.join_next().await {
+            ended?;
+        }
+        self.apps.join().await?;
+        self.settle().await?;
+        match self.load {
+            Some(load) => load.await.map(Some),
+            None => Ok(None),
+        }
+    }
+}
+
+impl Writing {
+    async fn start(
+        access: &Access,
+        writes: &Writes,
+        context: &ObserverContext,
+    ) -> Result<Self, AccessError> {
+        let writer = Writer::new(
+            access.through_balancer().await?,
+            writes.clone(),
+            context.clone(),
+        );
+        let stream = LongWatch::new(
+            access.through_balancer().await?,
+            writes.clone(),
+            context.clone(),
+        );
+        let stop = context.cancel.child_token();
+        let stopped = stop.clone();
+        let complete = CancellationToken::new();
+        let task = tokio::spawn(async move {
+            let write = async {
+                writer.run(&stopped).await;
+                complete.cancel();
+            };
+            tokio::join!(write, stream.run(&complete));
+        });
+        Ok(Self {
+            task: AbortOnDropHandle::new(task),
+            stop,
+        })
+    }
+}

@@ -1,0 +1,46 @@
+//! Watches which machines have the virtual address of the API.
+
+use std::net::Ipv4Addr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use quorate_model::MachineName;
+use quorate_model::event::EventKind;
+use quorate_providers::machine::Fleet;
+
+use super::ObserverContext;
+
+/// Records whether a machine has the address, until cancelled: at first, after each refresh,
+/// whenever it changes, and now and then.
+pub(super) async fn watch(
+    address: Ipv4Addr,
+    machine: MachineName,
+    fleet: Arc<Fleet>,
+    context: ObserverContext,
+) {
+    let reporter = context.clone();
+    let name = machine.to_string();
+    let last = Arc::new(Mutex::new(None));
+    let report = move |line: &str| {
+        let held = match line {
+            "yes" => true,
+            "no" => false,
+            // From ssh.
+            _ => return,
+        };
+        let now = Some((held, *reporter.refresh.borrow(), reporter.period()));
+        if std::mem::replace(
+            &mut *last.lock().unwrap_or_else(PoisonError::into_inner),
+            now,
+        ) != now
+        {
+            reporter.recorder.record(EventKind::VirtualAddress {
+                machine: name.clone(),
+                held,
+            });
+        }
+    };
+    let script = include_str!("virtual-address.sh");
+    context
+        .keep_running(script, &[&address.to_string()], &machine, &fleet, report)
+        .await;
+}

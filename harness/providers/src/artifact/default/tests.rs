@@ -1,0 +1,178 @@
+use std::net::TcpListener;
+
+use super::*;
+use crate::artifact::cache::site_name;
+use crate::artifact::download::testing::Site;
+use crate::artifact::kubernetes::tests::fake_programs;
+use crate::artifact::programs::tests::fake_etcd;
+use crate::artifact::source::tests::context;
+
+/// The address of a site that has the newest release, or that refuses connections.
+fn site(is_up: bool) -> String {
+    if !is_up {
+        return format!(
+            "http://{}",
+            TcpListener::bind("127.0.0.1:0")
+                .unwrap()
+                .local_addr()
+                .unwrap()
+        );
+    }
+    flaky_site(0)
+}
+
+/// The address of a site that has the newest release, but fails at first.
+fn flaky_site(failures: usize) -> String {
+    let mut site = Site::default();
+    site.failures = failures;
+    let newest = Release::newest(|_| true);
+    site.files.insert(
+        format!("/release/stable-{newest}.txt"),
+        format!("v{newest}.4\n").into_bytes(),
+    );
+    site.files
+        .insert(format!("/v{}/SHA256SUMS", newest.etcd), b"sums".to_vec());
+    site.serve().0
+}
+
+/// The default with these sites, with or without a conda client, and with these releases in the
+/// cache.
+async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) -> String {
+    let temp = tempfile::tempdir().unwrap();
+    let cache = Cache::at(temp.path());
+    let kubernetes = site(kubernetes);
+    let etcd = site(etcd);
+    for name in cached {
+        match name.split_once(' ').unwrap() {
+            ("etcd", version) => fake_etcd(
+                &cache.folder("etcd").join(format!("mirror-a-v{version}")),
+                version,
+            ),
+            (origin, version) => {
+                let origin = if origin == "upstream" {
+                    site_name(&kubernetes)
+                } else {
+                    origin.to_owned()
+                };
+                fake_programs(
+                    &cache
+                        .folder("kubernetes")
+                        .join(format!("{origin}-v{version}")),
+                    version,
+                );
+            }
+        }
+    }
+    let sources = DefaultSources {
+        kubernetes: &kubernetes,
+        etcd: &etcd,
+        has_conda,
+    };
+    match sources.decide(&context(&cache)).await {
+        Ok(decided) => format!("{} {}", decided.source, decided.version),
+        Err(error) => error.to_string(),
+    }
+}
+
+#[tokio::test]
+async fn decide_explains_how_to_get_kubernetes_if_no_source_has_it() {
+    let error = decide(false, false, false, &[]).await;
+    for part in [
+        "no supported Kubernetes release",
+        "install micromamba",
+        "kubernetes=mirror:URL",
+    ] {
+        assert!(error.contains(part), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn the_default_is_the_newest_proven_release_of_the_first_source_that_can_be_used() {
+    for (kubernetes, etcd, has_conda, cached, expected) in [
+        (true, true, true, &[][..], "upstream 1.37.4"),
+        (false, true, true, &[], "conda-forge 1.34"),
+        (true, false, true, &[], "conda-forge 1.34"),
+        // An earlier download stays the default, with or without a network.
+        (
+            false,
+            false,
+            false,
+            &["upstream 1.37.2", "etcd 3.6.8"],
+            "upstream 1.37.2",
+        ),
+        (
+            true,
+            true,
+            true,
+            &["upstream 1.37.2", "etcd 3.6.8"],
+            "upstream 1.37.2",
+        ),
+        (
+            true,
+            true,
+            true,
+            &["conda-forge 1.34.3"],
+            "conda-forge 1.34.3",
+        ),
+        (false, false, true, &["upstream 1.37.2"], "conda-forge 1.34"),
+        // Other releases and other sites do not become the default.
+        (
+            false,
+            false,
+            true,
+            &[
+                "mirror-b 1.37.2",
+                "upstream 1.35.1",
+                "conda-forge 1.31.4",
+                "etcd 3.6.8",
+            ],
+            "conda-forge 1.34",
+        ),
+    ] {
+        assert_eq!(
+            decide(kubernetes, etcd, has_conda, cached).await,
+            expected,
+            "{cached:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_temporary_error_never_changes_the_version() {
+    for (failures, expected) in [(1, Some(SoftwareSource::Upstream)), (99, None)] {
+        let temp = tempfile::tempdir().unwrap();
+        let site = flaky_site(failures);
+        let sources = DefaultSources {
+            kubernetes: &site,
+            etcd: &site,
+            has_conda: true,
+        };
+        let decided = sources.decide(&context(&Cache::at(temp.path()))).await;
+        assert_eq!(decided.ok().map(|it| it.source), expected);
+    }
+}
+
+#[test]
+fn help_texts_name_the_default_versions() {
+    let newest = Release::newest(|_| true);
+    let conda = Release::newest(|release| release.conda_forge);
+    let expected = format!("{newest}, or {conda} if it cannot be downloaded");
+    for file in [
+        "../cli/src/software.rs",
+        "../builder/src/topology/kubernetes.rs",
+    ] {
+        let text =
+            std::fs::read_to_string(std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(file))
+                .unwrap();
+        // Line breaks, continued strings and comments may come between the words.
+        let text = text
+            .split_whitespace()
+            .filter(|word| !matches!(*word, "\\" | "///" | "#"))
+            .collect::<Vec<_>>()
+            .join(" ");
+        assert!(
+            text.contains(&expected),
+            "{file} does not contain `{expected}`"
+        );
+    }
+}
