@@ -85,11 +85,11 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
 
 /// A free network for something other than a run. No run uses it until the reservation is dropped.
 pub fn free_network() -> (Ipv4Net, Reservation) {
-    let mut topology = load_topology(None, &LoadOptions::default()).unwrap();
+    let mut cluster = load_topology(None, &LoadOptions::default()).unwrap();
     let host = Host::here();
     let docker = providers::by_name("docker").unwrap();
-    let reservation = block_on(reserve_network(&host, docker.as_ref(), &mut topology));
-    (topology.network, reservation.expect("a free network"))
+    let reservation = block_on(reserve_network(&host, docker.as_ref(), &mut cluster));
+    (cluster.network, reservation.expect("a free network"))
 }
 
 /// Runs `quorate` with its own state folder and environment.

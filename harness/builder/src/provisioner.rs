@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::record::{Recorder, Span};
-use quorate_model::{API_PORT, Machine, Recipe, Release, Topology, paths, secret};
+use quorate_model::{API_PORT, Cluster, Machine, Recipe, Release, paths, secret};
 use quorate_providers::access::Access;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::Fleet;
@@ -25,7 +25,7 @@ use crate::balancer::Balancer;
 #[derive(Debug)]
 pub struct Provisioner {
     /// The cluster to build.
-    pub topology: Topology,
+    pub cluster: Cluster,
     /// What is installed on them.
     pub recipe: Recipe,
     /// The configuration of the balancer.
@@ -78,7 +78,7 @@ pub(super) type Result<T = ()> = std::result::Result<T, Error>;
 impl Provisioner {
     /// The master that initializes the cluster.
     pub(super) fn first_master(&self) -> &Machine {
-        self.topology
+        self.cluster
             .masters()
             .next()
             .expect("a valid topology has a master")
@@ -86,16 +86,16 @@ impl Provisioner {
 
     /// The address of the API for clients.
     pub(super) fn api_address(&self) -> SocketAddrV4 {
-        if self.topology.has_local_balancers() {
+        if self.cluster.has_local_balancers() {
             return SocketAddrV4::new(Ipv4Addr::LOCALHOST, API_PORT);
         }
         let balancer = self
-            .topology
+            .cluster
             .balancers()
             .next()
             .expect("a valid topology has a balancer");
         let port = self.balancer.port;
-        SocketAddrV4::new(self.topology.virtual_address().unwrap_or(balancer.ip), port)
+        SocketAddrV4::new(self.cluster.virtual_address().unwrap_or(balancer.ip), port)
     }
 
     /// What the release of Kubernetes needs.
@@ -272,7 +272,7 @@ mod tests {
         let mut provisioner = testing::provisioner("stacked-3", "1.31.0");
         provisioner.folder = folder.path().to_owned();
         let mut recorded = provisioner.recorder.follow();
-        let machine = provisioner.topology.masters().next().unwrap();
+        let machine = provisioner.cluster.masters().next().unwrap();
         let config = config::init(&provisioner, machine, "systemd").unwrap();
         provisioner.keep(machine, "kubeadm.yaml", &config).unwrap();
         let kept =

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_engine::scenario::load_topology;
 use quorate_model::record::Recorder;
-use quorate_model::{API_PORT, Topology};
+use quorate_model::{API_PORT, Cluster};
 use quorate_providers::access::Access;
 use quorate_providers::artifact::{Kubernetes, NodeImage, Programs, Software};
 use quorate_providers::machine::site::{MachineSite, VmBox};
@@ -17,7 +17,7 @@ use crate::balancer::Balancer;
 use crate::provisioner::{Provisioner, Secrets};
 
 /// A shipped topology.
-pub(super) fn topology(name: &str) -> Topology {
+pub(super) fn cluster(name: &str) -> Cluster {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join(format!("../../scenarios/topologies/{name}.yaml"));
     load_topology(Some(&file), &Default::default()).expect("the shipped topology is valid")
@@ -35,20 +35,20 @@ pub(super) fn with_settings(name: &str, version: &str) -> Provisioner {
 
 /// A provisioner for containers, with fixed secrets.
 pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
-    let topology = topology(name);
+    let cluster = cluster(name);
     let recorder = Recorder::unwritten();
     let site = MachineSite {
         run: "20260102-030405-abcd".into(),
         folder: "/the-run".into(),
         log: "/the-run/logs/vagrant.log".into(),
-        network: topology.network,
+        network: cluster.network,
         vm_box: VmBox::default(),
     };
     let docker = providers::by_name("docker").expect("docker is a provider");
     let fleet = Fleet::built(
         docker,
         site,
-        &topology,
+        &cluster,
         "/the-sockets".into(),
         recorder.clone(),
     );
@@ -69,12 +69,12 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         crictl: None,
         calico: None,
     };
-    let recipe = topology.recipe().expect("Quorate builds it").clone();
+    let recipe = cluster.recipe().expect("Quorate builds it").clone();
     Provisioner {
-        balancer: Balancer::of(&topology, &recipe.load_balancer)
+        balancer: Balancer::of(&cluster, &recipe.load_balancer)
             .expect("the built-in configuration is valid"),
         recipe,
-        topology,
+        cluster,
         fleet: Arc::new(fleet),
         image: NodeImage {
             reference: String::new(),

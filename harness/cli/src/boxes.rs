@@ -53,7 +53,7 @@ pub(super) async fn build_all(
     let requested = options.provider.as_deref();
     // If no provider works, the first run reports why.
     let Some(provider) =
-        providers::usable_hypervisor(&Host::here(), requested, &scenario.topology).await
+        providers::usable_hypervisor(&Host::here(), requested, &scenario.cluster).await
     else {
         return Ok(());
     };

@@ -40,14 +40,14 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let topology = scenario::load_topology(
+    let cluster = scenario::load_topology(
         args.file.as_deref(),
         &args.software.load_options(args.network),
     )?;
     let mut examination =
-        doctor::examine(&Host::here(), args.provider.as_deref(), &topology).await?;
+        doctor::examine(&Host::here(), args.provider.as_deref(), &cluster).await?;
     examination.host.extend(killed_runs());
-    let kubernetes = topology.recipe().map(|recipe| recipe.kubernetes.clone());
+    let kubernetes = cluster.recipe().map(|recipe| recipe.kubernetes.clone());
     let request = SoftwareRequest {
         version: kubernetes
             .as_ref()

@@ -197,7 +197,7 @@ impl Search {
     async fn obstacle(&self, schedule: &Schedule) -> Result<Option<String>, Box<dyn Error>> {
         let problems = match self.load(schedule, Path::new("schedule.yaml")) {
             Err(problems) => problems,
-            Ok(scenario) if scenario.topology.attachment().is_none() => return Ok(None),
+            Ok(scenario) if scenario.cluster.attachment().is_none() => return Ok(None),
             Ok(scenario) if !scenario.faults_end_themselves() => {
                 let reason = "on your own cluster, it would not end by itself if this host died";
                 return Ok(Some(reason.to_owned()));

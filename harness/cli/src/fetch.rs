@@ -143,7 +143,7 @@ fn scenario_requests(args: &Args) -> Result<Vec<SoftwareRequest>, Box<dyn Error>
     let mut requests = Vec::new();
     for loaded in scenarios {
         let scenario = loaded.scenario;
-        let recipe = scenario.topology.recipe().ok_or_else(|| {
+        let recipe = scenario.cluster.recipe().ok_or_else(|| {
             let problem = format!("{} runs on an existing cluster", scenario.name);
             Problem::new(problem, "omit this scenario: it needs no box or node image")
         })?;

@@ -42,7 +42,7 @@ pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
     let mut versions = BTreeSet::new();
     for (index, scenario) in scenarios.into_iter().enumerate() {
         let mut scenario = Scenario::clone(scenario);
-        let is_built = scenario.topology.recipe().is_some();
+        let is_built = scenario.cluster.recipe().is_some();
         let outline = outline(&mut scenario, args.common.build.provider.as_deref()).await?;
         if is_built {
             versions.insert(outline.kubernetes_version());
@@ -80,13 +80,13 @@ async fn outline<'a>(
     provider: Option<&str>,
 ) -> Result<Outline<'a>, Box<dyn Error>> {
     let machines = providers::by_name(provider.unwrap_or("docker"))?;
-    let is_chosen = provider.is_some() || scenario.topology.attachment().is_some();
+    let is_chosen = provider.is_some() || scenario.cluster.attachment().is_some();
     match unsupported(scenario, Some(machines.as_ref()), &CancellationToken::new()).await {
         Ok(problems) if !problems.has_errors() => crate::print_problems(&problems),
         Ok(problems) if is_chosen => return Err(problems.into()),
         // The run may use another provider.
         Ok(_) => {}
-        Err(error) if scenario.topology.attachment().is_some() => {
+        Err(error) if scenario.cluster.attachment().is_some() => {
             let _ = writeln!(
                 output::stderr(),
                 "warning: this plan is not checked against the machines: {error}"
@@ -95,13 +95,13 @@ async fn outline<'a>(
         Err(error) => return Err(error.to_string().into()),
     }
     // Show the addresses that a run would use now.
-    drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.topology).await);
+    drop(network::reserve(&Host::here(), machines.as_ref(), &mut scenario.cluster).await);
     let scenario = &*scenario;
     let mut outline = Outline::of(scenario);
     if provider != Some("docker") {
         outline.firewall_note = FENCE_OF_VMS;
     }
-    if scenario.topology.attachment().is_some() {
+    if scenario.cluster.attachment().is_some() {
         outline.creates = quorate_runner::run::changes(scenario)
             .await
             .map_err(|error| error.to_string())?;

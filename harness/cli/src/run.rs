@@ -484,7 +484,7 @@ async fn obstacle(
     let is_users = options.cluster.is_some() || options.topology.is_some();
     let shipped = prepare(file, &LoadOptions::default()).0;
     let calico = shipped.and_then(|it| {
-        it.topology
+        it.cluster
             .recipe()?
             .kubernetes
             .network_plugin

@@ -111,8 +111,8 @@ async fn install(args: Args) -> Exit {
 
 /// Says whether a host that has everything can run a scenario.
 async fn confirm(provider: SetupProvider) -> Exit {
-    let topology = scenario::load_topology(None, &LoadOptions::default())?;
-    let examination = examine(&Host::here(), Some(provider.name()), &topology).await?;
+    let cluster = scenario::load_topology(None, &LoadOptions::default())?;
+    let examination = examine(&Host::here(), Some(provider.name()), &cluster).await?;
     if examination.takes.is_some() {
         return crate::print_text("this host is ready\n");
     }

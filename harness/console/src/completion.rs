@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_engine::console::{COMMANDS, PROBES};
 use quorate_engine::scenario::SCENARIO;
-use quorate_model::{ChoiceRule, Topology};
+use quorate_model::{ChoiceRule, Cluster};
 use quorate_syntax::target;
 use serde_json::{Value as Json, json};
 
@@ -25,7 +25,7 @@ struct Position<'a> {
 }
 
 impl Completer {
-    pub(crate) fn new(topology: &Topology) -> Self {
+    pub(crate) fn new(cluster: &Cluster) -> Self {
         let scenario = &SCENARIO.schema()["properties"];
         let steps = &scenario["steps"]["items"];
         let checks = below(&alternatives(steps), "expect");
@@ -33,7 +33,7 @@ impl Completer {
         for key in PROBES {
             clients[key] = json!({ "anyOf": below(&checks, key) });
         }
-        let machines = topology.machines.keys().map(|it| it.as_str());
+        let machines = cluster.machines.keys().map(|it| it.as_str());
         let choices = ChoiceRule::WORDS
             .iter()
             .filter(|(_, it)| *it != ChoiceRule::Except)
@@ -175,11 +175,11 @@ impl<'a> Position<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::tests::topology;
+    use crate::view::tests::cluster;
 
     #[test]
     fn keys_and_values_are_completed_where_they_fit() {
-        let completer = Completer::new(&topology());
+        let completer = Completer::new(&cluster());
         for (line, addition) in [
             ("iso", "late: "),
             ("sa", "ve "),

@@ -5,7 +5,7 @@ use std::io::{BufRead, IsTerminal, Write, stdin};
 use async_trait::async_trait;
 use quorate_engine::console::Console;
 use quorate_model::history::History;
-use quorate_model::{Topology, output};
+use quorate_model::{Cluster, output};
 use tokio::sync::{Mutex, mpsc};
 
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub(crate) struct Pipe {
 
 #[async_trait(?Send)]
 impl Console for Pipe {
-    fn open(&self, _: &Topology) -> std::io::Result<()> {
+    fn open(&self, _: &Cluster) -> std::io::Result<()> {
         Ok(())
     }
 
@@ -25,7 +25,7 @@ impl Console for Pipe {
         stdin().is_terminal()
     }
 
-    fn show(&self, _: &Topology, _: &History) {}
+    fn show(&self, _: &Cluster, _: &History) {}
 
     fn say(&self, text: &str) {
         let _ = writeln!(output::stderr(), "{text}");

@@ -1,6 +1,6 @@
 //! The line that a person types, with history and completion.
 
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use ratatui::Frame;
 use ratatui::crossterm::event::{Event, KeyCode, KeyEvent};
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -23,9 +23,9 @@ pub(crate) struct Prompt {
 }
 
 impl Prompt {
-    pub(crate) fn new(topology: &Topology) -> Self {
+    pub(crate) fn new(cluster: &Cluster) -> Self {
         Self {
-            completer: Completer::new(topology),
+            completer: Completer::new(cluster),
             ..Self::default()
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use quorate_engine::console::Console;
 use quorate_model::history::History;
-use quorate_model::{Topology, output};
+use quorate_model::{Cluster, output};
 use ratatui::backend::CrosstermBackend;
 use ratatui::crossterm::event::{self, Event};
 use ratatui::crossterm::terminal::{
@@ -48,8 +48,8 @@ struct Shared {
 
 #[async_trait(?Send)]
 impl Console for Terminal {
-    fn open(&self, topology: &Topology) -> io::Result<()> {
-        self.shared.change().prompt = Prompt::new(topology);
+    fn open(&self, cluster: &Cluster) -> io::Result<()> {
+        self.shared.change().prompt = Prompt::new(cluster);
         enable_raw_mode()?;
         let shared = Arc::clone(&self.shared);
         output::divert_stderr(Some(Box::new(move |text| shared.change().print(text))));
@@ -81,8 +81,8 @@ impl Console for Terminal {
         true
     }
 
-    fn show(&self, topology: &Topology, history: &History) {
-        let view = View::of(topology, history);
+    fn show(&self, cluster: &Cluster, history: &History) {
+        let view = View::of(cluster, history);
         self.shared.change().view = view;
     }
 

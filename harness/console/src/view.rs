@@ -7,7 +7,7 @@ use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Request, between};
 use quorate_model::text::time;
 use quorate_model::text::whole_seconds;
-use quorate_model::{App, Moment, Topology, output, secret};
+use quorate_model::{App, Cluster, Moment, output, secret};
 use quorate_steps::fault;
 use ratatui::style::{Color, Stylize};
 use ratatui::text::{Line, Span};
@@ -46,7 +46,7 @@ struct Lane {
 }
 
 impl View {
-    pub(crate) fn of(topology: &Topology, history: &History) -> Self {
+    pub(crate) fn of(cluster: &Cluster, history: &History) -> Self {
         let active = history.injected().filter(|it| it.over.is_none());
         let faults = active.map(|it| {
             format!(
@@ -63,7 +63,7 @@ impl View {
             .into_iter()
             .chain(history.apps.iter().map(|(name, it)| (name.as_str(), it)));
         Self {
-            machines: topology
+            machines: cluster
                 .machines
                 .keys()
                 .map(|it| MachineRow::of(it.as_str(), history))
@@ -325,7 +325,7 @@ pub(crate) mod tests {
 
     const WALL: &str = "2026-12-29T10:00:00Z";
 
-    pub(crate) fn topology() -> Topology {
+    pub(crate) fn cluster() -> Cluster {
         load_topology(None, &LoadOptions::default()).unwrap()
     }
 
@@ -399,7 +399,7 @@ pub(crate) mod tests {
                 );
             }
         }
-        View::of(&topology(), history)
+        View::of(&cluster(), history)
     }
 
     #[test]

@@ -11,8 +11,8 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Doubt, Except, FaultAction, MachineName, Moment, Obstacle, Peers,
-    Replicated, Selector, Service, Target, Topology, qualified_name,
+    ChoiceArgument, ChoiceRule, Cluster, Doubt, Except, FaultAction, MachineName, Moment, Obstacle,
+    Peers, Replicated, Selector, Service, Target, qualified_name,
 };
 use quorate_observers::probe::locate::{NodeOrPod, RunningPod};
 use quorate_steps::fault::Fault;
@@ -31,13 +31,13 @@ const ASK_AGAIN: Duration = Duration::from_millis(500);
 const DNS_LABEL: &str = "k8s-app=kube-dns";
 
 /// The machines of a target, if they were named or chosen before.
-pub fn known(target: &Target, topology: &Topology, history: &History) -> Option<Vec<MachineName>> {
+pub fn known(target: &Target, cluster: &Cluster, history: &History) -> Option<Vec<MachineName>> {
     match target {
         Target::Machines(machines) => Some(machines.clone()),
         Target::Chosen(name) => {
             let chosen = history.chosen(name.as_deref());
             Some(
-                topology
+                cluster
                     .machines
                     .keys()
                     .filter(|name| chosen.iter().any(|it| it == name.as_str()))
@@ -45,7 +45,7 @@ pub fn known(target: &Target, topology: &Topology, history: &History) -> Option<
                     .collect(),
             )
         }
-        Target::Except(except) => Some(rest(except, &known(&except.without, topology, history)?)),
+        Target::Except(except) => Some(rest(except, &known(&except.without, cluster, history)?)),
         Target::NewChoice { .. } => None,
     }
 }
@@ -140,7 +140,7 @@ impl Engine<'_> {
             Target::NewChoice { part, of, .. } => (*part, of),
             Target::Except(except) => return others(self, step, except, span).await,
             Target::Machines(_) | Target::Chosen(_) => {
-                let known = known(target, &self.scenario.topology, &self.monitor.history());
+                let known = known(target, &self.scenario.cluster, &self.monitor.history());
                 return Ok(Selection::new(
                     known.unwrap_or_default(),
                     target.to_string(),
@@ -461,7 +461,7 @@ fn in_order<'a>(
 ) -> Result<Vec<MachineName>, Doubt> {
     let machines = names.map(|name| in_topology(engine, name));
     let mut machines = machines.collect::<Result<Vec<_>, _>>()?;
-    machines.sort_by_key(|name| engine.scenario.topology.machines.get_index_of(name));
+    machines.sort_by_key(|name| engine.scenario.cluster.machines.get_index_of(name));
     machines.dedup();
     Ok(machines)
 }
@@ -497,7 +497,7 @@ fn is_lost(engine: &Engine<'_>, machine: &str) -> bool {
 }
 
 fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Doubt> {
-    let mut machines = engine.scenario.topology.machines.keys();
+    let mut machines = engine.scenario.cluster.machines.keys();
     let known = machines.find(|machine| machine.as_str() == name);
     known.cloned().ok_or_else(|| {
         let reason = format!("the chosen machine {name} is not in the topology");
@@ -509,9 +509,9 @@ fn candidates<'a>(
     engine: &Engine<'a>,
     part: ChoiceRule,
 ) -> impl Iterator<Item = &'a MachineName> + use<'a> {
-    let topology = &engine.scenario.topology;
-    let roles = part.roles(topology.roles());
-    let machines = topology.machines.values();
+    let cluster = &engine.scenario.cluster;
+    let roles = part.roles(cluster.roles());
+    let machines = cluster.machines.values();
     machines
         .filter(move |machine| roles.contains(&machine.role))
         .map(|machine| &machine.name)
@@ -543,7 +543,7 @@ fn pick(
     }
     healthy.sort_by_cached_key(|name| (avoided.contains(name), rank(engine.seed, step, name)));
     healthy.truncate(size);
-    let names = engine.scenario.topology.machines.keys();
+    let names = engine.scenario.cluster.machines.keys();
     Ok(names
         .filter(|name| healthy.contains(name))
         .cloned()
@@ -568,7 +568,7 @@ async fn leader(engine: &Engine<'_>, part: ChoiceRule, span: &Span) -> Result<Ma
         ChoiceRule::VipHolder => address_holder(history, since),
         // The others follow a lost leader until their election timeout.
         _ => etcd_leader(history, since)
-            .filter(|it| !history.cut_off(it, &engine.scenario.topology).is_ongoing()),
+            .filter(|it| !history.cut_off(it, &engine.scenario.cluster).is_ongoing()),
     };
     span.progress(format!("looking for `{part}`"));
     let limit = FIND_LEADER * slowness();
@@ -617,8 +617,8 @@ fn most_pods(
             .filter(|node| *node == machine.as_str())
             .count()
     };
-    let topology = &engine.scenario.topology;
-    let is_master = |name: &MachineName| topology.masters().any(|it| it.name == *name);
+    let cluster = &engine.scenario.cluster;
+    let is_master = |name: &MachineName| cluster.masters().any(|it| it.name == *name);
     let history = engine.monitor.history();
     let healthy = candidates(engine, part)
         .filter(|name| history.faults_of(name.as_str()).all(|it| it.over.is_some()));
@@ -631,7 +631,7 @@ fn most_pods(
             format!("it runs {count} of {} pods of {of}", nodes.len()),
         )),
         _ => {
-            let role = part.among(topology.roles());
+            let role = part.among(cluster.roles());
             Err(Doubt::new(
                 Obstacle::Cluster,
                 format!("none of the healthy {role} runs a pod of {of}"),

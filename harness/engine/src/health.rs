@@ -62,7 +62,7 @@ struct HealthCheck<'a> {
 
 impl HealthCheck<'_> {
     async fn basics(&self, clocks: Vec<Inspection>) -> Result<()> {
-        let members = self.engine.scenario.topology.members().count();
+        let members = self.engine.scenario.cluster.members().count();
         let checks = [
             ("check etcd", Check::new(EtcdIs::Healthy { members })),
             ("check the API", Check::new(ApiIs::Reachable)),
@@ -80,13 +80,13 @@ impl HealthCheck<'_> {
     }
 
     async fn details(&self, inspections: Vec<Inspection>) -> Result<()> {
-        let topology = &self.engine.scenario.topology;
-        let network = quorate_steps::check::network_checks(topology).into_iter();
+        let cluster = &self.engine.scenario.cluster;
+        let network = quorate_steps::check::network_checks(cluster).into_iter();
         let mut checks: Vec<_> = network.map(|it| ("check the network plugin", it)).collect();
         checks.extend(self.api_servers().map(|it| ("check the API servers", it)));
         // In a cluster that somebody else built, the address may belong to a machine that Quorate
         // does not know.
-        if topology
+        if cluster
             .recipe()
             .is_some_and(|it| it.virtual_address.is_some())
         {
@@ -103,11 +103,11 @@ impl HealthCheck<'_> {
     /// Each API server must be ready: one that is shutting down still runs, and its node is Ready.
     /// In a cluster that somebody else built, this host may be unable to reach some of them.
     fn api_servers(&self) -> Option<Check> {
-        let topology = &self.engine.scenario.topology;
+        let cluster = &self.engine.scenario.cluster;
         let known = &self.engine.monitor.history().known_servers;
-        let masters = topology.masters().map(|it| it.name.clone());
+        let masters = cluster.masters().map(|it| it.name.clone());
         let masters = Vec::from_iter(
-            masters.filter(|it| topology.attachment().is_none() || known.contains(it.as_str())),
+            masters.filter(|it| cluster.attachment().is_none() || known.contains(it.as_str())),
         );
         (!masters.is_empty()).then(|| {
             let on = Target::Machines(masters);
@@ -132,7 +132,7 @@ impl HealthCheck<'_> {
 
     fn limit(&self) -> Duration {
         let is_attached =
-            self.phase == Phase::BringUp && self.engine.scenario.topology.attachment().is_some();
+            self.phase == Phase::BringUp && self.engine.scenario.cluster.attachment().is_some();
         if is_attached { LIMIT_ATTACHED } else { LIMIT }
     }
 

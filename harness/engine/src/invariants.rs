@@ -159,7 +159,7 @@ impl Engine<'_> {
         };
         let trackers = watched.trackers.borrow();
         let tracker = trackers[0].borrow();
-        if tracker.first_true.is_some() || check.awaits_choice(&self.scenario.topology, history) {
+        if tracker.first_true.is_some() || check.awaits_choice(&self.scenario.cluster, history) {
             return Judgement::True;
         }
         tracker.latest.clone()
@@ -182,7 +182,7 @@ impl Engine<'_> {
     ) -> Limit<'a> {
         Limit {
             always: watched.always,
-            topology: &self.scenario.topology,
+            cluster: &self.scenario.cluster,
             history,
             window,
         }
@@ -195,7 +195,7 @@ impl Engine<'_> {
             return Ok(());
         }
         self.note_breaches(history);
-        let is_attached = self.scenario.topology.attachment().is_some();
+        let is_attached = self.scenario.cluster.attachment().is_some();
         let mut fatal = self
             .invariants
             .iter()

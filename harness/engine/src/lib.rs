@@ -465,7 +465,7 @@ impl<'a> Engine<'a> {
     ) -> Result<()> {
         let mut clients = Vec::from_iter(apps.into_iter().map(ToString::to_string));
         if with_api {
-            let balancers = self.scenario.topology.balancers();
+            let balancers = self.scenario.cluster.balancers();
             clients.extend(balancers.map(|it| App::ApiFromWorker(it.name.clone()).to_string()));
             clients.push(names::API.to_owned());
         }
@@ -624,7 +624,7 @@ impl<'a> Engine<'a> {
     fn details(&self, check: &Check, tracker: &CheckTracker) -> Option<String> {
         check::details(
             check,
-            &self.scenario.topology,
+            &self.scenario.cluster,
             &self.monitor.judged(),
             tracker.since,
         )

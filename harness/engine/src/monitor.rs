@@ -10,7 +10,7 @@ use quorate_model::event::{Event, EventKind};
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
-use quorate_model::{Moment, Topology};
+use quorate_model::{Cluster, Moment};
 use tokio::sync::{Notify, mpsc};
 
 use crate::tracker::CheckTracker;
@@ -26,7 +26,7 @@ pub(super) type Tracked = Rc<RefCell<CheckTracker>>;
 /// The history of the cluster, and what it means for the checks.
 #[derive(Debug)]
 pub struct Monitor {
-    topology: Topology,
+    cluster: Cluster,
     recorder: Recorder,
     events: RefCell<mpsc::UnboundedReceiver<Event>>,
     history: RefCell<History>,
@@ -38,9 +38,9 @@ pub struct Monitor {
 
 impl Monitor {
     /// Collects all events from now on.
-    pub fn new(recorder: &Recorder, topology: &Topology) -> Self {
+    pub fn new(recorder: &Recorder, cluster: &Cluster) -> Self {
         Self {
-            topology: topology.clone(),
+            cluster: cluster.clone(),
             recorder: recorder.clone(),
             events: RefCell::new(recorder.follow()),
             history: RefCell::default(),
@@ -83,7 +83,7 @@ impl Monitor {
 
     /// Keeps a tracker up to date.
     pub(super) fn track(&self, mut tracker: CheckTracker) -> Tracked {
-        tracker.update(&self.topology, &self.history());
+        tracker.update(&self.cluster, &self.history());
         let tracked = Rc::new(RefCell::new(tracker));
         self.trackers.borrow_mut().push(Rc::downgrade(&tracked));
         tracked
@@ -122,7 +122,7 @@ impl Monitor {
             trackers.retain(|tracker| {
                 tracker
                     .upgrade()
-                    .map(|it| it.borrow_mut().update(&self.topology, history))
+                    .map(|it| it.borrow_mut().update(&self.cluster, history))
                     .is_some()
             });
         };

@@ -176,8 +176,8 @@ impl<'a> StepServer<'a> {
             step.known_failure.as_deref(),
         );
         let work = async |span: &Span| {
-            let topology = &self.engine.scenario.topology;
-            plan::check_next(topology, self.changes.borrow().values(), step).map_err(broken)?;
+            let cluster = &self.engine.scenario.cluster;
+            plan::check_next(cluster, self.changes.borrow().values(), step).map_err(broken)?;
             self.engine.world.admit(step).await?;
             self.engine.step(heading.index, step, span).await
         };

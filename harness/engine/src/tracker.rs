@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Moment, Obstacle, Topology};
+use quorate_model::{Cluster, Doubt, Judgement, Moment, Obstacle};
 use quorate_steps::check;
 use quorate_steps::check::{Check, Violation};
 
@@ -69,17 +69,14 @@ impl CheckTracker {
     }
 
     /// Judges it again, unless it has been breached.
-    pub(super) fn update(&mut self, topology: &Topology, history: &History) {
+    pub(super) fn update(&mut self, cluster: &Cluster, history: &History) {
         if self.breach.is_some() {
             return;
         }
         let now = history.now;
-        self.note(
-            check::judge(&self.check, topology, history, self.since),
-            now,
-        );
+        self.note(check::judge(&self.check, cluster, history, self.since), now);
         let applies = (self.applies_at_once || self.first_true.is_some())
-            && !self.check.awaits_choice(topology, history);
+            && !self.check.awaits_choice(cluster, history);
         if !applies {
             self.applies_since = now;
         }

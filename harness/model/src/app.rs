@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::Uri;
 use sha2::{Digest, Sha256};
 
-use crate::{MachineName, Topology};
+use crate::{Cluster, MachineName};
 
 /// A client. Its text identifies it in events and reports.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,14 +86,14 @@ impl App {
 
     /// The long-lived API clients of every run: one per master, from this host or, if each worker
     /// has its own load balancer, from each worker.
-    pub fn reused_api_clients(topology: &Topology) -> Vec<Self> {
-        let routes = if topology.has_local_balancers() {
-            let workers = topology.balancers();
+    pub fn reused_api_clients(cluster: &Cluster) -> Vec<Self> {
+        let routes = if cluster.has_local_balancers() {
+            let workers = cluster.balancers();
             Vec::from_iter(workers.map(|worker| Self::ApiFromWorker(worker.name.clone())))
         } else {
             vec![Self::Probe(Probe::to(Destination::Api))]
         };
-        let masters = Vec::from_iter(topology.masters().map(|master| master.name.clone()));
+        let masters = Vec::from_iter(cluster.masters().map(|master| master.name.clone()));
         Self::reused_to_each(&routes, &masters)
     }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::named::named;
-use crate::{MachineName, Role, Roles, Selector, Topology};
+use crate::{Cluster, MachineName, Role, Roles, Selector};
 
 /// The machines that a step acts on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl Target {
     }
 
     /// The machines that it can select, unless that depends on an earlier choice alone.
-    pub fn candidates(&self, topology: &Topology) -> Option<Vec<MachineName>> {
+    pub fn candidates(&self, cluster: &Cluster) -> Option<Vec<MachineName>> {
         match self {
             Self::Machines(machines)
             | Self::Except(Except { machines, .. })
@@ -90,8 +90,8 @@ impl Target {
                 ..
             } => Some(machines.clone()),
             Self::NewChoice { part, .. } => {
-                let roles = part.roles(topology.roles());
-                let all = topology.machines.values();
+                let roles = part.roles(cluster.roles());
+                let all = cluster.machines.values();
                 let meant = all.filter(|machine| roles.contains(&machine.role));
                 Some(meant.map(|machine| machine.name.clone()).collect())
             }

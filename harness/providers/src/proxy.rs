@@ -1,6 +1,6 @@
 //! The proxy of this host is for downloads, and never for the cluster.
 
-use quorate_model::Topology;
+use quorate_model::Cluster;
 
 /// The variables that tell programs about a proxy.
 const VARIABLES: [&str; 6] = [
@@ -21,7 +21,7 @@ pub fn variables() -> String {
 }
 
 /// The variables with which a program on this host reaches a cluster directly.
-pub fn bypass(topology: &Topology) -> [(String, String); 2] {
+pub fn bypass(cluster: &Cluster) -> [(String, String); 2] {
     let names = ["no_proxy", "NO_PROXY"];
     let mut hosts: Vec<String> = names.iter().flat_map(std::env::var).collect();
     // A star counts only if it stands alone.
@@ -30,12 +30,12 @@ pub fn bypass(topology: &Topology) -> [(String, String); 2] {
     }
     hosts.extend(["localhost", "127.0.0.1"].map(str::to_owned));
     // Not every program understands a network.
-    hosts.push(topology.network.to_string());
-    for machine in topology.machines.values() {
+    hosts.push(cluster.network.to_string());
+    for machine in cluster.machines.values() {
         hosts.extend([machine.ip.to_string(), machine.name.to_string()]);
     }
-    hosts.extend(topology.virtual_address().map(|it| it.to_string()));
-    let api = topology
+    hosts.extend(cluster.virtual_address().map(|it| it.to_string()));
+    let api = cluster
         .attachment()
         .and_then(|it| it.api.as_ref()?.parse::<http::Uri>().ok());
     hosts.extend(api.as_ref().and_then(http::Uri::host).map(str::to_owned));

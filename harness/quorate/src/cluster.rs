@@ -98,7 +98,7 @@ impl Cluster {
 
     /// The address of a machine, such as `master1`, or `None` if there is no such machine.
     pub fn address(&self, machine: &str) -> Option<Ipv4Addr> {
-        let mut machines = self.ready.topology.machines.values();
+        let mut machines = self.ready.cluster.machines.values();
         machines
             .find(|it| it.name.as_str() == machine)
             .map(|it| it.ip)

@@ -183,7 +183,7 @@ impl Job {
 
     /// What happens to the cluster of a run.
     fn ending(&self) -> Ending {
-        match self.scenario.topology.attachment() {
+        match self.scenario.cluster.attachment() {
             Some(_) => Ending::Restore,
             // A baseline never mixes new and reused clusters.
             None if self.is_fresh || self.baseline.is_some() => Ending::Remove,

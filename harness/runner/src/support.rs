@@ -39,13 +39,13 @@ pub async fn unsupported(
     cancel: &CancellationToken,
 ) -> Result<Problems> {
     let attached = scenario
-        .topology
+        .cluster
         .attachment()
         .map(AttachedMachines::new)
         .transpose()?;
     let mut problems = Problems::default();
     let mut reported = Vec::new();
-    let mut walk = Walk::new(&scenario.topology);
+    let mut walk = Walk::new(&scenario.cluster);
     let mut uses = Vec::new();
     for step in &scenario.steps {
         let machines = walk.machines(step);
@@ -190,7 +190,7 @@ async fn missing(
                 .extend(needed);
         }
     }
-    let lacks = lacks(&scenario.topology, needs, cancel).await?;
+    let lacks = lacks(&scenario.cluster, needs, cancel).await?;
     let mut problems = Problems::default();
     for FaultStepNeeds {
         step,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use quorate_model::problem::Problem;
-use quorate_model::{Machine, State, Topology};
+use quorate_model::{Cluster, Machine, State};
 use quorate_providers::artifact::ImageFormat;
 use quorate_providers::machine::MachineError;
 use quorate_providers::machine::capability::Capability;
@@ -312,8 +312,8 @@ impl Provider for Liar {
         self.honest.name()
     }
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
-        self.honest.findings(host, topology).await
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+        self.honest.findings(host, cluster).await
     }
 
     async fn storage(&self) -> Option<std::path::PathBuf> {

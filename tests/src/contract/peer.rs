@@ -11,7 +11,7 @@ pub(super) const GOODBYE: &str = "an open connection is closed, and a new one ge
 
 /// Opens a connection from the witness to the subject.
 pub(super) async fn connect(rig: &Rig) -> Result<(), String> {
-    let address = rig.topology().machines[rig.subject()].ip.to_string();
+    let address = rig.cluster().machines[rig.subject()].ip.to_string();
     rig.script(rig.subject(), SCRIPT, &["listen"]).await?;
     rig.script(rig.witness(), SCRIPT, &["open", &address])
         .await?;

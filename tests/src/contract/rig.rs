@@ -9,7 +9,7 @@ use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::REMOVAL_LOG;
 use quorate_model::record::Recorder;
-use quorate_model::{MachineName, State, Topology};
+use quorate_model::{Cluster, MachineName, State};
 use quorate_providers::artifact::{SoftwareRequest, node_image};
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::network::{Reservation, reserve as reserve_network};
@@ -43,7 +43,7 @@ pub(super) struct Rig {
     pub(super) site: MachineSite,
     /// Stops everything.
     pub(super) cancel: CancellationToken,
-    topology: Topology,
+    cluster: Cluster,
     /// If the test is killed, `quorate runs --machines` and `quorate clean` find the machines by this run.
     run: RunFolder,
     _alive: RunLock,
@@ -69,9 +69,9 @@ impl Rig {
             .prefix("quorate-ssh-")
             .tempdir()
             .map_err(message)?;
-        let mut topology = topology();
+        let mut cluster = cluster();
         let reservation =
-            reserve_network(&Host::here(), real_provider.as_ref(), &mut topology).await;
+            reserve_network(&Host::here(), real_provider.as_ref(), &mut cluster).await;
         let recorder = Recorder::unwritten();
         let form = real_provider.form(false);
         let request = SoftwareRequest::default();
@@ -82,11 +82,11 @@ impl Rig {
             run: run.run().to_owned(),
             folder: folder.to_owned(),
             log: folder.join("logs/vagrant.log"),
-            network: topology.network,
+            network: cluster.network,
             vm_box: VmBox::new(None, &image),
         };
         let vagrantfile =
-            render_vagrantfile(&topology, &site, real_provider.name()).map_err(message)?;
+            render_vagrantfile(&cluster, &site, real_provider.name()).map_err(message)?;
         std::fs::write(folder.join("vagrant/Vagrantfile"), vagrantfile).map_err(message)?;
         let tested = match lies {
             Some(lies) => Box::new(Liar::new(named(provider), lies)),
@@ -95,7 +95,7 @@ impl Rig {
         let fleet = Fleet::built(
             tested,
             site.clone(),
-            &topology,
+            &cluster,
             sockets.path().to_owned(),
             recorder,
         );
@@ -108,7 +108,7 @@ impl Rig {
             real_provider,
             site,
             cancel,
-            topology,
+            cluster,
             run,
             _alive,
             _reservation,
@@ -123,22 +123,22 @@ impl Rig {
 
     /// The machine under test.
     pub(super) fn subject(&self) -> &MachineName {
-        self.topology.machines.get_index(1).unwrap().0
+        self.cluster.machines.get_index(1).unwrap().0
     }
 
     /// The machine that observes it.
     pub(super) fn witness(&self) -> &MachineName {
-        self.topology.machines.get_index(0).unwrap().0
+        self.cluster.machines.get_index(0).unwrap().0
     }
 
     /// The names of both machines.
     pub(super) fn names(&self) -> impl Iterator<Item = &MachineName> {
-        self.topology.machines.keys()
+        self.cluster.machines.keys()
     }
 
     /// Their topology.
-    pub(super) fn topology(&self) -> &Topology {
-        &self.topology
+    pub(super) fn cluster(&self) -> &Cluster {
+        &self.cluster
     }
 
     /// The provider's id of the subject.
@@ -211,7 +211,7 @@ impl Rig {
 
     /// What happens to a new connection from the witness to the subject.
     pub(super) async fn new_connection(&self) -> Result<String, String> {
-        let address = self.topology.machines[self.subject()].ip.to_string();
+        let address = self.cluster.machines[self.subject()].ip.to_string();
         self.script(self.witness(), REACH, &[&address, "22"]).await
     }
 
@@ -285,7 +285,7 @@ impl Rig {
     }
 }
 
-fn topology() -> Topology {
+fn cluster() -> Cluster {
     let loaded = load_topology(
         Some(Path::new(&fixture("contract.yaml"))),
         &LoadOptions::default(),

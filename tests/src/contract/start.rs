@@ -36,8 +36,8 @@ pub(super) async fn check(rig: &Rig, findings: &mut Findings) -> bool {
 
 /// Whether a machine has its address and prefix length.
 pub(super) async fn address(rig: &Rig, name: &MachineName) -> Result<String, String> {
-    let ip = rig.topology().machines[name].ip;
-    let network = rig.topology().network;
+    let ip = rig.cluster().machines[name].ip;
+    let network = rig.cluster().network;
     let output = rig
         .run(
             name,
@@ -63,7 +63,7 @@ pub(super) async fn address(rig: &Rig, name: &MachineName) -> Result<String, Str
 
 /// Whether a machine has its full host name.
 pub(super) async fn hostname(rig: &Rig, name: &MachineName) -> Result<String, String> {
-    let wanted = format!("{name}.{}", rig.topology().domain());
+    let wanted = format!("{name}.{}", rig.cluster().domain());
     let found = rig.run(name, &["hostname", "--fqdn"]).await?;
     if found == wanted {
         Ok(found)

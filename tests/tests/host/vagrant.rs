@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
@@ -20,28 +20,28 @@ crate::tests! {
 }
 
 /// All pairs of a topology and a provider.
-fn combinations() -> Vec<(Topology, Box<dyn Provider>)> {
+fn combinations() -> Vec<(Cluster, Box<dyn Provider>)> {
     let folder = workspace().join("scenarios/topologies");
     let mut files: Vec<PathBuf> = std::fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
     files.sort();
-    let topology = |file: &PathBuf| {
+    let cluster = |file: &PathBuf| {
         let loaded = load_topology(Some(file), &LoadOptions::default());
         loaded.unwrap_or_else(|problems| panic!("{}", problems.render(Rendering::Plain)))
     };
-    let each = |topology: Topology| {
+    let each = |cluster: Cluster| {
         providers::all()
             .into_iter()
-            .map(move |provider| (topology.clone(), provider))
+            .map(move |provider| (cluster.clone(), provider))
     };
-    let all: Vec<_> = files.iter().map(topology).flat_map(each).collect();
+    let all: Vec<_> = files.iter().map(cluster).flat_map(each).collect();
     assert!(!all.is_empty());
     all
 }
 
-fn site(topology: &Topology, provider: &str, folder: &Path) -> MachineSite {
+fn site(cluster: &Cluster, provider: &str, folder: &Path) -> MachineSite {
     let name = if provider == "docker" {
         "quorate/node:not-built"
     } else {
@@ -51,7 +51,7 @@ fn site(topology: &Topology, provider: &str, folder: &Path) -> MachineSite {
         run: "20260102-030405-abcd".into(),
         folder: folder.to_owned(),
         log: folder.join("vagrant.log"),
-        network: topology.network,
+        network: cluster.network,
         vm_box: VmBox {
             name: name.into(),
             file: (provider != "docker").then(|| "box.tar".into()),
@@ -59,23 +59,23 @@ fn site(topology: &Topology, provider: &str, folder: &Path) -> MachineSite {
     }
 }
 
-fn vagrantfile(topology: &Topology, provider: &dyn Provider, folder: &Path) -> String {
+fn vagrantfile(cluster: &Cluster, provider: &dyn Provider, folder: &Path) -> String {
     render_vagrantfile(
-        topology,
-        &site(topology, provider.name(), folder),
+        cluster,
+        &site(cluster, provider.name(), folder),
         provider.name(),
     )
     .unwrap()
 }
 
-async fn assert_valid(topology: &Topology, provider: &dyn Provider) {
+async fn assert_valid(cluster: &Cluster, provider: &dyn Provider) {
     let run = tempfile::tempdir().unwrap();
     for folder in ["vagrant", "ssh"] {
         std::fs::create_dir(run.path().join(folder)).unwrap();
     }
     // Vagrant checks that the key exists.
     std::fs::write(run.path().join("ssh/id_ed25519"), "").unwrap();
-    let text = vagrantfile(topology, provider, run.path());
+    let text = vagrantfile(cluster, provider, run.path());
     std::fs::write(run.path().join("vagrant/Vagrantfile"), &text).unwrap();
     let vagrant = Vagrant::new(
         run.path().join("vagrant"),
@@ -83,39 +83,39 @@ async fn assert_valid(topology: &Topology, provider: &dyn Provider) {
         run.path().join("vagrant.log"),
     );
     if let Err(error) = vagrant.validate(&CancellationToken::new()).await {
-        panic!("{} on {}: {error}\n{text}", topology.name, provider.name());
+        panic!("{} on {}: {error}\n{text}", cluster.name, provider.name());
     }
 }
 
 /// One topology is enough: the template treats all machines the same, whatever their roles.
 #[tokio::main]
 async fn vagrant_accepts_the_file_of_every_provider() {
-    let topology = load_topology(None, &LoadOptions::default()).unwrap();
+    let cluster = load_topology(None, &LoadOptions::default()).unwrap();
     for provider in providers::all() {
-        assert_valid(&topology, provider.as_ref()).await;
+        assert_valid(&cluster, provider.as_ref()).await;
     }
 }
 
 fn vagrantfiles_match_their_snapshots() {
-    for (topology, provider) in combinations() {
-        let name = format!("{}-{}", topology.name, provider.name());
+    for (cluster, provider) in combinations() {
+        let name = format!("{}-{}", cluster.name, provider.name());
         insta::assert_snapshot!(
             name,
-            vagrantfile(&topology, provider.as_ref(), Path::new("/the-run"))
+            vagrantfile(&cluster, provider.as_ref(), Path::new("/the-run"))
         );
     }
 }
 
 fn small_vms_get_enough_memory_to_boot_a_custom_box() {
-    let topology = load_topology(None, &LoadOptions::default()).unwrap();
+    let cluster = load_topology(None, &LoadOptions::default()).unwrap();
     let memory = |site: &MachineSite| -> Vec<String> {
-        let text = render_vagrantfile(&topology, site, "virtualbox").unwrap();
+        let text = render_vagrantfile(&cluster, site, "virtualbox").unwrap();
         text.lines()
             .filter_map(|line| line.trim().strip_prefix("vb.memory = "))
             .map(str::to_owned)
             .collect()
     };
-    let mut site = site(&topology, "virtualbox", Path::new("/the-run"));
+    let mut site = site(&cluster, "virtualbox", Path::new("/the-run"));
     assert_eq!(memory(&site), ["256", "2048", "2048", "2048"]);
     site.vm_box.file = None;
     assert_eq!(memory(&site), ["768", "2048", "2048", "2048"]);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_model::problem::Problem;
 use quorate_model::source::Source;
-use quorate_model::{API_PORT, Topology};
+use quorate_model::{API_PORT, Cluster};
 
 use super::TemplateError;
 use super::config_file::ConfigFile;
@@ -104,7 +104,7 @@ pub(super) fn api_port(file: &ConfigFile, candidates: &[u16]) -> Result<u16, Tem
 /// without testing any failover.
 pub(super) fn require_all_masters(
     file: &ConfigFile,
-    topology: &Topology,
+    cluster: &Cluster,
 ) -> Result<(), TemplateError> {
     let line_of = |ip| {
         let server = format!("{ip}:{API_PORT}");
@@ -115,7 +115,7 @@ pub(super) fn require_all_masters(
         Some(index)
     };
     let mut previous_server = 0;
-    for (number, master) in topology.masters().enumerate() {
+    for (number, master) in cluster.masters().enumerate() {
         let Some(index) = line_of(master.ip) else {
             let problem = Problem::new(
                 format!("the load balancer has no server for {}", master.name),

@@ -26,7 +26,7 @@ use quorate_model::problem::Problem;
 use quorate_model::source::{Place, Source};
 use quorate_model::text::format_duration;
 use quorate_model::{
-    API_PORT, KeepalivedFile, LoadBalancer, Machine, MachineName, Role, Service, Topology,
+    API_PORT, Cluster, KeepalivedFile, LoadBalancer, Machine, MachineName, Role, Service,
 };
 
 /// The value of the `interface` variable. Provisioning replaces it with the name of the private
@@ -79,7 +79,7 @@ impl Balancer {
     /// # Errors
     ///
     /// Fails if a template cannot be rendered, or if [`lint`] rejects the result.
-    pub fn of(topology: &Topology, settings: &LoadBalancer) -> Result<Self, TemplateError> {
+    pub fn of(cluster: &Cluster, settings: &LoadBalancer) -> Result<Self, TemplateError> {
         let mut balancer = Self {
             program: settings.program,
             port: API_PORT,
@@ -90,17 +90,17 @@ impl Balancer {
             return Ok(balancer);
         }
         let proxy = proxy_template(settings);
-        for (index, machine) in topology.balancers().enumerate() {
-            let variables = |port| variables(topology, settings, machine, index, port);
+        for (index, machine) in cluster.balancers().enumerate() {
+            let variables = |port| variables(cluster, settings, machine, index, port);
             let mut files = Vec::new();
             if let Some((program, template)) = &proxy {
-                let file = render_proxy(*program, template, &variables(usable_ports(topology)[0]))?;
-                balancer.port = lint::api_port(&file, usable_ports(topology))?;
-                lint::require_all_masters(&file, topology)?;
+                let file = render_proxy(*program, template, &variables(usable_ports(cluster)[0]))?;
+                balancer.port = lint::api_port(&file, usable_ports(cluster))?;
+                lint::require_all_masters(&file, cluster)?;
                 balancer.spreads_connections = !lines::prefers_one_server(&file.text);
                 files.push(file);
             }
-            if topology.virtual_address().is_some() {
+            if cluster.virtual_address().is_some() {
                 let own = settings.keepalived.get(index);
                 let own = own.or(settings.keepalived.first());
                 files.extend(render_keepalived(own, &variables(balancer.port))?);
@@ -113,7 +113,7 @@ impl Balancer {
 
 /// Returns the errors in the user's templates. All literal addresses are reported together, so that
 /// a file can be converted in one pass.
-pub(crate) fn validate(topology: &Topology, settings: &LoadBalancer) -> Vec<TemplateError> {
+pub(crate) fn validate(cluster: &Cluster, settings: &LoadBalancer) -> Vec<TemplateError> {
     let configurations = settings.keepalived.iter().map(|own| &own.file);
     let mut configurations = settings.file.iter().chain(configurations);
     if let Err(error) = configurations.try_for_each(lint::reject_shell_script) {
@@ -121,14 +121,14 @@ pub(crate) fn validate(topology: &Topology, settings: &LoadBalancer) -> Vec<Temp
     }
     let mut errors = Vec::new();
     if let Some(file) = &settings.file {
-        errors.extend(literals::in_proxy(file, topology.masters().count()));
+        errors.extend(literals::in_proxy(file, cluster.masters().count()));
     }
     for own in &settings.keepalived {
         errors.extend(literals::in_keepalived(&own.file));
         errors.extend(own.scripts.iter().flat_map(literals::in_script));
     }
     if errors.is_empty() {
-        errors.extend(Balancer::of(topology, settings).err());
+        errors.extend(Balancer::of(cluster, settings).err());
     }
     errors
 }
@@ -219,7 +219,7 @@ fn render_keepalived(
 
 /// The template variables for `machine`, which is the load balancer at `index` in the topology.
 fn variables(
-    topology: &Topology,
+    cluster: &Cluster,
     settings: &LoadBalancer,
     machine: &Machine,
     index: usize,
@@ -228,31 +228,31 @@ fn variables(
     let describe = |machine: &Machine| {
         context! { name => machine.name.as_str(), ip => machine.ip.to_string() }
     };
-    let peers = topology.balancers().filter(|peer| peer.ip != machine.ip);
+    let peers = cluster.balancers().filter(|peer| peer.ip != machine.ip);
     let peer_ips: Vec<String> = peers.map(|peer| peer.ip.to_string()).collect();
-    let virtual_ip = topology.virtual_address().map(|ip| ip.to_string());
+    let virtual_ip = cluster.virtual_address().map(|ip| ip.to_string());
     context! {
-        address => listen_address(topology, machine).to_string(),
+        address => listen_address(cluster, machine).to_string(),
         port => port,
-        masters => topology.masters().map(describe).collect::<Vec<_>>(),
+        masters => cluster.masters().map(describe).collect::<Vec<_>>(),
         machine => describe(machine),
         index => index,
         // keepalived requires one peer per line.
         peer_ips => peer_ips.join("\n        "),
         virtual_ip => virtual_ip.map_or(Value::UNDEFINED, Value::from),
         interface => INTERFACE,
-        network => topology.network.to_string(),
-        prefix_length => topology.network.prefix_len(),
+        network => cluster.network.to_string(),
+        prefix_length => cluster.network.prefix_len(),
         program => settings.program.unwrap_or(Service::KubeApiserver).as_str(),
         ..settings.settings.clone()
     }
 }
 
 /// The address on which the proxy accepts API clients.
-fn listen_address(topology: &Topology, machine: &Machine) -> Ipv4Addr {
+fn listen_address(cluster: &Cluster, machine: &Machine) -> Ipv4Addr {
     if machine.role == Role::Worker {
         Ipv4Addr::LOCALHOST
-    } else if topology.virtual_address().is_some() {
+    } else if cluster.virtual_address().is_some() {
         // A standby cannot bind to the virtual IP, which it does not hold.
         Ipv4Addr::UNSPECIFIED
     } else {
@@ -261,8 +261,8 @@ fn listen_address(topology: &Topology, machine: &Machine) -> Ipv4Addr {
 }
 
 /// The [`API_PORTS`] that are free for the proxy. On a master, the API server occupies the first.
-fn usable_ports(topology: &Topology) -> &'static [u16] {
-    match topology.roles().balancer {
+fn usable_ports(cluster: &Cluster) -> &'static [u16] {
+    match cluster.roles().balancer {
         Role::Master => &API_PORTS[1..],
         _ => &API_PORTS,
     }

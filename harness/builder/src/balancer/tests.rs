@@ -14,8 +14,8 @@ listen api
 ";
 
 /// A shipped topology with the user's files, whose names determine their roles.
-fn cluster(topology: &str, files: &[(&str, &str)]) -> (Topology, LoadBalancer) {
-    let topology = testing::topology(topology);
+fn cluster(topology: &str, files: &[(&str, &str)]) -> (Cluster, LoadBalancer) {
+    let topology = testing::cluster(topology);
     let mut settings = topology.recipe().unwrap().load_balancer.clone();
     let named = |suffix: &'static str| {
         let found = files.iter().filter(move |(name, _)| name.ends_with(suffix));

@@ -61,7 +61,7 @@ fn complete(provisioner: &Provisioner, own: &str, role: Role) -> Result<String> 
 pub(crate) fn init(provisioner: &Provisioner, machine: &Machine, driver: &str) -> Result<String> {
     let own = context! {
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
-        etcd => provisioner.topology.of_role(Role::Etcd).map(|etcd| format!("https://{}:2379", etcd.ip)).collect::<Vec<_>>(),
+        etcd => provisioner.cluster.of_role(Role::Etcd).map(|etcd| format!("https://{}:2379", etcd.ip)).collect::<Vec<_>>(),
         ..kubelet(provisioner, driver)
     };
     let own = render(
@@ -74,7 +74,7 @@ pub(crate) fn init(provisioner: &Provisioner, machine: &Machine, driver: &str) -
 /// The configuration of the `kubeadm init` phases that create an etcd member on its own machine.
 pub(super) fn etcd(provisioner: &Provisioner, machine: &Machine) -> Result<String> {
     let members = provisioner
-        .topology
+        .cluster
         .members()
         .map(|member| format!("{}=https://{}:2380", member.name, member.ip));
     let own = context! { initial_cluster => members.collect::<Vec<_>>().join(",") };
@@ -149,7 +149,7 @@ mod tests {
             ("1.36.2", "systemd", false),
         ] {
             let provisioner = crate::testing::provisioner("stacked-3", version);
-            let master = provisioner.topology.masters().next().unwrap();
+            let master = provisioner.cluster.masters().next().unwrap();
             let config = init(&provisioner, master, driver).unwrap();
             assert_eq!(
                 config.contains("failCgroupV1: false"),
@@ -163,8 +163,8 @@ mod tests {
     fn the_files_for_external_etcd_stay_the_same() {
         for version in ["1.30.0", "1.36.2"] {
             let provisioner = crate::testing::provisioner("external-etcd", version);
-            let master = provisioner.topology.masters().next().unwrap();
-            let member = provisioner.topology.members().next().unwrap();
+            let master = provisioner.cluster.masters().next().unwrap();
+            let member = provisioner.cluster.members().next().unwrap();
             let parts = [
                 etcd(&provisioner, member).unwrap(),
                 etcd_kubelet(&provisioner, "cgroupfs").unwrap(),
@@ -197,8 +197,8 @@ mod tests {
     fn the_settings_of_the_user_are_in_all_files_of_every_version() {
         for version in ["1.30.0", "1.36.2"] {
             let provisioner = crate::testing::with_settings("external-etcd", version);
-            let masters: Vec<_> = provisioner.topology.masters().collect();
-            let member = provisioner.topology.members().next().unwrap();
+            let masters: Vec<_> = provisioner.cluster.masters().collect();
+            let member = provisioner.cluster.members().next().unwrap();
             let parts = [
                 init(&provisioner, masters[0], "cgroupfs").unwrap(),
                 join(&provisioner, masters[1], "sha256:0123456789abcdef").unwrap(),
@@ -212,7 +212,7 @@ mod tests {
     fn the_files_for_kubeadm_stay_the_same() {
         for version in ["1.30.0", "1.36.2"] {
             let provisioner = crate::testing::provisioner("stacked-3", version);
-            let masters: Vec<_> = provisioner.topology.masters().collect();
+            let masters: Vec<_> = provisioner.cluster.masters().collect();
             insta::assert_snapshot!(
                 format!("init-{version}"),
                 init(&provisioner, masters[0], "cgroupfs").unwrap()

@@ -29,7 +29,7 @@ const CLIENT: [&str; 3] = [
 /// Starts all members at once and waits until they are healthy. Does nothing if the members run on
 /// masters.
 pub(crate) async fn start(provisioner: &Provisioner, driver: &str) -> Result {
-    let machines: Vec<&Machine> = provisioner.topology.of_role(Role::Etcd).collect();
+    let machines: Vec<&Machine> = provisioner.cluster.of_role(Role::Etcd).collect();
     let Some((first, others)) = machines.split_first() else {
         return Ok(());
     };

@@ -37,11 +37,11 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
             &provisioner.access.identity(),
             &only_certificates(&kubeconfig)?,
         )?;
-        if provisioner.topology.has_local_balancers() {
-            let server = (machine.ip, provisioner.topology.api_port());
+        if provisioner.cluster.has_local_balancers() {
+            let server = (machine.ip, provisioner.cluster.api_port());
             provisioner.access.use_server(server.into())?;
         }
-        if !provisioner.topology.external_etcd() {
+        if !provisioner.cluster.external_etcd() {
             fetch_etcd_credentials(provisioner, machine).await?;
         }
         let hash = provisioner

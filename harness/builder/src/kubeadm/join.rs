@@ -20,16 +20,16 @@ const DEADLINE: Duration = Duration::from_secs(300);
 pub(crate) async fn join(provisioner: &Provisioner, ca_hash: &str) -> Result {
     let first = provisioner.first_master();
     let others = provisioner
-        .topology
+        .cluster
         .nodes()
         .filter(|machine| machine.name != first.name);
     try_join_all(others.map(|machine| prepare(provisioner, machine, ca_hash))).await?;
-    let title = if provisioner.topology.external_etcd() {
+    let title = if provisioner.cluster.external_etcd() {
         "start the control plane"
     } else {
         "add the etcd member"
     };
-    for machine in provisioner.topology.masters().skip(1) {
+    for machine in provisioner.cluster.masters().skip(1) {
         let work = |_| run(provisioner, machine, "enter");
         provisioner
             .step(title, Some(machine), DEADLINE, work)

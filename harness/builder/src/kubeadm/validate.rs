@@ -45,20 +45,20 @@ pub(crate) async fn validate(provisioner: &Provisioner, driver: &str) -> Result 
 
 /// One file of each kind that the cluster needs. Machines with the same role get the same patches.
 fn files(provisioner: &Provisioner, driver: &str) -> Result<Vec<String>> {
-    let topology = &provisioner.topology;
+    let cluster = &provisioner.cluster;
     let mut files = vec![config::init(
         provisioner,
         provisioner.first_master(),
         driver,
     )?];
     let joining = [
-        topology.masters().nth(1),
-        topology.of_role(Role::Worker).next(),
+        cluster.masters().nth(1),
+        cluster.of_role(Role::Worker).next(),
     ];
     for machine in joining.into_iter().flatten() {
         files.push(config::join(provisioner, machine, CA_HASH)?);
     }
-    if let Some(member) = topology.of_role(Role::Etcd).next() {
+    if let Some(member) = cluster.of_role(Role::Etcd).next() {
         files.push(config::etcd(provisioner, member)?);
     }
     Ok(files)

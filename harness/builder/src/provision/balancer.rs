@@ -34,7 +34,7 @@ pub(super) async fn start(provisioner: &Provisioner) -> Result {
             .step("start the balancer", Some(machine), DEADLINE, work)
             .await
     };
-    try_join_all(provisioner.topology.balancers().map(start_one)).await?;
+    try_join_all(provisioner.cluster.balancers().map(start_one)).await?;
     detour(provisioner, "begin", "reach the API at the first master").await
 }
 
@@ -57,7 +57,7 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
             .script(machine, "balancer", include_str!("balancer.sh"), &args)
             .await?;
     }
-    if provisioner.topology.virtual_address().is_none() {
+    if provisioner.cluster.virtual_address().is_none() {
         return Ok(());
     }
     confine(provisioner, machine, "keepalived").await?;
@@ -78,7 +78,7 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
 /// already confirmed that it lists every master.
 pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
     let Provisioner {
-        topology,
+        cluster,
         balancer,
         recipe,
         ..
@@ -95,12 +95,12 @@ pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
         .timeout(BACKEND_DEADLINE)
         .as_secs()
         .to_string();
-    let masters: Vec<String> = topology
+    let masters: Vec<String> = cluster
         .masters()
         .map(|master| format!("{}={}", master.name, master.ip))
         .collect();
     let verify = async |machine: &Machine| {
-        let address = match topology.has_local_balancers() {
+        let address = match cluster.has_local_balancers() {
             true => Ipv4Addr::LOCALHOST.to_string(),
             false => machine.ip.to_string(),
         };
@@ -118,7 +118,7 @@ pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
             .step(title, Some(machine), BACKEND_DEADLINE + DEADLINE, work)
             .await
     };
-    try_join_all(topology.balancers().map(verify))
+    try_join_all(cluster.balancers().map(verify))
         .await
         .map(drop)
 }
@@ -133,7 +133,7 @@ pub(super) async fn try_scripts(provisioner: &Provisioner) -> Result {
     if !has_own_keepalived(provisioner) {
         return Ok(());
     }
-    let balancers = provisioner.topology.balancers();
+    let balancers = provisioner.cluster.balancers();
     let each = balancers.map(|it| Box::pin(keepalived(provisioner, it, "try-scripts")));
     provisioner
         .step("try the scripts of keepalived", None, DEADLINE, |_| {
@@ -144,7 +144,7 @@ pub(super) async fn try_scripts(provisioner: &Provisioner) -> Result {
 }
 
 async fn keepalived(provisioner: &Provisioner, machine: &Machine, verb: &str) -> Result {
-    let prefix = provisioner.topology.network.prefix_len();
+    let prefix = provisioner.cluster.network.prefix_len();
     let address = format!("{}/{prefix}", provisioner.api_address().ip());
     let port = provisioner.api_address().port().to_string();
     let patience = (provisioner.fleet.timeout(DEADLINE) / 2)
@@ -184,7 +184,7 @@ pub(super) async fn hand_over(provisioner: &Provisioner) -> Result {
             "wait until keepalived gives the virtual address to a master",
         ),
     ] {
-        let each = provisioner.topology.masters().map(|master| {
+        let each = provisioner.cluster.masters().map(|master| {
             let work = move |_| keepalived(provisioner, master, verb);
             provisioner.step(title, Some(master), DEADLINE, work)
         });
@@ -211,9 +211,9 @@ async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Re
     let values = context! {
         unit,
         port,
-        redirect => provisioner.topology.has_local_balancers() && port != API_PORT,
+        redirect => provisioner.cluster.has_local_balancers() && port != API_PORT,
         program => provisioner.balancer.program.map(Service::as_str),
-        network => provisioner.topology.network.to_string(),
+        network => provisioner.cluster.network.to_string(),
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
     };
     let text = render(include_str!("balancer-unit.conf"), values)?;
@@ -223,7 +223,7 @@ async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Re
 
 /// Begins or ends the detour of the masters that join, if all nodes reach the API at localhost.
 async fn detour(provisioner: &Provisioner, verb: &str, title: &str) -> Result {
-    if !provisioner.topology.has_local_balancers() {
+    if !provisioner.cluster.has_local_balancers() {
         return Ok(());
     }
     let first = provisioner.first_master().ip.to_string();
@@ -232,7 +232,7 @@ async fn detour(provisioner: &Provisioner, verb: &str, title: &str) -> Result {
         let work = |_| provisioner.script(master, "detour", include_str!("detour.sh"), &args);
         provisioner.step(title, Some(master), DEADLINE, work).await
     };
-    let others = provisioner.topology.masters().skip(1);
+    let others = provisioner.cluster.masters().skip(1);
     try_join_all(others.map(on)).await.map(drop)
 }
 
@@ -242,7 +242,7 @@ pub(super) async fn extend(provisioner: &Provisioner) -> Result {
     let Some(program) = &provisioner.recipe.load_balancer.kube_vip else {
         return detour(provisioner, "end", "reach the API at localhost").await;
     };
-    let others = provisioner.topology.masters().skip(1);
+    let others = provisioner.cluster.masters().skip(1);
     try_join_all(others.map(|master| kube_vip(provisioner, master, program)))
         .await
         .map(drop)

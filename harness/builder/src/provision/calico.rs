@@ -54,10 +54,10 @@ fn kustomization(provisioner: &Provisioner, images: &[CalicoImage]) -> Result<St
         .filter(|(from, to)| from != to)
         .map(|(from, to)| context! { from, to })
         .collect();
-    let topology = &provisioner.topology;
+    let cluster = &provisioner.cluster;
     let values = context! {
         renamed,
-        network => topology.network.to_string(),
+        network => cluster.network.to_string(),
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
     };
     Ok(render(include_str!("calico-kustomization.yaml"), values)?)

@@ -14,7 +14,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// afterwards.
 pub(super) async fn create(provisioner: &Provisioner) -> Result {
     let members = provisioner
-        .topology
+        .cluster
         .members()
         .filter(|_| provisioner.etcd_disk);
     try_join_all(members.map(|machine| create_on(provisioner, machine)))

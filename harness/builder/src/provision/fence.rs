@@ -30,18 +30,18 @@ fn rules(allowed: &[Destination], inside: &[Ipv4Net]) -> Vec<(Destination, bool)
 
 /// Raises the fence on all machines, now and after each boot.
 pub(super) async fn raise(provisioner: &Provisioner) -> Result {
-    let topology = &provisioner.topology;
+    let cluster = &provisioner.cluster;
     let kubernetes = &provisioner.recipe.kubernetes;
     let services = kubernetes.kubeadm.service_subnet();
-    let inside = [topology.network, kubernetes.pod_subnet, services];
+    let inside = [cluster.network, kubernetes.pod_subnet, services];
     let values = context! {
-        host => topology.host_address().to_string(),
+        host => cluster.host_address().to_string(),
         services => services.to_string(),
-        rules => Serde(rules(topology.allowed_egress(), &inside)),
+        rules => Serde(rules(cluster.allowed_egress(), &inside)),
     };
     let rules = render(include_str!("fence.nft"), values)?;
     let files = [rules.as_str(), include_str!("fence.service")];
-    let machines = topology.machines.values();
+    let machines = cluster.machines.values();
     let each = machines.map(|it| provisioner.script(it, "fence", include_str!("fence.sh"), &files));
     provisioner
         .step("fence the machines in", None, DEADLINE, |_| {

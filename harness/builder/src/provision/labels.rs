@@ -10,7 +10,7 @@ const DEADLINE: Duration = Duration::from_secs(120);
 /// Applies the labels and taints of the topology, if it has any.
 pub(super) async fn apply(provisioner: &Provisioner) -> Result {
     let mut args = Vec::new();
-    for node in provisioner.topology.nodes() {
+    for node in provisioner.cluster.nodes() {
         for (verb, values) in [("label", &node.labels), ("taint", &node.taints)] {
             args.extend(
                 values

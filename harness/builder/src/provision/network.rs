@@ -30,7 +30,7 @@ pub(super) async fn connect(provisioner: &Provisioner) -> Result {
     }
     if provisioner.recipe.kubernetes.network_plugin.is_workload() {
         let each = provisioner
-            .topology
+            .cluster
             .nodes()
             .map(|node| prepare_for_plugin(provisioner, node));
         let work = |_| futures::future::try_join_all(each);
@@ -48,7 +48,7 @@ pub(super) async fn connect(provisioner: &Provisioner) -> Result {
 
 /// Makes a node use the private network for everything, now and after each boot.
 async fn prepare_for_plugin(provisioner: &Provisioner, node: &Machine) -> Result {
-    let values = context! { gateway => provisioner.topology.host_address().to_string() };
+    let values = context! { gateway => provisioner.cluster.host_address().to_string() };
     let unit = render(include_str!("one-network.service"), values)?;
     provisioner
         .upload(
@@ -70,7 +70,7 @@ async fn prepare_for_plugin(provisioner: &Provisioner, node: &Machine) -> Result
 /// Gives each node its bridge as soon as it has joined, and then connects them all.
 async fn connect_all(provisioner: &Provisioner, span: Arc<Span>) -> Result {
     let mut waiting: BTreeMap<&str, &Machine> = provisioner
-        .topology
+        .cluster
         .nodes()
         .map(|node| (node.name.as_str(), node))
         .collect();

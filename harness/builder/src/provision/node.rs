@@ -21,9 +21,9 @@ const HOSTS: &str = "/etc/containerd/certs.d/_default/hosts.toml";
 /// machines.
 pub(super) async fn prepare(provisioner: &Provisioner) -> Result<String> {
     let machines = provisioner
-        .topology
+        .cluster
         .nodes()
-        .chain(provisioner.topology.of_role(Role::Etcd));
+        .chain(provisioner.cluster.of_role(Role::Etcd));
     let drivers = try_join_all(machines.map(|machine| prepare_one(provisioner, machine))).await?;
     Ok(drivers.into_iter().next().unwrap_or_default())
 }

@@ -36,7 +36,7 @@ pub(super) async fn install(provisioner: &Provisioner) -> Result {
         )
         .await
     };
-    try_join_all(provisioner.topology.machines.values().map(install_on))
+    try_join_all(provisioner.cluster.machines.values().map(install_on))
         .await
         .map(drop)
 }
@@ -50,7 +50,7 @@ pub(super) async fn stage(provisioner: &Provisioner) -> Result {
     let title = "unpack the next Kubernetes";
     let script = include_str!("stage.sh");
     let stage_on = |machine| unpack(provisioner, machine, bundle, "stage", title, script);
-    try_join_all(provisioner.topology.nodes().map(stage_on))
+    try_join_all(provisioner.cluster.nodes().map(stage_on))
         .await
         .map(drop)
 }

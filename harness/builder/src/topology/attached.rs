@@ -6,8 +6,8 @@ use std::path::Path;
 use indexmap::IndexMap;
 use quorate_model::source::Source;
 use quorate_model::{
-    API_PORT, Attachment, Layout, Login, MachineAccess, MachineName, Origin, PowerCommands, Role,
-    Topology,
+    API_PORT, Attachment, Cluster, Layout, Login, MachineAccess, MachineName, Origin,
+    PowerCommands, Role,
 };
 use quorate_syntax::{
     Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed, name,
@@ -78,16 +78,16 @@ pub static CLUSTER: Table = Table {
 ///
 /// # Errors
 /// All errors and warnings about the file.
-pub fn load(path: &Path, text: &str) -> Result<Topology, Problems> {
+pub fn load(path: &Path, text: &str) -> Result<Cluster, Problems> {
     finish(|problems| {
         let node = foreign::parse(&Source::new(path, text), problems)?;
         decode(&node, &mut Scope::default(), problems)
     })
-    .map(|(topology, _)| topology)
+    .map(|(cluster, _)| cluster)
 }
 
 /// Reads a cluster file. Adds what scenarios can refer to.
-pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> Option<Topology> {
+pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> Option<Cluster> {
     if !path.exists() {
         problems
             .file_error(path, "there is no such cluster file")
@@ -105,11 +105,11 @@ pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> O
 }
 
 /// Looks up the host name of the API, which may stand for a virtual address.
-pub fn resolve_api(mut topology: Topology) -> Topology {
-    if let Origin::Attached(attachment) = &mut topology.origin {
+pub fn resolve_api(mut cluster: Cluster) -> Cluster {
+    if let Origin::Attached(attachment) = &mut cluster.origin {
         attachment.resolved_api = attachment.api.as_deref().and_then(only_address);
     }
-    topology
+    cluster
 }
 
 /// The IPv4 address of the host in a URL, if it has exactly one. This may ask the DNS.
@@ -131,7 +131,7 @@ pub fn is_cluster(node: &Node) -> bool {
 }
 
 /// Reads the content of a cluster file.
-pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option<Topology> {
+pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option<Cluster> {
     scope.attached = true;
     let fields = CLUSTER.open(node, problems)?;
     let name = fields.read("name", problems, |n, p| {
@@ -178,19 +178,19 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         handles: handles?,
     };
     let origin = Origin::Attached(attachment);
-    let topology = Topology {
+    let cluster = Cluster {
         name: name?,
         network: network?,
         machines: machines?,
         layout: layout?,
         origin,
     };
-    if let (Some(master), Some(api)) = (topology.sole_api(), fields.get("api")) {
+    if let (Some(master), Some(api)) = (cluster.sole_api(), fields.get("api")) {
         problems
             .warning(&api.place, format!("all requests go to {}: if it dies, the API is down", master.name))
             .fix("write the address of your load balancer or, if your clients know all masters, `api: masters`");
     }
-    Some(topology)
+    Some(cluster)
 }
 
 fn decode_layout(node: &Node, problems: &mut Problems) -> Option<&'static Layout> {

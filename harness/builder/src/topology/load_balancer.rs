@@ -7,7 +7,7 @@ use std::sync::Arc;
 use minijinja::context;
 use quorate_model::source::Source;
 use quorate_model::text::quoted;
-use quorate_model::{KeepalivedFile, LoadBalancer, Role, Service, Topology};
+use quorate_model::{Cluster, KeepalivedFile, LoadBalancer, Role, Service};
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, Value, Words, at_most, duration, file, number,
     number_schema, text, text_schema,
@@ -269,15 +269,15 @@ fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<Keepali
 }
 
 /// Reports settings and templates that cannot work in the topology.
-pub(super) fn validate(node: &Node, topology: &Topology, problems: &mut Problems) {
-    let Some(settings) = topology.recipe().map(|recipe| &recipe.load_balancer) else {
+pub(super) fn validate(node: &Node, cluster: &Cluster, problems: &mut Problems) {
+    let Some(settings) = cluster.recipe().map(|recipe| &recipe.load_balancer) else {
         return;
     };
-    if let Some((key, problem, fix)) = misfit(topology, settings) {
+    if let Some((key, problem, fix)) = misfit(cluster, settings) {
         let place = &node.get(key).unwrap_or(node).place;
         problems.error(place, problem).fix(fix);
     } else if settings.files().next().is_some() {
-        for TemplateError { place, problem } in balancer::validate(topology, settings) {
+        for TemplateError { place, problem } in balancer::validate(cluster, settings) {
             problems.error(&place, problem.what).fix(problem.fix);
         }
     }
@@ -285,14 +285,14 @@ pub(super) fn validate(node: &Node, topology: &Topology, problems: &mut Problems
 
 /// The key that does not suit the machines of the topology, with the problem and the fix.
 fn misfit(
-    topology: &Topology,
+    cluster: &Cluster,
     settings: &LoadBalancer,
 ) -> Option<(&'static str, String, &'static str)> {
     const LOCAL: &str = "extend `stacked-3-local-balancers`, or remove `on`";
-    let has = |role| topology.of_role(role).next().is_some();
-    let has_address = topology.virtual_address().is_some();
+    let has = |role| cluster.of_role(role).next().is_some();
+    let has_address = cluster.virtual_address().is_some();
     let files = settings.keepalived.len();
-    let balancers = topology.balancers().count();
+    let balancers = cluster.balancers().count();
     if settings.on_workers && (has_address || has(Role::Balancer)) {
         let problem =
             "with a balancer on each worker, there is no other balancer and no virtual address";

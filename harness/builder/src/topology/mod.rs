@@ -21,7 +21,7 @@ use library::MergedTopology;
 pub use options::LoadOptions;
 pub use overrides::Override;
 use quorate_model::source::Place;
-use quorate_model::{DEFAULT_NETWORK, Layout, Origin, Recipe, Topology, WorkloadPart};
+use quorate_model::{Cluster, DEFAULT_NETWORK, Layout, Origin, Recipe, WorkloadPart};
 use quorate_syntax::{Field, Node, Problems, Scope, Table, Value, name, text_schema};
 use serde_json::{Value as Json, json};
 
@@ -95,7 +95,7 @@ pub fn decode(
     options: &LoadOptions,
     scope: &mut Scope,
     problems: &mut Problems,
-) -> Option<Topology> {
+) -> Option<Cluster> {
     let MergedTopology { mut node, complete } = match node.entries() {
         Some(_) => library::expand(node, &mut Vec::new(), problems),
         None => library::find(node, &mut Vec::new(), problems)?,
@@ -176,20 +176,20 @@ pub fn decode(
             .to_string_lossy()
             .into_owned()
     };
-    let mut topology = Topology {
+    let mut cluster = Cluster {
         name: name.unwrap_or_else(file),
         network: network?,
         machines: machines?,
         layout: Layout::KUBEADM,
         origin: Origin::Built(recipe),
     };
-    relocate(&mut topology, options, problems);
-    let recipe = topology.recipe()?;
+    relocate(&mut cluster, options, problems);
+    let recipe = cluster.recipe()?;
     let subnet = fields
         .get("kubernetes")
         .and_then(|node| node.get("pod-subnet"));
     check_pod_subnet(
-        &topology,
+        &cluster,
         recipe.kubernetes.pod_subnet,
         &subnet.unwrap_or(node).place,
         problems,
@@ -206,18 +206,18 @@ pub fn decode(
             .fix("list its manifest or chart first in `workload`, or remove `network-plugin: workload`");
     }
     let balancer = fields.get("load-balancer").unwrap_or(defaults);
-    load_balancer::validate(balancer, &topology, problems);
-    Some(topology)
+    load_balancer::validate(balancer, &cluster, problems);
+    Some(cluster)
 }
 
 /// Moves all machines to the network from the command line.
-fn relocate(topology: &mut Topology, options: &LoadOptions, problems: &mut Problems) {
+fn relocate(cluster: &mut Cluster, options: &LoadOptions, problems: &mut Problems) {
     let Some(network) = options.network.map(|network| network.trunc()) else {
         return;
     };
-    let old = topology.network;
+    let old = cluster.network;
     if network.prefix_len() == old.prefix_len() {
-        topology.move_to(network);
+        cluster.move_to(network);
     } else {
         problems
             .option_error(format!(
@@ -230,20 +230,20 @@ fn relocate(topology: &mut Topology, options: &LoadOptions, problems: &mut Probl
     }
 }
 
-fn check_pod_subnet(topology: &Topology, subnet: Ipv4Net, place: &Place, problems: &mut Problems) {
+fn check_pod_subnet(cluster: &Cluster, subnet: Ipv4Net, place: &Place, problems: &mut Problems) {
     const FIX: &str = "use another `pod-subnet`, for example `10.244.0.0/16`";
-    if network::overlap(subnet, topology.network) {
+    if network::overlap(subnet, cluster.network) {
         problems
             .error(
                 place,
                 format!(
                     "the pod subnet {subnet} overlaps the network {}",
-                    topology.network
+                    cluster.network
                 ),
             )
             .fix(FIX);
     }
-    let nodes = topology.nodes().count();
+    let nodes = cluster.nodes().count();
     let room = 1usize << (24 - subnet.prefix_len());
     if nodes > room {
         problems

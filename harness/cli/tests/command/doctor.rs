@@ -9,7 +9,7 @@ use std::process::Output;
 
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use quorate_providers::machine::doctor::{HostFindings, examine};
 use quorate_providers::machine::finding::{Finding, Status};
 use quorate_providers::machine::host::Host;
@@ -147,7 +147,7 @@ impl Fake {
     }
 
     async fn examine(&self, provider: Option<&str>) -> HostFindings {
-        examine(&self.host(), provider, &topology()).await.unwrap()
+        examine(&self.host(), provider, &cluster()).await.unwrap()
     }
 
     /// All problems with a provider.
@@ -187,7 +187,7 @@ fn assert_problem(problems: &[Finding], part: &str, status: Status, fix: &str) {
 type Case<'a> = (&'static str, Status, &'static str, &'a dyn Fn(&Fake));
 
 /// Its network is chosen, because runs on this host may have reserved others.
-fn topology() -> Topology {
+fn cluster() -> Cluster {
     let network = Some("172.27.11.0/24".parse().unwrap());
     load_topology(
         None,
@@ -510,7 +510,7 @@ async fn findings_are_printed_as_text() {
 async fn a_provider_with_a_problem_is_never_chosen() {
     let fake = Fake::virtualbox("2.3.4", "7.1.4r165100");
     fake.file("etc/vbox/networks.conf", "* 10.0.0.0/8\n");
-    let error = providers::choose(&fake.host(), Some("virtualbox"), &topology())
+    let error = providers::choose(&fake.host(), Some("virtualbox"), &cluster())
         .await
         .unwrap_err()
         .to_string();
@@ -522,7 +522,7 @@ async fn a_provider_with_a_problem_is_never_chosen() {
     }
     let fake = Fake::docker();
     assert_eq!(
-        providers::choose(&fake.host(), None, &topology())
+        providers::choose(&fake.host(), None, &cluster())
             .await
             .unwrap()
             .provider
@@ -530,7 +530,7 @@ async fn a_provider_with_a_problem_is_never_chosen() {
         "docker"
     );
     fake.remove("bin/vagrant");
-    let error = providers::choose(&fake.host(), None, &topology())
+    let error = providers::choose(&fake.host(), None, &cluster())
         .await
         .unwrap_err()
         .to_string();
@@ -550,7 +550,7 @@ async fn boxes_are_prepared_only_for_the_hypervisor_that_a_run_will_use() {
         (Fake::libvirt(), None, Some("libvirt")),
         (Fake::docker(), None, None),
     ] {
-        let provider = providers::usable_hypervisor(&fake.host(), requested, &topology()).await;
+        let provider = providers::usable_hypervisor(&fake.host(), requested, &cluster()).await;
         assert_eq!(provider.map(|provider| provider.name()), expected);
     }
 }
@@ -559,14 +559,14 @@ async fn boxes_are_prepared_only_for_the_hypervisor_that_a_run_will_use() {
 async fn a_run_says_why_it_skips_a_provider_that_is_installed() {
     let fake = Fake::libvirt();
     assert_eq!(
-        providers::choose(&fake.host(), None, &topology())
+        providers::choose(&fake.host(), None, &cluster())
             .await
             .unwrap()
             .skipped,
         [""; 0]
     );
     fake.vboxmanage("7.0.20r163906", "");
-    let choice = providers::choose(&fake.host(), None, &topology())
+    let choice = providers::choose(&fake.host(), None, &cluster())
         .await
         .unwrap();
     assert_eq!(choice.provider.name(), "libvirt");

@@ -17,7 +17,7 @@ use async_trait::async_trait;
 pub use command::{COMMANDS, PROBES};
 use command::{Command, error, yaml};
 use diary::{Diary, Entry};
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use quorate_model::event::{EventKind, NO_LINE};
 use quorate_model::history::History;
 use quorate_model::text::format_duration;
@@ -36,7 +36,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(400);
 #[async_trait(?Send)]
 pub trait Console: Debug {
     /// Takes over the terminal.
-    fn open(&self, topology: &Topology) -> std::io::Result<()>;
+    fn open(&self, cluster: &Cluster) -> std::io::Result<()>;
 
     /// Gives the terminal back.
     fn close(&self);
@@ -45,7 +45,7 @@ pub trait Console: Debug {
     fn is_attended(&self) -> bool;
 
     /// Shows the cluster as it is now.
-    fn show(&self, topology: &Topology, history: &History);
+    fn show(&self, cluster: &Cluster, history: &History);
 
     /// Shows a text that is not a part of the run's log.
     fn say(&self, text: &str);
@@ -136,7 +136,7 @@ impl<'a> Session<'a> {
         flush().await;
         let _opened = Opened(console);
         console
-            .open(&engine.scenario.topology)
+            .open(&engine.scenario.cluster)
             .map_err(|error| broken(format!("cannot open the console: {error}")))?;
         console.say(greeting);
         if self.scope.attached {
@@ -241,7 +241,7 @@ impl<'a> Session<'a> {
         if !warnings.is_empty() {
             self.console.say(shown(warnings).trim_end());
         }
-        plan::check_now(&scenario.topology, &monitor.history(), &step)
+        plan::check_now(&scenario.cluster, &monitor.history(), &step)
             .map_err(|problem| format!("error: {problem}"))?;
         world
             .admit(&step)
@@ -402,7 +402,7 @@ impl<'a> Session<'a> {
             ));
         }
         // Unlike `restore`, this also ends a fault whose step has failed halfway.
-        let machines = Vec::from_iter(self.engine.scenario.topology.machines.keys().cloned());
+        let machines = Vec::from_iter(self.engine.scenario.cluster.machines.keys().cloned());
         for problem in self.engine.world.revert(&machines, &[]).await.failed {
             self.engine
                 .recorder
@@ -430,7 +430,7 @@ impl<'a> Session<'a> {
 
 async fn keep_showing(engine: &Engine<'_>, console: &dyn Console) -> Infallible {
     loop {
-        console.show(&engine.scenario.topology, &engine.monitor.history());
+        console.show(&engine.scenario.cluster, &engine.monitor.history());
         tokio::time::sleep(REFRESH_INTERVAL).await;
     }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_builder::topology::LoadOptions;
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_steps::fault;
@@ -21,7 +21,7 @@ use crate::scenario::{Action, LoadedScenario, Scenario, Step};
 
 /// Returns an error for each step that conflicts with an earlier one or cannot work on the topology.
 pub fn check(scenario: &Scenario) -> Problems {
-    let mut walk = Walk::new(&scenario.topology);
+    let mut walk = Walk::new(&scenario.cluster);
     let mut problems = Problems::default();
     for step in scenario.steps.iter().chain(&scenario.finally) {
         if problems.has_too_many_errors() {
@@ -31,7 +31,7 @@ pub fn check(scenario: &Scenario) -> Problems {
             problems.error(&step.place, what).fix(fix);
         }
         if let Some(Fault { verb, .. }) = step.fault()
-            && let Some(Problem { what, fix }) = fault::impossible(verb, scenario.topology.layout)
+            && let Some(Problem { what, fix }) = fault::impossible(verb, scenario.cluster.layout)
         {
             problems.error(&step.place, what).fix(fix);
         }
@@ -62,31 +62,27 @@ pub fn checked(mut loaded: LoadedScenario) -> Result<LoadedScenario, Problems> {
 
 /// Why the next step of a Rust test cannot work after its earlier ones.
 pub(crate) fn check_next<'a>(
-    topology: &Topology,
+    cluster: &Cluster,
     earlier: impl IntoIterator<Item = &'a Step>,
     next: &Step,
 ) -> Result<(), Problem> {
-    let mut walk = Walk::new(topology);
+    let mut walk = Walk::new(cluster);
     for step in earlier {
         walk.step(step)?;
     }
-    check_after(walk, topology, next)
+    check_after(walk, cluster, next)
 }
 
 /// Why a step cannot work on the cluster as it is now.
-pub(crate) fn check_now(
-    topology: &Topology,
-    history: &History,
-    next: &Step,
-) -> Result<(), Problem> {
-    check_after(Walk::after(topology, history), topology, next)
+pub(crate) fn check_now(cluster: &Cluster, history: &History, next: &Step) -> Result<(), Problem> {
+    check_after(Walk::after(cluster, history), cluster, next)
 }
 
-fn check_after(mut walk: Walk<'_>, topology: &Topology, next: &Step) -> Result<(), Problem> {
+fn check_after(mut walk: Walk<'_>, cluster: &Cluster, next: &Step) -> Result<(), Problem> {
     walk.step(next)?;
     let impossible = next
         .fault()
-        .and_then(|fault| fault::impossible(&fault.verb, topology.layout));
+        .and_then(|fault| fault::impossible(&fault.verb, cluster.layout));
     impossible.map_or(Ok(()), Err)
 }
 

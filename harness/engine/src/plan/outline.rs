@@ -4,7 +4,7 @@ use std::fmt;
 
 use quorate_builder::balancer;
 use quorate_model::text::{format_duration, format_size};
-use quorate_model::{LoadBalancer, Recipe, Topology};
+use quorate_model::{Cluster, LoadBalancer, Recipe};
 use quorate_steps::fault;
 use quorate_steps::fault::{Changes, FaultActionExt};
 
@@ -32,19 +32,15 @@ impl<'a> Outline<'a> {
     /// Returns the requested Kubernetes version, or `None` if the run uses the default version or an
     /// existing cluster.
     pub fn kubernetes_version(&self) -> Option<String> {
-        let kubernetes = &self.scenario.topology.recipe()?.kubernetes;
+        let kubernetes = &self.scenario.cluster.recipe()?.kubernetes;
         let version = kubernetes.first_choice(self.scenario.upgrades());
         version.as_ref().map(ToString::to_string)
     }
 
     fn write_machines(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let topology = &self.scenario.topology;
-        write!(
-            f,
-            "machines ({}, network {}",
-            topology.name, topology.network
-        )?;
-        if let Some(Recipe { kubernetes, .. }) = topology.recipe() {
+        let cluster = &self.scenario.cluster;
+        write!(f, "machines ({}, network {}", cluster.name, cluster.network)?;
+        if let Some(Recipe { kubernetes, .. }) = cluster.recipe() {
             write!(f, ", ")?;
             match &kubernetes.upgraded_from {
                 _ if !self.scenario.upgrades() => {}
@@ -57,12 +53,12 @@ impl<'a> Outline<'a> {
             write!(f, "Kubernetes {version}, network plugin {plugin}")?;
         }
         writeln!(f, ")")?;
-        for machine in topology.machines.values() {
+        for machine in cluster.machines.values() {
             // These types ignore the width of a column.
             let name = machine.name.to_string();
             let role = machine.role.to_string();
             write!(f, "  {name:<12} {role:<9} {:<15}", machine.ip)?;
-            if topology.recipe().is_some() {
+            if cluster.recipe().is_some() {
                 let unit = if machine.cpus == 1 { "CPU" } else { "CPUs" };
                 let memory = format_size(machine.memory);
                 write!(f, " {} {unit}, {memory}", machine.cpus)?;
@@ -78,7 +74,7 @@ impl<'a> Outline<'a> {
         if !self.scenario.workload.parts.is_empty() {
             write!(f, ", and for this scenario {}", self.scenario.workload)?;
         }
-        let fence = fence(&self.scenario.topology);
+        let fence = fence(&self.scenario.cluster);
         writeln!(f, "\nfence: {fence}{}", self.firewall_note)
     }
 
@@ -97,7 +93,7 @@ impl<'a> Outline<'a> {
         writeln!(f, ")")?;
         let changes = step.fault().and_then(|fault| fault.verb.spec().changes);
         if let Some(Changes { how, ends_itself }) = changes
-            && self.scenario.topology.attachment().is_some()
+            && self.scenario.cluster.attachment().is_some()
         {
             let fate = match ends_itself {
                 true => format!(
@@ -112,8 +108,8 @@ impl<'a> Outline<'a> {
     }
 }
 
-fn fence(topology: &Topology) -> String {
-    let allowed = Vec::from_iter(topology.allowed_egress().iter().map(ToString::to_string));
+fn fence(cluster: &Cluster) -> String {
+    let allowed = Vec::from_iter(cluster.allowed_egress().iter().map(ToString::to_string));
     if allowed.is_empty() {
         "machines and pods reach nothing outside of the cluster".to_owned()
     } else {
@@ -142,7 +138,7 @@ impl fmt::Display for Outline<'_> {
         let scenario = self.scenario;
         writeln!(f, "{}\n", scenario.name)?;
         self.write_machines(f)?;
-        if let Some(recipe) = scenario.topology.recipe() {
+        if let Some(recipe) = scenario.cluster.recipe() {
             self.write_recipe(f, recipe)?;
         }
         let load = scenario.load.to_string();

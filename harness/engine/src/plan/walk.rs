@@ -8,8 +8,8 @@ use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Peers, Role, Service, Target,
-    Topology,
+    ChoiceArgument, ChoiceRule, Cluster, Except, FaultAction, MachineName, Peers, Role, Service,
+    Target,
 };
 use quorate_steps::check::{Check, CheckSpec, Requirement};
 use quorate_steps::fault;
@@ -81,7 +81,7 @@ type PlannedFault = (PlannedTarget, FaultAction);
 /// The state of the cluster between two steps.
 #[derive(Debug)]
 pub struct Walk<'a> {
-    topology: &'a Topology,
+    cluster: &'a Cluster,
     active: ActiveFaults<PlannedTarget>,
     /// All faults so far, each with the line of its step.
     injected: Vec<(PlannedFault, u32)>,
@@ -95,9 +95,9 @@ pub struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     /// Begins with a cluster that has no fault.
-    pub fn new(topology: &'a Topology) -> Self {
+    pub fn new(cluster: &'a Cluster) -> Self {
         Self {
-            topology,
+            cluster,
             active: ActiveFaults::default(),
             injected: Vec::new(),
             choices: Vec::new(),
@@ -107,10 +107,10 @@ impl<'a> Walk<'a> {
     }
 
     /// Begins in the middle of a run. Its faults have no lines, and any command may have run.
-    pub(super) fn after(topology: &'a Topology, history: &History) -> Self {
+    pub(super) fn after(cluster: &'a Cluster, history: &History) -> Self {
         let mut walk = Self {
             any_snapshot: true,
-            ..Self::new(topology)
+            ..Self::new(cluster)
         };
         for fault in history.injected() {
             let machine = PlannedTarget::Machine(MachineName(fault.machine.clone()));
@@ -188,7 +188,7 @@ impl<'a> Walk<'a> {
 
     /// Fails if Quorate cannot upgrade Kubernetes on these machines.
     fn can_upgrade(&self, on: Option<&Target>) -> Result<(), Problem> {
-        if self.topology.attachment().is_some() {
+        if self.cluster.attachment().is_some() {
             let fix = "upgrade yours the usual way, in a `run` step";
             return invalid("Quorate upgrades only clusters that it built", fix);
         }
@@ -197,7 +197,7 @@ impl<'a> Walk<'a> {
         };
         match machines
             .iter()
-            .find(|name| !self.topology.nodes().any(|node| node.name == **name))
+            .find(|name| !self.cluster.nodes().any(|node| node.name == **name))
         {
             Some(other) => {
                 let problem = format!("{other} does not run Kubernetes, so it cannot be upgraded");
@@ -238,11 +238,11 @@ impl<'a> Walk<'a> {
                 ),
                 "add a fault before this step, for example `stop-service`",
             ),
-            Some(Requirement::TwoNodes) if self.topology.nodes().count() < 2 => invalid(
+            Some(Requirement::TwoNodes) if self.cluster.nodes().count() < 2 => invalid(
                 "this check needs pods on two nodes, but the cluster has only one",
                 "add a worker to the topology",
             ),
-            Some(Requirement::Balancing) if self.topology.has_local_balancers() => invalid(
+            Some(Requirement::Balancing) if self.cluster.has_local_balancers() => invalid(
                 "Quorate cannot see which masters the balancers on the workers use",
                 "check the masters with `api: reachable` and `on`",
             ),
@@ -253,7 +253,7 @@ impl<'a> Walk<'a> {
 
     /// Fails if Quorate builds the cluster without HAProxy or nginx.
     fn has_proxy(&self) -> Result<(), Problem> {
-        match self.topology.recipe().map(|recipe| &recipe.load_balancer) {
+        match self.cluster.recipe().map(|recipe| &recipe.load_balancer) {
             Some(balancer) if balancer.kube_vip.is_some() => invalid(
                 "this cluster has kube-vip instead of HAProxy",
                 "use `kill-process` with `name: kube-vip`",
@@ -267,7 +267,7 @@ impl<'a> Walk<'a> {
     }
 
     fn has_virtual_address(&self) -> Result<(), Problem> {
-        match self.topology.virtual_address() {
+        match self.cluster.virtual_address() {
             Some(_) => Ok(()),
             None => invalid(
                 "the cluster has no virtual address",
@@ -287,7 +287,7 @@ impl<'a> Walk<'a> {
         }
         let subjects = fault.and_then(Result::ok).unwrap_or_default();
         let may_be_one = |name: &&MachineName| subjects.iter().any(|it| it.among().contains(name));
-        let machines = self.topology.machines.keys();
+        let machines = self.cluster.machines.keys();
         machines.filter(may_be_one).cloned().collect()
     }
 
@@ -354,7 +354,7 @@ impl<'a> Walk<'a> {
         if let (Target::Chosen(name), Some(service)) = (on, verb.spec().acts_on) {
             self.has(
                 self.chosen(name.as_ref())?,
-                service.roles(self.topology.roles()),
+                service.roles(self.cluster.roles()),
                 service.as_str(),
             )?;
         }
@@ -374,7 +374,7 @@ impl<'a> Walk<'a> {
             Target::Chosen(name) => self.chosen(name.as_ref())?.clone(),
             Target::Except(except) => self.rest(except)?,
             Target::NewChoice { part, of, name } => {
-                let among = target.candidates(self.topology).unwrap_or_default();
+                let among = target.candidates(self.cluster).unwrap_or_default();
                 let size = match of {
                     Some(ChoiceArgument::Rest(except)) => {
                         match self.choose(&except.without, line)?.as_slice() {
@@ -410,7 +410,7 @@ impl<'a> Walk<'a> {
         if part == ChoiceRule::VipHolder {
             self.has_virtual_address()?;
         }
-        let what = part.among(self.topology.roles());
+        let what = part.among(self.cluster.roles());
         if part.size(of) == 0 {
             let fix = format!("use a topology with more {what}, or another target");
             return invalid(
@@ -421,7 +421,7 @@ impl<'a> Walk<'a> {
         let follows_pods = matches!(part, ChoiceRule::WorkerOf | ChoiceRule::DnsMaster);
         let mut active: Vec<_> = self.active.0.iter().collect();
         active.retain(|(_, fault)| !(follows_pods && fault.hits_only_pods()));
-        let roles = part.roles(self.topology.roles());
+        let roles = part.roles(self.cluster.roles());
         let faulty: usize = roles.iter().map(|role| self.at_least(*role, &active)).sum();
         if of.saturating_sub(faulty) < part.size(of) {
             let problem =
@@ -462,7 +462,7 @@ impl<'a> Walk<'a> {
     }
 
     fn role(&self, machine: &MachineName) -> Role {
-        self.topology.machines[machine].role
+        self.cluster.machines[machine].role
     }
 
     /// The latest choice, or the one with this name.
@@ -540,9 +540,9 @@ impl<'a> Walk<'a> {
             .iter()
             .filter(|(_, verb)| verb.takes_etcd())
             .map(|(subject, _)| subject);
-        let (named, chosen) = self.count(self.topology.roles().etcd, wiped.iter().chain(lost));
+        let (named, chosen) = self.count(self.cluster.roles().etcd, wiped.iter().chain(lost));
         let count = named + chosen;
-        let members = self.topology.members().count();
+        let members = self.cluster.members().count();
         if count <= ChoiceRule::Minority.size(members) {
             return Ok(());
         }

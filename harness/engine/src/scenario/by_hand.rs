@@ -64,7 +64,7 @@ fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Opt
     let mut scenario = decode_scenario(&node, StepSource::Console, options, problems)?;
     scenario.path = subject.file_name().unwrap_or_default().into();
     scenario.text = BARE
-        .replace("single", &scenario.topology.name)
+        .replace("single", &scenario.cluster.name)
         .replace(" [hold: 1s]", "");
     Some(scenario)
 }

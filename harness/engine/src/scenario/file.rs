@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_builder::topology::{LoadOptions, attached, images, library, overrides, workload};
 use quorate_builder::{foreign, topology};
 use quorate_model::source::{Place, Source};
-use quorate_model::{DEFAULT_NETWORK, Machine, Origin, Role, Topology, relocate};
+use quorate_model::{Cluster, DEFAULT_NETWORK, Machine, Origin, Role, relocate};
 use quorate_steps::check::{Invariant, invariant};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
@@ -142,7 +142,7 @@ pub fn load_text(
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load_topology(path: Option<&Path>, options: &LoadOptions) -> Result<Topology, Problems> {
+pub fn load_topology(path: Option<&Path>, options: &LoadOptions) -> Result<Cluster, Problems> {
     let read = |problems: &mut Problems| match path {
         Some(path) => shipped::read(path, problems),
         None => library::default(),
@@ -168,7 +168,7 @@ fn decode(
     source: &Arc<Source>,
     options: &LoadOptions,
     problems: &mut Problems,
-) -> Option<(Option<Scenario>, Topology)> {
+) -> Option<(Option<Scenario>, Cluster)> {
     let node = foreign::parse(source, problems)?;
     if node.get("apiVersion").is_some() && node.get("kind").is_some() {
         problems
@@ -187,7 +187,7 @@ fn decode(
         ))
     } else {
         let scenario = decode_scenario(&node, StepSource::File, options, problems)?;
-        let topology = scenario.topology.clone();
+        let topology = scenario.cluster.clone();
         Some((Some(scenario), topology))
     }
 }
@@ -278,7 +278,7 @@ pub(super) fn decode_scenario(
         name: name?,
         path: shipped::as_written(&source.path),
         text: source.text.clone(),
-        topology: topology?,
+        cluster: topology?,
         workload: own,
         clients: clients.unwrap_or_default(),
         load: load.unwrap_or_default(),
@@ -302,7 +302,7 @@ pub(super) fn decode_scenario(
                 .warning(&node.place, format!("the scenario names {address}, but the address of {name} is now {ip}"))
                 .fix("name the machine instead; scripts have its address in a variable, such as `$IP_MASTER1`");
         }
-        if let Origin::Built(recipe) = &mut scenario.topology.origin {
+        if let Origin::Built(recipe) = &mut scenario.cluster.origin {
             recipe.any_network = false;
         }
     }
@@ -314,7 +314,7 @@ fn replacement(
     options: &LoadOptions,
     scope: &mut Scope,
     problems: &mut Problems,
-) -> Option<Topology> {
+) -> Option<Cluster> {
     if let Some(cluster) = &options.cluster {
         return attached::decode_file(cluster, scope, problems).map(attached::resolve_api);
     }
@@ -359,7 +359,7 @@ fn has_commands(step: &Node) -> bool {
 /// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command
 /// or a manifest.
 fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
-    let topology = &scenario.topology;
+    let topology = &scenario.cluster;
     topology.recipe()?;
     let mut addresses: BTreeSet<_> = scenario
         .apps()
@@ -408,8 +408,8 @@ fn addresses_in(text: &str) -> impl Iterator<Item = Ipv4Addr> {
 
 /// Reports a cluster that is too small for a scenario.
 fn check_size(
-    wanted: &Topology,
-    found: &Topology,
+    wanted: &Cluster,
+    found: &Cluster,
     place: &Place,
     problems: &mut Problems,
 ) -> Option<()> {

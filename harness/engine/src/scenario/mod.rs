@@ -25,7 +25,7 @@ use quorate_builder::topology::LoadOptions;
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, ChoiceRule, FaultAction, Origin, OwnFault, Target, Topology, Workload};
+use quorate_model::{App, ChoiceRule, Cluster, FaultAction, Origin, OwnFault, Target, Workload};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
 use quorate_providers::machine::capability::Capability;
@@ -48,7 +48,7 @@ pub struct Scenario {
     /// The text of the file.
     pub text: String,
     /// The cluster that it runs on.
-    pub topology: Topology,
+    pub cluster: Cluster,
     /// What it installs before the first step, and removes at its end.
     pub workload: Workload,
     /// Who writes to its applications meanwhile.
@@ -131,7 +131,7 @@ impl Scenario {
     /// Keeps only what `quorate up` builds: the cluster and its workload.
     #[must_use]
     pub fn into_cluster(mut self) -> Self {
-        if let Origin::Built(recipe) = &mut self.topology.origin {
+        if let Origin::Built(recipe) = &mut self.cluster.origin {
             recipe.workload.parts.append(&mut self.workload.parts);
         }
         Self {
@@ -181,7 +181,7 @@ impl Scenario {
 
     /// The workloads of its topology and its own.
     pub fn workloads(&self) -> impl Iterator<Item = &Workload> {
-        let shared = self.topology.recipe().map(|recipe| &recipe.workload);
+        let shared = self.cluster.recipe().map(|recipe| &recipe.workload);
         shared.into_iter().chain([&self.workload])
     }
 
@@ -194,7 +194,7 @@ impl Scenario {
 
     /// Fails if it would run on a cluster of the user's that must not be broken.
     pub fn may_break_cluster(&self) -> Result<(), Problem> {
-        match self.topology.attachment() {
+        match self.cluster.attachment() {
             Some(attachment) if !attachment.may_be_broken => Err(Problem::new(
                 format!(
                     "{} does not allow Quorate to break the cluster",
@@ -208,9 +208,8 @@ impl Scenario {
 
     /// Whether it makes no sense on a cluster without DNS.
     pub fn needs_dns(&self) -> bool {
-        let is_name = |host: &str| {
-            host.parse::<IpAddr>().is_err() && self.topology.machine_at(host).is_none()
-        };
+        let is_name =
+            |host: &str| host.parse::<IpAddr>().is_err() && self.cluster.machine_at(host).is_none();
         let is_chosen = |step: &Step| {
             matches!(
                 step.fault(),
@@ -266,7 +265,7 @@ impl Scenario {
     /// What the observers must look at.
     pub fn subjects(&self) -> ObserverTargets<'_> {
         ObserverTargets {
-            topology: &self.topology,
+            cluster: &self.cluster,
             apps: self.limited_apps().collect(),
             leases: self.has_unknown_steps()
                 || self

@@ -19,7 +19,7 @@ pub(super) fn choose(scenario: &mut Scenario, options: &LoadOptions, problems: &
             .option_error(problem)
             .fix("use `--kubernetes-version`");
     }
-    let Origin::Built(recipe) = &mut scenario.topology.origin else {
+    let Origin::Built(recipe) = &mut scenario.cluster.origin else {
         return;
     };
     let kubernetes = &mut recipe.kubernetes;
@@ -130,13 +130,7 @@ mod tests {
                 },
             ) {
                 Ok(loaded) => {
-                    let chosen = loaded
-                        .scenario
-                        .topology
-                        .recipe()
-                        .unwrap()
-                        .kubernetes
-                        .clone();
+                    let chosen = loaded.scenario.cluster.recipe().unwrap().kubernetes.clone();
                     [chosen.upgraded_from, chosen.version]
                         .map(|it| it.map(|it| it.to_string()).unwrap_or_default())
                         .join(" to ")

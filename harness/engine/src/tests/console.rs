@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use quorate_builder::topology::LoadOptions;
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 use quorate_model::history::History;
 use quorate_reports::compare::baseline::Baseline;
@@ -32,7 +32,7 @@ struct Typist {
 
 #[async_trait(?Send)]
 impl Console for Typist {
-    fn open(&self, _: &Topology) -> std::io::Result<()> {
+    fn open(&self, _: &Cluster) -> std::io::Result<()> {
         Ok(())
     }
 
@@ -42,7 +42,7 @@ impl Console for Typist {
         !self.is_script
     }
 
-    fn show(&self, _: &Topology, _: &History) {}
+    fn show(&self, _: &Cluster, _: &History) {}
 
     fn say(&self, text: &str) {
         self.heard.borrow_mut().extend([text, "\n"]);

@@ -85,7 +85,7 @@ fn events_of(
         let recorder = Recorder::simulated("2026-11-23T06:00:00Z".parse().unwrap());
         let mut events = recorder.follow();
         let cancel = CancellationToken::new();
-        let monitor = Monitor::new(&recorder, &scenario.topology);
+        let monitor = Monitor::new(&recorder, &scenario.cluster);
         let world = Script::new(scenario, timeline, &recorder, &cancel);
         let engine =
             Engine::new(scenario, &world, &monitor, &recorder, &cancel, 1).with_console(console);

@@ -70,7 +70,7 @@ impl Player {
 
 /// The event log as a real run writes it, without the frequent events that the second judge ignores.
 fn log(scenario: &Scenario, events: &[Event]) -> String {
-    let machines = scenario.topology.machines.values();
+    let machines = scenario.cluster.machines.values();
     let settings: BTreeMap<_, _> = machines
         .map(|it| (format!("machines.{}", it.name), it.role.to_string()))
         .collect();

@@ -79,7 +79,7 @@ fn a_check_that_is_first_seen_to_be_true_after_a_stall_may_have_been_too_late() 
 #[test]
 fn a_cluster_that_somebody_else_built_gets_less_time_only_before_the_first_step() {
     let mut scenario = scenario("steps: [{ hold: 1s }]").unwrap();
-    scenario.topology.origin = Origin::Attached(Attachment {
+    scenario.cluster.origin = Origin::Attached(Attachment {
         file: "cluster.yaml".into(),
         text: String::new(),
         may_be_broken: true,

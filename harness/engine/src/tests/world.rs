@@ -170,7 +170,7 @@ impl<'a> Script<'a> {
                 );
             }
         }
-        let reused: &[App] = App::reused_api_clients(&scenario.topology).leak();
+        let reused: &[App] = App::reused_api_clients(&scenario.cluster).leak();
         Self {
             scenario,
             clients: clients.leak(),
@@ -231,9 +231,9 @@ impl<'a> Script<'a> {
     /// Whether a machine cannot reach the primary of applications, or no quorum of etcd.
     fn is_cut_off(&self, machine: &MachineName) -> bool {
         let is_apart = |other| self.drops(machine, other) || self.drops(other, machine);
-        let topology = &self.scenario.topology;
-        let lost = topology.members().filter(|it| is_apart(&it.name)).count();
-        2 * lost >= topology.members().count() || self.workers().last().is_some_and(is_apart)
+        let cluster = &self.scenario.cluster;
+        let lost = cluster.members().filter(|it| is_apart(&it.name)).count();
+        2 * lost >= cluster.members().count() || self.workers().last().is_some_and(is_apart)
     }
 
     fn can_write(&self, machine: &MachineName) -> bool {
@@ -245,7 +245,7 @@ impl<'a> Script<'a> {
     fn resolved(&self, verb: &FaultAction, on: &[MachineName]) -> FaultAction {
         let mut verb = verb.clone();
         if let FaultAction::Partition { from, .. } = &mut verb {
-            let machines = self.scenario.topology.machines.values();
+            let machines = self.scenario.cluster.machines.values();
             let peers =
                 machines.filter(|it| !on.contains(&it.name) && from.include(&it.name, it.role));
             *from = Peers::Machines(peers.map(|it| it.name.clone()).collect());
@@ -326,19 +326,14 @@ impl<'a> Script<'a> {
 
     /// The machine of the etcd leader, if there is a quorum.
     fn leader(&self) -> Option<&MachineName> {
-        let members = || {
-            self.scenario
-                .topology
-                .members()
-                .map(|machine| &machine.name)
-        };
+        let members = || self.scenario.cluster.members().map(|machine| &machine.name);
         let mut running = members().filter(|name| self.runs(Service::Etcd, name));
         let leader = running.next();
         leader.filter(|_| 2 * (running.count() + 1) > members().count())
     }
 
     fn is_api_up(&self) -> bool {
-        let mut balancers = self.scenario.topology.balancers();
+        let mut balancers = self.scenario.cluster.balancers();
         !self.has(Trouble::ApiDown)
             && self.leader().is_some()
             && balancers.any(|it| self.runs(Service::Haproxy, &it.name))
@@ -495,7 +490,7 @@ impl<'a> Script<'a> {
             Client::Api => {
                 let masters = self
                     .scenario
-                    .topology
+                    .cluster
                     .masters()
                     .filter(|it| self.runs(Service::KubeApiserver, &it.name));
                 let masters: Vec<_> = masters.collect();
@@ -616,14 +611,14 @@ impl<'a> Script<'a> {
 
     /// What Quorate sees without the API.
     fn servers(&self) -> Vec<EventKind> {
-        let topology = &self.scenario.topology;
+        let cluster = &self.scenario.cluster;
         let mut states = Vec::new();
         let mut hash = EtcdHash {
             revision: 1,
             hashes: [].into(),
             behind: [].into(),
         };
-        for name in topology.members().map(|machine| &machine.name) {
+        for name in cluster.members().map(|machine| &machine.name) {
             let machine = name.to_string();
             let silent = |silence, error: &str| Etcd {
                 error: Some(error.to_owned()),
@@ -637,7 +632,7 @@ impl<'a> Script<'a> {
                 } else if self.runs(Service::Etcd, name) {
                     hash.hashes.insert(machine.clone(), 7);
                     let leader = self.leader().map(ToString::to_string);
-                    let members = Some(topology.members().count());
+                    let members = Some(cluster.members().count());
                     Etcd {
                         healthy: leader.is_some(),
                         member: Some(machine.clone()),
@@ -652,7 +647,7 @@ impl<'a> Script<'a> {
             ));
         }
         states.push(EventKind::EtcdHash(hash));
-        states.extend(topology.masters().map(|machine| {
+        states.extend(cluster.masters().map(|machine| {
             let is_stopping = self.timeline.iter().any(|(_, trouble)| {
                 matches!(trouble, Trouble::Unready(name) if *name == machine.name.as_str())
                     && self.has(*trouble)
@@ -667,9 +662,9 @@ impl<'a> Script<'a> {
                 error: (!ready).then(|| "no answer".to_owned()),
             })
         }));
-        let running = topology
+        let running = cluster
             .address_candidates()
-            .filter(|it| topology.virtual_address().is_some() && !self.is_off(&it.name));
+            .filter(|it| cluster.virtual_address().is_some() && !self.is_off(&it.name));
         states.extend(
             (0..)
                 .zip(running)
@@ -719,7 +714,7 @@ impl<'a> Script<'a> {
 
     fn nodes(&self) -> Vec<EventKind> {
         let now = self.recorder.now();
-        let each = self.scenario.topology.nodes().flat_map(|machine| {
+        let each = self.scenario.cluster.nodes().flat_map(|machine| {
             let name = &machine.name;
             let stops = |verb: &FaultAction| {
                 verb.halts()
@@ -776,7 +771,7 @@ impl<'a> Script<'a> {
 
     /// The two components begin at different ends, so that nobody can confuse them.
     fn leader_of(&self, service: Service) -> Option<&MachineName> {
-        let masters = self.scenario.topology.masters().map(|it| &it.name);
+        let masters = self.scenario.cluster.masters().map(|it| &it.name);
         let mut running = masters.filter(|it| self.runs(service, it));
         match service {
             Service::KubeScheduler => running.last(),
@@ -809,7 +804,7 @@ impl<'a> Script<'a> {
                 uid: String::new(),
             })
         };
-        let topology = &self.scenario.topology;
+        let cluster = &self.scenario.cluster;
         let mut pods = vec![EventKind::DaemonSet {
             name: "sh-cgi".to_owned(),
             exists: true,
@@ -817,7 +812,7 @@ impl<'a> Script<'a> {
             ready: 0,
         }];
         let controllers = [
-            ("sh-cgi".to_owned(), topology.masters().count()),
+            ("sh-cgi".to_owned(), cluster.masters().count()),
             (Replicated::Deployment.owner("web"), self.workers().count()),
             (Replicated::StatefulSet.owner("db"), self.workers().count()),
         ];
@@ -826,7 +821,7 @@ impl<'a> Script<'a> {
             replicas: replicas + usize::from(self.has(Trouble::ReplicaMissing)),
         }));
         pods.extend(
-            topology
+            cluster
                 .masters()
                 .enumerate()
                 .map(|(index, it)| pod("sh-cgi", index, &it.name, "Running")),
@@ -867,7 +862,7 @@ impl<'a> Script<'a> {
     fn workers(&self) -> impl Iterator<Item = &MachineName> {
         let workers: Vec<_> = self
             .scenario
-            .topology
+            .cluster
             .of_role(quorate_model::Role::Worker)
             .map(|it| &it.name)
             .collect();
@@ -981,7 +976,7 @@ impl World for Script<'_> {
                 proof: String::new(),
             });
         }
-        let machines = self.scenario.topology.machines.keys();
+        let machines = self.scenario.cluster.machines.keys();
         let disconnected = machines.filter(|it| self.is_off(it) || self.is_cut_off(it));
         self.disconnected.borrow_mut().extend(disconnected.cloned());
         Ok(())
@@ -1046,7 +1041,7 @@ impl World for Script<'_> {
         let ended = cancel
             .run_until_cancelled(sleep(Duration::from_secs_f64(seconds)))
             .await;
-        let all: Vec<_> = self.scenario.topology.machines.keys().cloned().collect();
+        let all: Vec<_> = self.scenario.cluster.machines.keys().cloned().collect();
         self.recorder.record(EventKind::Procedure {
             machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
             at_once: procedure.at_once,
@@ -1086,7 +1081,7 @@ impl World for Script<'_> {
             "role=primary" => Vec::from_iter(self.workers().last()),
             "k8s-app=kube-dns" => self
                 .scenario
-                .topology
+                .cluster
                 .masters()
                 .map(|it| &it.name)
                 .skip(1)

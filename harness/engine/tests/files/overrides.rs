@@ -34,7 +34,7 @@ fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, St
 fn a_value_is_added_to_the_users_own_kubeadm_file() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: kubeadm.yaml } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
-    let cluster = &scenario.topology.kubeadm().unwrap().cluster;
+    let cluster = &scenario.cluster.kubeadm().unwrap().cluster;
     let flags = &cluster["controllerManager"]["extraArgs"];
     assert_eq!(flags[0]["name"], "concurrent-gc-syncs", "{flags}");
     assert_eq!(flags[1]["value"], "20s", "{flags}");
@@ -45,7 +45,7 @@ fn a_flag_of_the_control_plane_stays_out_of_the_document_for_kubelet() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: { kind: KubeletConfiguration, maxPods: 50 } } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
     load(keys, None, &["kubernetes.kubeadm.shutdownGracePeriod=30s"]).unwrap();
-    let kubeadm = scenario.topology.kubeadm().unwrap();
+    let kubeadm = scenario.cluster.kubeadm().unwrap();
     assert!(kubeadm.kubelet.get("controllerManager").is_none());
     assert!(kubeadm.cluster.get("controllerManager").is_some());
 }
@@ -73,7 +73,7 @@ fn shutdown_sessions_follows_the_health_check_unless_it_is_set() {
         ("stacked-3-readyz", &[off], false),
     ] {
         let scenario = load(&format!("topology: {topology}"), None, set).unwrap();
-        let settings = &scenario.topology.recipe().unwrap().load_balancer.settings;
+        let settings = &scenario.cluster.recipe().unwrap().load_balancer.settings;
         let is_set = settings.get_attr("shutdown_sessions").unwrap().is_true();
         assert_eq!(is_set, expected, "{topology} {set:?}");
     }
@@ -99,7 +99,7 @@ fn a_value_reaches_the_chart_of_the_scenario() {
 fn another_topology_gets_the_values_and_must_be_large_enough() {
     let keys = "topology: stacked-3";
     let scenario = load(keys, Some("stacked-5"), &["machines.master5.cpus=4"]).unwrap();
-    assert_eq!(scenario.topology.masters().last().unwrap().cpus, 4);
+    assert_eq!(scenario.cluster.masters().last().unwrap().cpus, 4);
     // Its owner should see a cluster with too few masters fail.
     assert!(load(keys, Some("single"), &[]).is_ok());
     let error = load("topology: stacked-5", Some("single"), &[]).unwrap_err();

@@ -42,7 +42,7 @@ impl Folder {
     fn recipe(&self, keys: &str) -> Recipe {
         let loaded = self.load(keys, STEP).unwrap();
         assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
-        loaded.scenario.topology.recipe().unwrap().clone()
+        loaded.scenario.cluster.recipe().unwrap().clone()
     }
 
     fn errors(&self, keys: &str) -> Problems {
@@ -84,7 +84,7 @@ fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
         ),
         ("", Some(Service::Haproxy), 8443),
     ] {
-        let topology = folder.load(keys, STEP).unwrap().scenario.topology;
+        let topology = folder.load(keys, STEP).unwrap().scenario.cluster;
         let balancer = Balancer::of(&topology, &topology.recipe().unwrap().load_balancer).unwrap();
         assert_eq!((balancer.program, balancer.port), (program, port), "{keys}");
     }

@@ -81,7 +81,7 @@ fn a_network_that_is_asked_for_moves_every_machine() {
     let topology = load(Path::new("../../scenarios/kill-master2.yaml"), &options)
         .unwrap()
         .scenario
-        .topology;
+        .cluster;
     let addresses: Vec<_> = topology
         .machines
         .values()
@@ -153,7 +153,7 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
         let load = |options| load(&folder.path().join("x.yaml"), &options).unwrap();
         let recipe = load(LoadOptions::default())
             .scenario
-            .topology
+            .cluster
             .recipe()
             .unwrap()
             .clone();
@@ -184,7 +184,7 @@ fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
     fs::write(&path, text).unwrap();
     let scenario = load(&path, &LoadOptions::default()).unwrap().scenario;
     let members: Vec<_> = scenario
-        .topology
+        .cluster
         .members()
         .map(|machine| machine.name.to_string())
         .collect();

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{History, Periods};
 use crate::event::{Event, EventKind};
-use crate::{FaultAction, Machine, Moment, State, Topology};
+use crate::{Cluster, FaultAction, Machine, Moment, State};
 
 /// A fault that a step injected.
 #[derive(Debug, Clone)]
@@ -146,8 +146,8 @@ impl History {
 
     /// When a machine was off, or separated from at least half of the etcd members. It does not
     /// matter which side had the faults, or how many it took.
-    pub fn cut_off(&self, machine: &str, topology: &Topology) -> Periods {
-        let separated = self.without_quorum(machine, topology, |_| true);
+    pub fn cut_off(&self, machine: &str, cluster: &Cluster) -> Periods {
+        let separated = self.without_quorum(machine, cluster, |_| true);
         separated.iter().chain(self.off(machine).iter()).collect()
     }
 
@@ -155,17 +155,17 @@ impl History {
     fn without_quorum(
         &self,
         machine: &str,
-        topology: &Topology,
+        cluster: &Cluster,
         is_meant: impl Fn(&FaultRecord) -> bool,
     ) -> Periods {
-        let Some(own) = topology
+        let Some(own) = cluster
             .machines
             .values()
             .find(|it| it.name.as_str() == machine)
         else {
             return Periods::default();
         };
-        let separated: Vec<Periods> = topology
+        let separated: Vec<Periods> = cluster
             .members()
             .map(|member| {
                 let faults = self
@@ -192,12 +192,12 @@ impl History {
 
     /// When a machine had a fault. A partition has two sides, and belongs to the one that is cut
     /// off.
-    pub fn faulty(&self, machine: &str, topology: &Topology) -> Periods {
+    pub fn faulty(&self, machine: &str, cluster: &Cluster) -> Periods {
         let is_partition = |it: &FaultRecord| matches!(it.verb, FaultAction::Partition { .. });
         self.faults_of(machine)
             .filter(|it| !is_partition(it))
             .map(FaultRecord::period)
-            .chain(self.without_quorum(machine, topology, is_partition).iter())
+            .chain(self.without_quorum(machine, cluster, is_partition).iter())
             .collect()
     }
 }

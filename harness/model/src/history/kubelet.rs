@@ -12,7 +12,7 @@ use super::History;
 use crate::event::Ready;
 use crate::event::names::LEASES;
 use crate::slowness::slowness;
-use crate::{Doubt, Judgement, Moment, Obstacle, Service, Topology};
+use crate::{Cluster, Doubt, Judgement, Moment, Obstacle, Service};
 
 /// How often a kubelet syncs the status of its pods, and by default renews its Lease.
 const PERIOD: Duration = Duration::from_secs(10);
@@ -47,11 +47,11 @@ impl KubeletSilence {
 /// Succeeds if the kubelet of `machine` works, and has renewed its Lease since the last step.
 pub fn confirms_node(
     machine: &str,
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
 ) -> Result<(), KubeletSilence> {
-    is_working(machine, topology, history)?;
-    has_renewed_for(Duration::ZERO, machine, topology, history)
+    is_working(machine, cluster, history)?;
+    has_renewed_for(Duration::ZERO, machine, cluster, history)
 }
 
 /// Succeeds if the status of a pod on `machine` is current. `updated` is the latest time at which
@@ -62,10 +62,10 @@ pub fn confirms_node(
 pub fn confirms_pod(
     updated: Option<Timestamp>,
     machine: &str,
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
 ) -> Result<(), KubeletSilence> {
-    is_working(machine, topology, history)?;
+    is_working(machine, cluster, history)?;
     // Kubernetes rounds these times down to a second, so a later one is certainly after the step.
     // A fault on the machine, such as a wrong clock, can make them meaningless.
     let has_fault = history.faults_of(machine).any(|fault| fault.over.is_none());
@@ -73,7 +73,7 @@ pub fn confirms_pod(
         return Ok(());
     }
     // The second renewal can come slightly early.
-    has_renewed_for(PERIOD.mul_f64(0.95), machine, topology, history)
+    has_renewed_for(PERIOD.mul_f64(0.95), machine, cluster, history)
 }
 
 /// When the kubelet of `machine` last renewed its Lease, or the start of the run if that is later.
@@ -82,7 +82,7 @@ pub fn last_renewal(machine: &str, history: &History) -> Moment {
 }
 
 /// Fails if the Lease has expired, or if the kubelet cannot see its containers.
-fn is_working(machine: &str, topology: &Topology, history: &History) -> Result<(), KubeletSilence> {
+fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(), KubeletSilence> {
     if let Some(since) = unable_since(machine, history) {
         return Err(KubeletSilence {
             since,
@@ -91,9 +91,9 @@ fn is_working(machine: &str, topology: &Topology, history: &History) -> Result<(
         });
     }
     let renewed = last_renewal(machine, history);
-    let has_expired = history.is_older(renewed, EXPIRED * period(topology));
+    let has_expired = history.is_older(renewed, EXPIRED * period(cluster));
     if has_expired || renewals(machine, history).is_empty() {
-        return Err(silence(renewed, machine, topology, history));
+        return Err(silence(renewed, machine, cluster, history));
     }
     Ok(())
 }
@@ -123,7 +123,7 @@ fn unable_since(machine: &str, history: &History) -> Option<Moment> {
 fn has_renewed_for(
     span: Duration,
     machine: &str,
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
 ) -> Result<(), KubeletSilence> {
     let Some(step) = history.last_step else {
@@ -133,12 +133,12 @@ fn has_renewed_for(
     let (before, after) = all.split_at(all.partition_point(|(_, renewed)| *renewed <= step));
     match after.first().zip(after.last()) {
         Some(((_, first), (_, last))) if *last >= *first + span => Ok(()),
-        _ => Err(silence(latest(before), machine, topology, history)),
+        _ => Err(silence(latest(before), machine, cluster, history)),
     }
 }
 
 /// Blames the cluster if a fault blocks the next renewal or that renewal is overdue.
-fn silence(since: Moment, machine: &str, topology: &Topology, history: &History) -> KubeletSilence {
+fn silence(since: Moment, machine: &str, cluster: &Cluster, history: &History) -> KubeletSilence {
     let alive = last_renewal(machine, history);
     let is_stopped = history
         .active_faults(machine)
@@ -148,7 +148,7 @@ fn silence(since: Moment, machine: &str, topology: &Topology, history: &History)
         .listed
         .get(LEASES)
         .and_then(|watch| watch.error.as_ref().map(|error| error.at).or(watch.at));
-    let limit = period(topology).mul_f64(OVERDUE) * slowness();
+    let limit = period(cluster).mul_f64(OVERDUE) * slowness();
     let is_overdue = observed.is_some_and(|at| at - alive > limit);
     let obstacle = if is_stopped || is_overdue {
         Obstacle::Cluster
@@ -163,8 +163,8 @@ fn silence(since: Moment, machine: &str, topology: &Topology, history: &History)
 }
 
 /// The time between two renewals. The user's kubelet settings can make it longer than the default.
-fn period(topology: &Topology) -> Duration {
-    let kubeadm = topology.kubeadm();
+fn period(cluster: &Cluster) -> Duration {
+    let kubeadm = cluster.kubeadm();
     kubeadm.map_or(PERIOD, |kubeadm| kubeadm.lease_renewal().max(PERIOD))
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_connector::{Connector, ReusedConnection};
-use quorate_model::{App, Destination, Probe, Topology};
+use quorate_model::{App, Cluster, Destination, Probe};
 use quorate_providers::access::AccessError;
 use quorate_providers::machine::Fleet;
 use tokio::task::JoinError;
@@ -51,7 +51,7 @@ impl AppClients {
     pub(super) fn start(
         &self,
         app: &App,
-        topology: &Topology,
+        cluster: &Cluster,
         fleet: &Arc<Fleet>,
     ) -> Result<(), AccessError> {
         if self.tasks().contains_key(app) {
@@ -63,21 +63,21 @@ impl AppClients {
         };
         let sampler = Sampler {
             name: app.to_string(),
-            probe: with_addresses(&probe, &app.host(), topology),
+            probe: with_addresses(&probe, &app.host(), cluster),
             relay: self.relay(app, fleet),
             context: self.context.clone(),
         };
         let client = match app {
             App::ApiFromWorker(_) => {
-                let request = Request::to_api(self.api_connector(&sampler, topology));
+                let request = Request::to_api(self.api_connector(&sampler, cluster));
                 sampler.sample(request).boxed()
             }
             App::ReusedApi(_, master) => {
-                let connector = self.api_connector(&sampler, topology);
+                let connector = self.api_connector(&sampler, cluster);
                 let pinned = PinnedConnection {
                     connection: Arc::new(ReusedConnection::new(connector.clone())),
                     master: master.clone(),
-                    masters: topology.masters().count(),
+                    masters: cluster.masters().count(),
                     connector,
                     certificates: self.certificates.clone(),
                 };
@@ -89,7 +89,7 @@ impl AppClients {
                     }
                 })
             }
-            _ => self.probe(sampler, topology)?,
+            _ => self.probe(sampler, cluster)?,
         };
         let task = AbortOnDropHandle::new(tokio::spawn(client));
         self.tasks().insert(app.clone(), task);
@@ -115,14 +115,14 @@ impl AppClients {
 
     /// Connects to the API from where a client runs: this host, a pod, or a worker with its own
     /// load balancer.
-    fn api_connector(&self, sampler: &Sampler, topology: &Topology) -> Connector {
+    fn api_connector(&self, sampler: &Sampler, cluster: &Cluster) -> Connector {
         match &sampler.relay {
             None => self.connector.clone(),
             Some(relay) if sampler.probe.from.is_some() => {
                 pod::in_cluster(&self.connector, relay.clone())
             }
             Some(relay) => {
-                let own_balancer = (Ipv4Addr::LOCALHOST, topology.api_port());
+                let own_balancer = (Ipv4Addr::LOCALHOST, cluster.api_port());
                 relay.carry(&self.connector.at(own_balancer.into()))
             }
         }
@@ -132,13 +132,13 @@ impl AppClients {
     fn probe(
         &self,
         mut sampler: Sampler,
-        topology: &Topology,
+        cluster: &Cluster,
     ) -> Result<BoxFuture<'static, ()>, AccessError> {
         let Sampler { probe, relay, .. } = &sampler;
         let request = match (probe.to.clone(), relay.clone(), probe.is_reused) {
             (Destination::Api, None, false) => Request::to_api(self.connector.clone()),
             (Destination::Api, _, true) => {
-                let connector = self.api_connector(&sampler, topology);
+                let connector = self.api_connector(&sampler, cluster);
                 Request::Reused(Arc::new(ReusedConnection::new(connector)))
             }
             (Destination::Http(url), relay, true) => {
@@ -169,9 +169,9 @@ impl AppClients {
 }
 
 /// The same probe with an IP address instead of its host, if that names a machine.
-fn with_addresses(probe: &Probe, host: &str, topology: &Topology) -> Probe {
+fn with_addresses(probe: &Probe, host: &str, cluster: &Cluster) -> Probe {
     let mut probe = probe.clone();
-    if let Some(machine) = topology.machine_at(host)
+    if let Some(machine) = cluster.machine_at(host)
         && let Destination::Http(address) | Destination::Tcp(address) = &mut probe.to
     {
         *address = address.replacen(host, &machine.ip.to_string(), 1);

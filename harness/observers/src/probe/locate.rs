@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::RestartPolicy;
-use quorate_model::{Doubt, Obstacle, Selector, Topology};
+use quorate_model::{Cluster, Doubt, Obstacle, Selector};
 
 use super::answer::ask;
 use super::machine;
@@ -96,10 +96,10 @@ fn staying(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
 }
 
 /// Finds the node or pod with this host name or address. A port may follow.
-pub async fn resolve(client: &Client, name: &str, topology: &Topology) -> Result<NodeOrPod, Doubt> {
+pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<NodeOrPod, Doubt> {
     let host = name.trim_start_matches("pod/").trim_start_matches("node/");
     let host = host.split(':').next().unwrap_or(host);
-    let mut nodes = topology.nodes().filter(|_| !name.starts_with("pod/"));
+    let mut nodes = cluster.nodes().filter(|_| !name.starts_with("pod/"));
     if let Some(node) =
         nodes.find(|it| it.name.as_str() == machine(host) || it.ip.to_string() == host)
     {
@@ -202,7 +202,7 @@ fn has_all_containers(pod: &Pod) -> bool {
 }
 
 /// The holder of the Lease `NAME` or `NAMESPACE/NAME`.
-pub async fn holder(client: &Client, lease: &str, topology: &Topology) -> Result<Holder, Doubt> {
+pub async fn holder(client: &Client, lease: &str, cluster: &Cluster) -> Result<Holder, Doubt> {
     let missing = |reason: String| Doubt::new(Obstacle::Cluster, reason);
     let (namespace, name) = lease.split_once('/').unwrap_or(("default", lease));
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
@@ -214,7 +214,7 @@ pub async fn holder(client: &Client, lease: &str, topology: &Topology) -> Result
         .filter(|identity| !identity.is_empty())
         .ok_or_else(|| missing("nobody holds the Lease".to_owned()))?;
     let pods = all_pods(client).await?;
-    let nodes: Vec<&str> = topology.nodes().map(|node| node.name.as_str()).collect();
+    let nodes: Vec<&str> = cluster.nodes().map(|node| node.name.as_str()).collect();
     let machine = machine_of(&identity, namespace, &pods, &nodes).ok_or_else(|| {
         missing(format!(
             "its holder `{identity}` names neither a node nor exactly one running pod"

@@ -42,7 +42,7 @@ use kube::Client;
 use quorate_model::event::{EventKind, WritesAudit, names};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Destination, Doubt, MachineName, Probe, Role, Topology};
+use quorate_model::{App, Cluster, Destination, Doubt, MachineName, Probe, Role};
 use quorate_providers::access::{Access, AccessError};
 use quorate_providers::machine::Fleet;
 use readyz::ApiServer;
@@ -158,7 +158,7 @@ struct Writing {
 /// What the observers look at.
 pub struct ObserverTargets<'a> {
     /// The cluster.
-    pub topology: &'a Topology,
+    pub cluster: &'a Cluster,
     /// The applications to send requests to.
     pub apps: BTreeSet<&'a App>,
     /// Whether to watch the Leases of applications.
@@ -179,7 +179,7 @@ impl Observers {
         recorder: &Recorder,
         fleet: &Arc<Fleet>,
     ) -> Result<Self, AccessError> {
-        let topology = subjects.topology;
+        let cluster = subjects.cluster;
         let (refresh, refreshed) = tokio::sync::watch::channel(0);
         let cancel = CancellationToken::new();
         let context = ObserverContext {
@@ -211,19 +211,19 @@ impl Observers {
             context: context.clone(),
         };
         tasks.spawn(sampler.sample(api));
-        let workers = topology
+        let workers = cluster
             .balancers()
-            .filter(|_| topology.has_local_balancers());
+            .filter(|_| cluster.has_local_balancers());
         let usual: Vec<App> = workers
             .map(|it| App::ApiFromWorker(it.name.clone()))
-            .chain(App::reused_api_clients(topology))
+            .chain(App::reused_api_clients(cluster))
             .collect();
         let clients = AppClients::new(connector, certificates.clone(), context.clone());
         for app in subjects.apps.into_iter().chain(&usual) {
-            clients.start(app, topology, fleet)?;
+            clients.start(app, cluster, fleet)?;
         }
-        if let Some(address) = topology.virtual_address() {
-            for machine in topology.address_candidates() {
+        if let Some(address) = cluster.virtual_address() {
+            for machine in cluster.address_candidates() {
                 let watch = virtual_address::watch(
                     address,
                     machine.name.clone(),
@@ -234,9 +234,9 @@ impl Observers {
             }
         }
         if subjects.restarts {
-            for machine in topology.masters().chain(topology.of_role(Role::Etcd)) {
+            for machine in cluster.masters().chain(cluster.of_role(Role::Etcd)) {
                 tasks.spawn(restarts::watch(
-                    topology.layout,
+                    cluster.layout,
                     machine.name.clone(),
                     Arc::clone(fleet),
                     context.clone(),
@@ -244,7 +244,7 @@ impl Observers {
             }
         }
         let mut servers = Vec::new();
-        for master in topology.masters() {
+        for master in cluster.masters() {
             let machine = master.name.to_string();
             let connector = access.api_server_connector(master.ip).await?;
             servers.push((machine.clone(), access.directly(master.ip).await?));
@@ -258,7 +258,7 @@ impl Observers {
         }
         servers.push(("the balancer".to_owned(), balancer.clone()));
         let mut members = Vec::new();
-        for machine in topology.members() {
+        for machine in cluster.members() {
             let route = Route::new(
                 access.etcd_connector(machine.ip).await?,
                 &machine.name,
@@ -309,10 +309,10 @@ impl Observers {
     pub fn use_app(
         &self,
         app: &App,
-        topology: &Topology,
+        cluster: &Cluster,
         fleet: &Arc<Fleet>,
     ) -> Result<(), AccessError> {
-        self.apps.start(app, topology, fleet)
+        self.apps.start(app, cluster, fleet)
     }
 
     /// Stops the writer, and waits until its watch has delivered all acknowledged writes or given

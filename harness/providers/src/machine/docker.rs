@@ -17,7 +17,7 @@ use cable::Interface;
 use ipnet::Ipv4Net;
 use network::Network;
 use quorate_model::problem::Problem;
-use quorate_model::{Machine, State, Topology};
+use quorate_model::{Cluster, Machine, State};
 use tokio_util::sync::CancellationToken;
 
 use super::capability::Capability;
@@ -85,8 +85,8 @@ impl Provider for Docker {
         "docker"
     }
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
-        findings::all(host, topology).await
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+        findings::all(host, cluster).await
     }
 
     async fn limits(&self, host: &Host) -> Vec<Finding> {

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use quorate_model::Topology;
+use quorate_model::Cluster;
 
 use super::finding::{Finding, Status};
 use super::host::Host;
@@ -43,7 +43,7 @@ pub struct ProviderFindings {
 pub async fn examine(
     host: &Host,
     requested: Option<&str>,
-    topology: &Topology,
+    cluster: &Cluster,
 ) -> Result<HostFindings, MachineError> {
     let providers = match requested {
         Some(name) => vec![providers::by_name(name)?],
@@ -51,7 +51,7 @@ pub async fn examine(
     };
     let examined = providers
         .iter()
-        .map(|provider| examined(provider.as_ref(), host, topology));
+        .map(|provider| examined(provider.as_ref(), host, cluster));
     let examined = futures::future::join_all(examined).await;
     let chosen = providers
         .iter()
@@ -69,15 +69,15 @@ pub async fn examine(
         ));
     }
     findings.push(tools::images(host).await);
-    let mut topology = topology.clone();
+    let mut cluster = cluster.clone();
     if host.has("ip") {
         let provider = chosen.unwrap_or(&providers[0]).as_ref();
-        drop(network::reserve(host, provider, &mut topology).await);
-        findings.push(network::finding(host, topology.network).await);
+        drop(network::reserve(host, provider, &mut cluster).await);
+        findings.push(network::finding(host, cluster.network).await);
     }
     Ok(HostFindings {
-        topology: topology.name,
-        network: topology.network.to_string(),
+        topology: cluster.name,
+        network: cluster.network.to_string(),
         takes: chosen
             .filter(|_| !findings.iter().any(Finding::blocks))
             .map(|provider| provider.name().to_owned()),
@@ -87,8 +87,8 @@ pub async fn examine(
     })
 }
 
-async fn examined(provider: &dyn Provider, host: &Host, topology: &Topology) -> ProviderFindings {
-    let mut findings = providers::findings(provider, host, topology).await;
+async fn examined(provider: &dyn Provider, host: &Host, cluster: &Cluster) -> ProviderFindings {
+    let mut findings = providers::findings(provider, host, cluster).await;
     if !findings.iter().any(Finding::blocks) {
         findings.extend(provider.limits(host).await);
     }

@@ -4,7 +4,7 @@
 pub(super) mod findings;
 
 use async_trait::async_trait;
-use quorate_model::Topology;
+use quorate_model::Cluster;
 
 use super::finding::Finding;
 use super::host::Host;
@@ -27,8 +27,8 @@ pub(super) struct Libvirt;
 impl Hypervisor for Libvirt {
     const NAME: &'static str = "libvirt";
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
-        findings::all(host, topology).await
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+        findings::all(host, cluster).await
     }
 
     fn switch(&self, vm: &str, to: Switch) -> Command {

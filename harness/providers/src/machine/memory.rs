@@ -1,6 +1,6 @@
 //! Whether a host has enough memory for the machines of a topology.
 
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use quorate_model::text::gib;
 
 use super::finding::{Finding, Status};
@@ -8,14 +8,14 @@ use super::host::Host;
 
 /// Compares the free memory of a host with what the machines may use. `shortage` is the status if
 /// there is too little: virtual machines soon use all of their memory, but containers do not.
-pub(super) fn findings(host: &Host, topology: &Topology, shortage: Status) -> Option<Finding> {
+pub(super) fn findings(host: &Host, cluster: &Cluster, shortage: Status) -> Option<Finding> {
     let part = "memory";
     let free = available(&host.read("/proc/meminfo")?)?;
-    let needed = topology.memory();
+    let needed = cluster.memory();
     let and = if free >= needed { "and" } else { "but only" };
     let found = format!(
         "{} needs up to {}, {and} {} is free",
-        topology.name,
+        cluster.name,
         gib(needed),
         gib(free)
     );

@@ -47,7 +47,7 @@ use quorate_model::event::EventKind;
 use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
-use quorate_model::{Login, Machine, MachineName, State, Topology};
+use quorate_model::{Cluster, Login, Machine, MachineName, State};
 use site::MachineSite;
 use ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
 use tokio::io::AsyncReadExt;
@@ -137,7 +137,7 @@ enum Control {
 #[derive(Debug)]
 pub struct Fleet {
     control: Control,
-    topology: Topology,
+    cluster: Cluster,
     /// The folder for the OpenSSH configurations.
     logins: PathBuf,
     sockets: PathBuf,
@@ -153,7 +153,7 @@ impl Fleet {
     pub fn built(
         provider: Box<dyn Provider>,
         site: MachineSite,
-        topology: &Topology,
+        cluster: &Cluster,
         sockets: PathBuf,
         recorder: Recorder,
     ) -> Self {
@@ -169,7 +169,7 @@ impl Fleet {
                 site,
                 vagrant,
             }),
-            topology,
+            cluster,
             logins,
             sockets,
             recorder,
@@ -179,14 +179,14 @@ impl Fleet {
     /// The machines of `topology`, which somebody else has created. `folder` is the run's folder.
     pub fn attached(
         attached: AttachedMachines,
-        topology: &Topology,
+        cluster: &Cluster,
         folder: &Path,
         sockets: PathBuf,
         recorder: Recorder,
     ) -> Self {
         Self::new(
             Control::Attached(attached),
-            topology,
+            cluster,
             folder.join("ssh"),
             sockets,
             recorder,
@@ -195,17 +195,17 @@ impl Fleet {
 
     fn new(
         control: Control,
-        topology: &Topology,
+        cluster: &Cluster,
         logins: PathBuf,
         sockets: PathBuf,
         recorder: Recorder,
     ) -> Self {
-        let topology = topology.clone();
+        let cluster = cluster.clone();
         let connections = Mutex::default();
         let recorded = Mutex::default();
         Self {
             control,
-            topology,
+            cluster,
             logins,
             sockets,
             connections,
@@ -216,19 +216,19 @@ impl Fleet {
 
     /// All machines, in the order of the topology.
     pub fn machines(&self) -> impl Iterator<Item = &Machine> {
-        self.topology.machines.values()
+        self.cluster.machines.values()
     }
 
     /// The machines with an etcd member.
     pub fn members(&self) -> impl Iterator<Item = &Machine> {
-        self.topology.members()
+        self.cluster.members()
     }
 
     /// The address that moves between the balancers, if all of them are among these machines.
     pub fn virtual_address_of(&self, machines: &[MachineName]) -> Option<Ipv4Addr> {
-        let mut balancers = self.topology.balancers();
+        let mut balancers = self.cluster.balancers();
         let address = self
-            .topology
+            .cluster
             .recipe()
             .and_then(|recipe| recipe.virtual_address);
         address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
@@ -276,7 +276,7 @@ impl Fleet {
 
     /// How to log in to a machine that somebody else created.
     pub fn login(&self, name: &MachineName) -> Option<Login> {
-        self.topology
+        self.cluster
             .attachment()?
             .handles
             .get(name)
@@ -299,7 +299,7 @@ impl Fleet {
             .await
             .map_err(cannot("create an ssh key"))?;
         if self.in_containers() {
-            docker::fence::raise(site, self.topology.allowed_egress()).await?;
+            docker::fence::raise(site, self.cluster.allowed_egress()).await?;
         }
         let warning = provider
             .prepare(site, cancel)
@@ -317,7 +317,7 @@ impl Fleet {
         // A box does not declare its operating system, so boot one VM before creating the others.
         if !self.in_containers()
             && site.vm_box.is_custom()
-            && let Some(first) = self.topology.machines.keys().next()
+            && let Some(first) = self.cluster.machines.keys().next()
         {
             vagrant
                 .up(Some(first), cancel)
@@ -342,7 +342,7 @@ impl Fleet {
 
     /// Connects to all machines, which must be running, and records their state.
     pub async fn connect(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
-        let connections = self.topology.machines.keys().map(|name| async move {
+        let connections = self.cluster.machines.keys().map(|name| async move {
             self.connect_to(name, LOGIN, cancel).await?;
             self.record_state(name, self.state(name, cancel).await?);
             Ok(())
@@ -374,7 +374,7 @@ impl Fleet {
                         vagrant,
                     }) => {
                         let config = provider
-                            .ssh_config(vagrant, site, &self.topology.machines[name])
+                            .ssh_config(vagrant, site, &self.cluster.machines[name])
                             .await?;
                         Ok((config, HostKeys::FirstSeen))
                     }
@@ -458,8 +458,8 @@ impl Fleet {
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
         // Docker would signal systemd directly, and kubelet only hears of a shutdown from logind.
-        let grace = self.topology.kubeadm().and_then(|it| it.shutdown_grace());
-        let grace = grace.filter(|_| self.topology.nodes().any(|node| node.name == *name));
+        let grace = self.cluster.kubeadm().and_then(|it| it.shutdown_grace());
+        let grace = grace.filter(|_| self.cluster.nodes().any(|node| node.name == *name));
         if let (Control::Built(built), None) = (&self.control, grace) {
             self.disconnect(name).await;
             return built
@@ -574,7 +574,7 @@ impl Fleet {
     pub async fn set_link(&self, name: &MachineName, up: bool) -> Result<(), MachineError> {
         let (power, id) = self.switch(name)?;
         // Not interruptible: the cable must not be pulled after the fault was reverted.
-        let set = power.set_link(&id, self.topology.network, up).await;
+        let set = power.set_link(&id, self.cluster.network, up).await;
         set.map_err(cannot(format!(
             "{} the network cable of {name}",
             if up { "plug in" } else { "pull" }
@@ -588,7 +588,7 @@ impl Fleet {
         cancel: &CancellationToken,
     ) -> Result<Link, MachineError> {
         let (power, id) = self.switch(name)?;
-        let link = interruptible(cancel, power.link(&id, self.topology.network)).await;
+        let link = interruptible(cancel, power.link(&id, self.cluster.network)).await;
         link.map_err(cannot(format!("check the network cable of {name}")))
     }
 
@@ -642,7 +642,7 @@ impl Fleet {
 
     /// Records the state of every machine whose state can be read.
     pub async fn record_states(&self, cancel: &CancellationToken) {
-        let each = self.topology.machines.keys().map(|name| async move {
+        let each = self.cluster.machines.keys().map(|name| async move {
             match self.state(name, cancel).await {
                 Ok(observed) => self.record_state(name, observed),
                 Err(error) => tracing::debug!(%error, "the state of {name} is unknown"),

@@ -6,7 +6,7 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 
 use ipnet::Ipv4Net;
 use quorate_model::problem::Error;
-use quorate_model::{DEFAULT_NETWORK, Topology};
+use quorate_model::{Cluster, DEFAULT_NETWORK};
 use serde::Deserialize;
 
 use super::finding::{Finding, Status};
@@ -51,11 +51,11 @@ impl Reservation {
 pub async fn reserve(
     host: &Host,
     provider: &dyn Provider,
-    topology: &mut Topology,
+    cluster: &mut Cluster,
 ) -> Option<Reservation> {
-    let recipe = topology.recipe()?;
+    let recipe = cluster.recipe()?;
     if !recipe.any_network {
-        return Reservation::of(topology.network);
+        return Reservation::of(cluster.network);
     }
     let routes = routes(host).await.ok()?;
     let pods = recipe.kubernetes.pod_subnet;
@@ -69,7 +69,7 @@ pub async fn reserve(
         .filter(is_usable);
     let (network, reservation) =
         usable.find_map(|network| Some((network, Reservation::of(network)?)))?;
-    topology.move_to(network);
+    cluster.move_to(network);
     Some(reservation)
 }
 
@@ -213,17 +213,17 @@ mod tests {
             network: network.map(|it| it.parse().unwrap()),
             ..LoadOptions::default()
         };
-        let mut topology = load_topology(None, &options).unwrap();
+        let mut cluster = load_topology(None, &options).unwrap();
         let host = Host::at(folder.path(), folder.path());
         let docker = by_name("docker").unwrap();
-        let reservation = reserve(&host, docker.as_ref(), &mut topology).await;
+        let reservation = reserve(&host, docker.as_ref(), &mut cluster).await;
         assert!(
-            topology
+            cluster
                 .machines
                 .values()
-                .all(|machine| topology.network.contains(&machine.ip))
+                .all(|machine| cluster.network.contains(&machine.ip))
         );
-        (topology.network, reservation)
+        (cluster.network, reservation)
     }
 
     #[tokio::test]

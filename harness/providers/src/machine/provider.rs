@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use quorate_model::{Machine, Topology};
+use quorate_model::{Cluster, Machine};
 use tokio_util::sync::CancellationToken;
 
 use super::MachineError;
@@ -28,7 +28,7 @@ pub trait Provider: Power {
 
     /// Checks whether it works on a host, and whether the host is big enough for a topology. The
     /// first finding is about the provider's own program.
-    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding>;
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding>;
 
     /// Finds features that do not work on this host although the provider itself does. Slower than
     /// [`Provider::findings`].

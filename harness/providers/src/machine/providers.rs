@@ -1,6 +1,6 @@
 //! Lists all providers, and chooses one for a run.
 
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use tokio_util::sync::CancellationToken;
 
 use super::finding::{Finding, Status};
@@ -37,11 +37,11 @@ pub fn by_name(name: &str) -> Result<Box<dyn Provider>, MachineError> {
 pub(super) async fn findings(
     provider: &dyn Provider,
     host: &Host,
-    topology: &Topology,
+    cluster: &Cluster,
 ) -> Vec<Finding> {
-    let mut topology = topology.clone();
-    drop(network::reserve(host, provider, &mut topology).await);
-    provider.findings(host, Some(&topology)).await
+    let mut cluster = cluster.clone();
+    drop(network::reserve(host, provider, &mut cluster).await);
+    provider.findings(host, Some(&cluster)).await
 }
 
 /// Removes a box that Quorate built, and what the provider copied from it. Fails while there are
@@ -66,13 +66,13 @@ pub(crate) async fn remove_box(
 pub async fn usable_hypervisor(
     host: &Host,
     requested: Option<&str>,
-    topology: &Topology,
+    cluster: &Cluster,
 ) -> Option<Box<dyn Provider>> {
     MachineError::check(&tools::findings(host)).ok()?;
     for provider in all() {
         if provider.form(false) != ImageFormat::Image
             && requested.is_none_or(|name| name == provider.name())
-            && MachineError::check(&findings(provider.as_ref(), host, topology).await).is_ok()
+            && MachineError::check(&findings(provider.as_ref(), host, cluster).await).is_ok()
         {
             return Some(provider);
         }
@@ -96,12 +96,12 @@ pub struct ChosenProvider {
 pub async fn choose(
     host: &Host,
     requested: Option<&str>,
-    topology: &Topology,
+    cluster: &Cluster,
 ) -> Result<ChosenProvider, MachineError> {
     MachineError::check(&tools::findings(host))?;
     if let Some(name) = requested {
         let provider = by_name(name)?;
-        MachineError::check(&findings(provider.as_ref(), host, topology).await)?;
+        MachineError::check(&findings(provider.as_ref(), host, cluster).await)?;
         return Ok(ChosenProvider {
             provider,
             reason: "as requested",
@@ -111,7 +111,7 @@ pub async fn choose(
     let mut problems = String::new();
     let mut skipped = Vec::new();
     for provider in all() {
-        let findings = findings(provider.as_ref(), host, topology).await;
+        let findings = findings(provider.as_ref(), host, cluster).await;
         let Some(problem) = findings.iter().find(|finding| finding.blocks()) else {
             return Ok(ChosenProvider {
                 provider,

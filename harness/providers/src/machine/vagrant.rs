@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use minijinja::{Environment, UndefinedBehavior, context};
 use quorate_model::slowness::slowness;
-use quorate_model::{Machine, MachineName, Topology, paths};
+use quorate_model::{Cluster, Machine, MachineName, paths};
 use tokio_util::sync::CancellationToken;
 
 use super::MachineError;
@@ -34,7 +34,7 @@ const DOWNLOAD: Duration = Duration::from_secs(3600);
 
 /// Renders the Vagrantfile for a topology.
 pub fn render(
-    topology: &Topology,
+    cluster: &Cluster,
     site: &MachineSite,
     provider: &str,
 ) -> Result<String, minijinja::Error> {
@@ -46,7 +46,7 @@ pub fn render(
     let machine = |machine: &Machine| {
         context! {
             name => machine.name.as_str(),
-            hostname => format!("{}.{}", machine.name, topology.domain()),
+            hostname => format!("{}.{}", machine.name, cluster.domain()),
             ip => machine.ip.to_string(),
             memory => machine.memory,
             vm_memory_mib => machine.memory.max(minimum_memory) >> 20,
@@ -55,15 +55,15 @@ pub fn render(
     };
     let values = context! {
         run => site.run.as_str(),
-        topology => topology.name.as_str(),
+        topology => cluster.name.as_str(),
         provider,
         boot_timeout => 120 * slowness(),
         halt_timeout => 60 * slowness(),
-        netmask => topology.network.netmask().to_string(),
+        netmask => cluster.network.netmask().to_string(),
         prefix => site.prefix(),
         private_key => site.private_key().display().to_string(),
         box => site.vm_box.name.as_str(),
-        machines => topology.machines.values().map(machine).collect::<Vec<_>>(),
+        machines => cluster.machines.values().map(machine).collect::<Vec<_>>(),
     };
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);

@@ -5,7 +5,7 @@ mod networks;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
-use quorate_model::Topology;
+use quorate_model::Cluster;
 
 use super::finding::Finding;
 use super::host::Host;
@@ -22,8 +22,8 @@ pub(super) struct VirtualBox;
 impl Hypervisor for VirtualBox {
     const NAME: &'static str = "virtualbox";
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
-        findings::all(host, topology).await
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+        findings::all(host, cluster).await
     }
 
     fn allows(&self, host: &Host, network: Ipv4Net) -> bool {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
-use quorate_model::{Machine, State, Topology};
+use quorate_model::{Cluster, Machine, State};
 use tokio_util::sync::CancellationToken;
 
 use super::finding::Finding;
@@ -29,7 +29,7 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     const NAME: &'static str;
 
     /// See [`Provider::findings`].
-    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding>;
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding>;
     /// Switches a VM.
     fn switch(&self, vm: &str, to: Switch) -> Command;
     /// Prints a VM's network interfaces.
@@ -145,8 +145,8 @@ impl<H: Hypervisor> Provider for Vms<H> {
         H::NAME
     }
 
-    async fn findings(&self, host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
-        self.0.findings(host, topology).await
+    async fn findings(&self, host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
+        self.0.findings(host, cluster).await
     }
 
     async fn limits(&self, host: &Host) -> Vec<Finding> {

@@ -76,7 +76,7 @@ impl Plan {
     pub fn fingerprint<'a>(scenarios: impl IntoIterator<Item = &'a Scenario>) -> String {
         let mut hash = Sha256::new();
         for it in scenarios {
-            hash.update(format!("{} {:?} {:?}", it.text, it.topology, it.workload));
+            hash.update(format!("{} {:?} {:?}", it.text, it.cluster, it.workload));
         }
         format!("{:.16x}", hash.finalize())
     }

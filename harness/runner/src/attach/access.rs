@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_model::problem::Error;
-use quorate_model::{Attachment, Layout, MachineName, Topology};
+use quorate_model::{Attachment, Cluster, Layout, MachineName};
 use quorate_providers::access::{Access, only_certificates};
 use quorate_providers::machine::Fleet;
 
@@ -13,21 +13,21 @@ use super::balancer;
 pub(crate) async fn credentials(
     fleet: &Fleet,
     access: &Access,
-    topology: &Topology,
+    cluster: &Cluster,
     attachment: &Attachment,
 ) -> Result<(), Error> {
-    let master = topology.masters().next();
-    let member = topology.members().next();
+    let master = cluster.masters().next();
+    let member = cluster.members().next();
     let Some((master, member)) = master.zip(member) else {
         return Err("the cluster file names no master, or no machine with etcd".into());
     };
     let kubeconfig = match &attachment.kubeconfig {
         Some(own) => own.clone(),
-        None => kubeconfig(fleet, access, &master.name, topology.layout).await?,
+        None => kubeconfig(fleet, access, &master.name, cluster.layout).await?,
     };
-    access.use_kubeconfig(&kubeconfig, &api(topology, attachment).await?)?;
+    access.use_kubeconfig(&kubeconfig, &api(cluster, attachment).await?)?;
     std::fs::create_dir_all(access.etcd(""))?;
-    let (folder, files) = topology.layout.etcd;
+    let (folder, files) = cluster.layout.etcd;
     for (path, file) in files
         .into_iter()
         .zip(["ca.crt", "client.crt", "client.key"])
@@ -65,11 +65,11 @@ async fn read(fleet: &Fleet, machine: &MachineName, path: &str) -> Result<String
 }
 
 /// The address that clients use for the API.
-pub(crate) async fn api(topology: &Topology, attachment: &Attachment) -> std::io::Result<String> {
+pub(crate) async fn api(cluster: &Cluster, attachment: &Attachment) -> std::io::Result<String> {
     match &attachment.api {
         Some(address) => Ok(address.clone()),
         None => {
-            let servers = topology
+            let servers = cluster
                 .masters()
                 .map(|master| (master.ip, attachment.api_port).into());
             Ok(format!(

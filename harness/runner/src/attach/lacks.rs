@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kube::Api;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use quorate_model::problem::Error;
-use quorate_model::{MachineName, Topology};
+use quorate_model::{Cluster, MachineName};
 use quorate_providers::access::Access;
 use quorate_providers::machine::attached::AttachedMachines;
 use tokio_util::sync::CancellationToken;
@@ -32,19 +32,19 @@ pub(crate) struct UnmetNeeds {
 
 /// Looks for what is missing. Changes nothing.
 pub(crate) async fn lacks(
-    topology: &Topology,
+    cluster: &Cluster,
     needs: Needs,
     cancel: &CancellationToken,
 ) -> Result<UnmetNeeds, Error> {
     let mut lacks = UnmetNeeds::default();
-    let Some(attachment) = topology.attachment() else {
+    let Some(attachment) = cluster.attachment() else {
         return Ok(lacks);
     };
     let temp = tempfile::tempdir()?;
-    let fleet = visited(AttachedMachines::new(attachment)?, topology, temp.path())?;
+    let fleet = visited(AttachedMachines::new(attachment)?, cluster, temp.path())?;
     let look = async {
         for (machine, needs) in &needs.machines {
-            let args: Vec<&str> = [topology.layout.manifests]
+            let args: Vec<&str> = [cluster.layout.manifests]
                 .into_iter()
                 .chain(needs.iter().copied())
                 .collect();
@@ -62,11 +62,11 @@ pub(crate) async fn lacks(
             );
         }
         if !needs.workloads.is_empty() {
-            for machine in topology.masters().chain(topology.members()) {
+            for machine in cluster.masters().chain(cluster.members()) {
                 fleet.connect_to(&machine.name, LOGIN, cancel).await?;
             }
-            let access = Access::new(temp.path().to_owned(), topology.api_port());
-            credentials(&fleet, &access, topology, attachment).await?;
+            let access = Access::new(temp.path().to_owned(), cluster.api_port());
+            credentials(&fleet, &access, cluster, attachment).await?;
             let client = access.through_balancer().await?;
             for (kind, name) in needs.workloads {
                 let (namespace, short) = name.split_once('/').unwrap_or(("default", &name));

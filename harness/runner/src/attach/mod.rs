@@ -23,8 +23,7 @@ use quorate_builder::topology::attached::only_address;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
 use quorate_model::{
-    API_PORT, Attachment, Layout, Login, Machine, MachineAccess, MachineName, Origin, Role,
-    Topology,
+    API_PORT, Attachment, Cluster, Layout, Login, Machine, MachineAccess, MachineName, Origin, Role,
 };
 use quorate_observers::probe;
 use quorate_providers::access::Access;
@@ -164,25 +163,25 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         handles,
     };
     let attached = AttachedMachines::new(&attachment)?;
-    let topology = Topology {
+    let cluster = Cluster {
         name: String::new(),
         network: Ipv4Net::default(),
         machines,
         layout: Layout::KUBEADM,
         origin: Origin::Attached(attachment),
     };
-    Ok(visited(attached, &topology, temp)?)
+    Ok(visited(attached, &cluster, temp)?)
 }
 
 /// Machines to look at. Their connections need the empty folder `temp`.
-fn visited(attached: AttachedMachines, topology: &Topology, temp: &Path) -> std::io::Result<Fleet> {
+fn visited(attached: AttachedMachines, cluster: &Cluster, temp: &Path) -> std::io::Result<Fleet> {
     let sockets = temp.join("s");
     for folder in [&sockets, &temp.join("ssh")] {
         std::fs::create_dir(folder)?;
     }
     Ok(Fleet::attached(
         attached,
-        topology,
+        cluster,
         temp,
         sockets,
         Recorder::unwritten(),

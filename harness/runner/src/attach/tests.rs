@@ -115,13 +115,13 @@ fn a_cluster_file_can_be_read_back() {
     insta::assert_snapshot!("found", found.to_string());
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     std::fs::write(file.path(), text).unwrap();
-    let topology = quorate_builder::topology::attached::load(
+    let cluster = quorate_builder::topology::attached::load(
         file.path(),
         &std::fs::read_to_string(file.path()).unwrap(),
     )
     .unwrap();
-    assert_eq!(topology.machines.len(), 3);
-    assert!(!topology.attachment().unwrap().may_be_broken);
+    assert_eq!(cluster.machines.len(), 3);
+    assert!(!cluster.attachment().unwrap().may_be_broken);
 }
 
 #[test]

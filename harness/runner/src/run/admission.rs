@@ -79,8 +79,8 @@ pub(super) fn refuse_or_note(problems: &Problems, recorder: &Recorder) -> Result
 /// The machines that a target may select. A choice never has a machine with a fault, to which
 /// Quorate may be unable to log in.
 fn candidates(testbed: &Testbed, target: &Target) -> Target {
-    let topology = &testbed.scenario.topology;
-    let (Target::NewChoice { .. }, Some(machines)) = (target, target.candidates(topology)) else {
+    let cluster = &testbed.scenario.cluster;
+    let (Target::NewChoice { .. }, Some(machines)) = (target, target.candidates(cluster)) else {
         return target.clone();
     };
     let history = testbed.monitor.history();

@@ -76,13 +76,13 @@ pub(super) async fn attach(testbed: &Testbed, attachment: &Attachment) -> Result
                 .recorder
                 .notice("the cluster has no balancer: Quorate uses any master that answers");
         }
-        let topology = &testbed.scenario.topology;
-        if let Some(Machine { name, .. }) = topology.sole_api() {
+        let cluster = &testbed.scenario.cluster;
+        if let Some(Machine { name, .. }) = cluster.sole_api() {
             testbed.recorder.notice(format!(
                 "all requests go to {name}, because the cluster file has its address as `api`"
             ));
         }
-        credentials(&testbed.fleet, &testbed.access, topology, attachment)
+        credentials(&testbed.fleet, &testbed.access, cluster, attachment)
             .await
             .map_err(broken)?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;

@@ -12,21 +12,18 @@ use crate::attach;
 /// balancer has stopped, so an earlier run may have left it that way.
 pub(super) async fn revive(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
-    let topology = &testbed.scenario.topology;
-    let is_own = topology
+    let cluster = &testbed.scenario.cluster;
+    let is_own = cluster
         .recipe()
         .is_some_and(|it| !it.load_balancer.keepalived.is_empty());
-    let each = topology
-        .balancers()
-        .filter(|_| is_own)
-        .map(async |machine| {
-            let ssh = fleet.ssh(&machine.name).map_err(broken)?;
-            let start = ssh.command(["systemctl", "start", "keepalived"]);
-            start
-                .run_async(cancel)
-                .await
-                .map_err(|error| stopped(&error, cancel))
-        });
+    let each = cluster.balancers().filter(|_| is_own).map(async |machine| {
+        let ssh = fleet.ssh(&machine.name).map_err(broken)?;
+        let start = ssh.command(["systemctl", "start", "keepalived"]);
+        start
+            .run_async(cancel)
+            .await
+            .map_err(|error| stopped(&error, cancel))
+    });
     try_join_all(each).await.map(drop)
 }
 
@@ -49,9 +46,9 @@ pub(super) fn use_first_master(testbed: &Testbed) -> Result<()> {
 
 /// The API servers, if this host has no balancer in front of them.
 pub(super) fn servers(testbed: &Testbed) -> Option<Vec<SocketAddr>> {
-    let topology = &testbed.scenario.topology;
-    let servers = topology
+    let cluster = &testbed.scenario.cluster;
+    let servers = cluster
         .masters()
-        .map(|it| (it.ip, topology.api_port()).into());
-    topology.has_local_balancers().then(|| servers.collect())
+        .map(|it| (it.ip, cluster.api_port()).into());
+    cluster.has_local_balancers().then(|| servers.collect())
 }

@@ -18,10 +18,10 @@ use super::testbed::Testbed;
 pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -> Result<()> {
     prepare(testbed)?;
     start(testbed).await?;
-    let topology = testbed.scenario.topology.clone();
-    let balancer = Balancer::of(&topology, &recipe.load_balancer).map_err(broken)?;
+    let cluster = testbed.scenario.cluster.clone();
+    let balancer = Balancer::of(&cluster, &recipe.load_balancer).map_err(broken)?;
     let provisioner = Provisioner {
-        topology,
+        cluster,
         balancer,
         recipe,
         fleet: Arc::clone(&testbed.fleet),
@@ -49,13 +49,13 @@ fn prepare(testbed: &Testbed) -> Result<()> {
         ..
     } = testbed;
     let BuiltMachines { provider, site, .. } = fleet.as_built().map_err(broken)?;
-    let topology = &testbed.scenario.topology;
+    let cluster = &testbed.scenario.cluster;
     folder.create_sockets().map_err(broken)?;
     let machines = Entry::Machines {
         provider: provider.name().to_owned(),
     };
     folder.enter(&machines).map_err(broken)?;
-    let vagrantfile = vagrant::render(topology, site, provider.name()).map_err(broken)?;
+    let vagrantfile = vagrant::render(cluster, site, provider.name()).map_err(broken)?;
     recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
     let path = folder.path().join("vagrant/Vagrantfile");
     std::fs::write(&path, vagrantfile)

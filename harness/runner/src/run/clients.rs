@@ -321,7 +321,7 @@ fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> 
 
 /// The host in an address. The name of a machine stands for its IP address.
 fn host(testbed: &Testbed, address: &Address) -> String {
-    let mut machines = testbed.scenario.topology.machines.values();
+    let mut machines = testbed.scenario.cluster.machines.values();
     let machine = machines.find(|it| it.name.as_str() == address.host);
     machine.map_or_else(|| address.host.clone(), |it| it.ip.to_string())
 }

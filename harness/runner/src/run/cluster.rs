@@ -116,13 +116,13 @@ pub(super) fn fingerprint(
 
 /// What a scenario needs from its cluster, except its network.
 fn needs(scenario: &Scenario) -> String {
-    let mut topology = scenario.topology.clone();
-    topology.move_to(Ipv4Net::new_assert(
+    let mut cluster = scenario.cluster.clone();
+    cluster.move_to(Ipv4Net::new_assert(
         Ipv4Addr::UNSPECIFIED,
-        topology.network.prefix_len(),
+        cluster.network.prefix_len(),
     ));
     format!(
-        "{} {} {:?} {topology:?}",
+        "{} {} {:?} {cluster:?}",
         scenario.upgrades(),
         scenario.fills_disk(),
         scenario.load.database

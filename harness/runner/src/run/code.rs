@@ -10,7 +10,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
 use quorate_engine::scenario::StepSource;
 use quorate_engine::{Engine, StepServer, TestRequest};
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use quorate_model::event::Phase;
 use quorate_providers::access::Recipient;
 use tokio::sync::{mpsc, oneshot};
@@ -43,7 +43,7 @@ pub struct Ready {
     /// The namespace that was created for the test.
     pub namespace: String,
     /// The machines with their actual addresses.
-    pub topology: Topology,
+    pub cluster: Cluster,
 }
 
 /// Runs a test on a cluster that has passed the health check.
@@ -75,7 +75,7 @@ pub(super) async fn run(
         let _ = ready.send(Ready {
             kubeconfig,
             namespace,
-            topology: testbed.scenario.topology.clone(),
+            cluster: testbed.scenario.cluster.clone(),
         });
         server.serve(requests).await
     });

@@ -33,7 +33,7 @@ pub(super) async fn record(testbed: &Testbed, ended: &Result<()>) {
     let deadline = snapshot::deadline(testbed);
     let machines = testbed
         .scenario
-        .topology
+        .cluster
         .machines
         .keys()
         .map(|name| async move {
@@ -128,7 +128,7 @@ async fn record_warnings(testbed: &Testbed) {
 /// them.
 async fn ask_any_server(testbed: &Testbed) -> Result<(Vec<Event>, Vec<Pod>), Error> {
     let mut clients = vec![testbed.access.through_balancer().await?];
-    for master in testbed.scenario.topology.masters() {
+    for master in testbed.scenario.cluster.masters() {
         clients.extend(testbed.access.directly(master.ip).await.ok());
     }
     let first = select_ok(

@@ -58,7 +58,7 @@ pub(super) async fn collect(testbed: &Testbed) {
     let pod_files = &pod_files(testbed, &namespaces).join(" ");
     let each = testbed
         .scenario
-        .topology
+        .cluster
         .machines
         .keys()
         .map(|name| async move {
@@ -84,7 +84,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
         State::Running => {}
         // Nobody else needs it, and its logs may say why it died.
         State::Stopped
-            if testbed.was_healthy() && testbed.scenario.topology.attachment().is_none() =>
+            if testbed.was_healthy() && testbed.scenario.cluster.attachment().is_none() =>
         {
             fleet.start(name, &cancel).await?;
         }

@@ -25,7 +25,7 @@ pub(super) async fn run(testbed: &Testbed) -> Result<()> {
         };
         let span = testbed.recorder.span(Phase::CleanUp, step.to_string());
         let on = procedure.on.as_ref().and_then(|on| {
-            known_machines(on, &testbed.scenario.topology, &testbed.monitor.history())
+            known_machines(on, &testbed.scenario.cluster, &testbed.monitor.history())
         });
         let name = format!("finally-{}", index + 1);
         let ended = procedure::run(

@@ -19,7 +19,7 @@ const USED: &str = "images.json";
 /// pull their own.
 pub(super) fn serve(images: &Images, testbed: &Testbed, folder: &RunFolder) -> Registry {
     let fleet = &testbed.fleet;
-    let nodes = testbed.scenario.topology.nodes();
+    let nodes = testbed.scenario.cluster.nodes();
     let nodes = nodes.filter(|_| fleet.is_built());
     Registry::start(
         images,

@@ -11,7 +11,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Failure, Result, broken};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
-use quorate_model::{Machine, MachineName, Service, Supervisor, Topology};
+use quorate_model::{Cluster, Machine, MachineName, Service, Supervisor};
 use quorate_providers::machine::Fleet;
 use quorate_providers::machine::clock::Clock;
 use quorate_providers::process::ProcessError;
@@ -62,11 +62,11 @@ pub(super) async fn control_planes(
         fleet, scenario, ..
     }: &Testbed,
 ) -> Result<()> {
-    let topology = &scenario.topology;
-    let pods = topology
+    let cluster = &scenario.cluster;
+    let pods = cluster
         .machines
         .values()
-        .map(|machine| (machine, static_pods(topology, machine)));
+        .map(|machine| (machine, static_pods(cluster, machine)));
     let pods = pods.filter(|(_, pods)| !pods.is_empty());
     let script = ("control-plane.sh", include_str!("control-plane.sh"));
     join_all(pods.map(|(machine, pods)| run(fleet, machine, script, pods)))
@@ -84,7 +84,7 @@ pub(super) async fn runtimes(
 ) -> Result<()> {
     let script = ("runtime.sh", quorate_steps::fault::CHECK_RUNTIME);
     let each = scenario
-        .topology
+        .cluster
         .nodes()
         .map(|machine| run(fleet, machine, script, Vec::new()));
     join_all(each).await.into_iter().collect()
@@ -172,10 +172,10 @@ async fn run(
 }
 
 /// The services that a machine runs as static pods.
-fn static_pods(topology: &Topology, machine: &Machine) -> Vec<&'static str> {
+fn static_pods(cluster: &Cluster, machine: &Machine) -> Vec<&'static str> {
     let here = |(_, service): &&(&str, Service)| {
-        topology.layout.supervisor(*service) == Supervisor::StaticPod
-            && service.roles(topology.roles()).contains(&machine.role)
+        cluster.layout.supervisor(*service) == Supervisor::StaticPod
+            && service.roles(cluster.roles()).contains(&machine.role)
     };
     Service::WORDS
         .iter()

@@ -25,7 +25,7 @@ pub(super) async fn verify(
     on: &[MachineName],
     inject: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let recipe = testbed.scenario.topology.recipe();
+    let recipe = testbed.scenario.cluster.recipe();
     let has_own_plugin = recipe.is_some_and(|it| it.kubernetes.network_plugin.is_workload());
     let paths = if has_own_plugin {
         affected(testbed, verb, on)
@@ -56,7 +56,7 @@ pub(super) async fn verify(
 
 /// The paths that a fault should cut.
 fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<PodPath> {
-    let topology = &testbed.scenario.topology;
+    let cluster = &testbed.scenario.cluster;
     let history = testbed.monitor.history();
     let pods = history.pods.values();
     let running =
@@ -74,7 +74,7 @@ fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<Po
     let mut paths = Vec::new();
     for inside in pods.iter().filter(|pod| on.contains(&pod.machine)) {
         for outside in pods.iter().filter(|pod| !on.contains(&pod.machine)) {
-            let role = topology.machines[&outside.machine].role;
+            let role = cluster.machines[&outside.machine].role;
             let (from, to) = match verb {
                 FaultAction::Partition { from, .. } if !from.include(&outside.machine, role) => {
                     continue;

@@ -245,7 +245,7 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     ];
     variables.extend(HELM_OVERRIDES.map(|name| (name.to_owned(), String::new())));
     variables.extend(testbed.variables());
-    variables.extend(quorate_providers::proxy::bypass(&testbed.scenario.topology));
+    variables.extend(quorate_providers::proxy::bypass(&testbed.scenario.cluster));
     Ok(variables)
 }
 

@@ -105,7 +105,7 @@ pub(super) async fn report(testbed: &Testbed) {
 
 /// Whether an address is in the range of Services. The fence drops such packets without an answer.
 fn is_for_services(testbed: &Testbed, address: Ipv4Addr) -> bool {
-    let recipe = testbed.scenario.topology.recipe();
+    let recipe = testbed.scenario.cluster.recipe();
     recipe.is_some_and(|it| it.kubernetes.kubeadm.service_subnet().contains(&address))
 }
 

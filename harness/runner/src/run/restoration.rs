@@ -16,7 +16,7 @@ use quorate_builder::topology::attached;
 use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
-use quorate_model::{Attachment, FaultAction, Login, MachineName, State, Topology};
+use quorate_model::{Attachment, Cluster, FaultAction, Login, MachineName, State};
 use quorate_providers::access::Access;
 use quorate_providers::machine::attached::AttachedMachines;
 use quorate_providers::machine::{Fleet, vagrant};
@@ -65,7 +65,7 @@ impl RestorationNotes {
 pub(super) struct Restoration<'a> {
     folder: &'a RunFolder,
     ledger: Vec<Entry>,
-    topology: Topology,
+    cluster: Cluster,
     attachment: Attachment,
     fleet: Fleet,
     access: Access,
@@ -83,27 +83,27 @@ impl<'a> Restoration<'a> {
                 copy.display()
             )
         })?;
-        let topology =
+        let cluster =
             attached::load(file, &text).map_err(|problems| problems.render(Rendering::Plain))?;
         let ledger = folder.ledger()?;
-        let attachment = topology.attachment().filter(|it| !is_gone(it, &ledger));
+        let attachment = cluster.attachment().filter(|it| !is_gone(it, &ledger));
         let Some(attachment) = attachment.cloned() else {
             return Ok(None);
         };
         folder.restore_sockets()?;
         let fleet = Fleet::attached(
             AttachedMachines::new(&attachment)?,
-            &topology,
+            &cluster,
             folder.path(),
             folder.sockets(),
             Recorder::unwritten(),
         );
         Ok(Some(Self {
-            access: Access::new(folder.credentials(), topology.api_port()),
+            access: Access::new(folder.credentials(), cluster.api_port()),
             cancel: CancellationToken::new(),
             folder,
             ledger,
-            topology,
+            cluster,
             attachment,
             fleet,
         }))
@@ -147,7 +147,7 @@ impl<'a> Restoration<'a> {
                 .push(format!("Quorate's namespaces: {error}"));
         }
         restored.notes.extend(undeleted_writes(&self.ledger));
-        let machines = self.topology.machines.keys();
+        let machines = self.cluster.machines.keys();
         let tidied = join_all(machines.map(|it| self.tidy(it))).await;
         restored.notes.extend(tidied.into_iter().flatten());
         restored
@@ -162,10 +162,10 @@ impl<'a> Restoration<'a> {
             cancel: &self.cancel,
             step: None,
             active: &active(self.folder.clone(), faults.clone()),
-            layout: self.topology.layout,
+            layout: self.cluster.layout,
             exports: BTreeMap::new(),
         };
-        let machines = self.topology.machines.keys();
+        let machines = self.cluster.machines.keys();
         let hit = machines.filter(|machine| faults.iter().any(|(it, _)| it == *machine));
         let mut restored = RestorationNotes::default();
         for ended in join_all(hit.map(|it| self.switch_on(&context, it))).await {
@@ -233,7 +233,7 @@ impl<'a> Restoration<'a> {
         let users = self.attachment.kubeconfig.clone();
         let users = users.filter(|it| self.access.has_same_authority(it));
         let kubeconfig = users.unwrap_or_else(|| self.access.identity());
-        let server = api(&self.topology, &self.attachment).await?;
+        let server = api(&self.cluster, &self.attachment).await?;
         self.access.use_kubeconfig(&kubeconfig, &server)?;
         Ok(self.access.through_balancer().await?)
     }

@@ -42,7 +42,7 @@ pub(super) async fn watch_during<T>(testbed: &Testbed, work: impl Future<Output 
     if !testbed.fleet.is_built() {
         return work.await;
     }
-    let masters = testbed.scenario.topology.masters();
+    let masters = testbed.scenario.cluster.masters();
     let watches = masters.map(|it| Box::pin(keep_watching(&testbed.access, it.ip)));
     tokio::select! {
         biased;

@@ -84,7 +84,7 @@ impl Session {
         }
         let log = folder.path().join(EVENTS);
         let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
-        let network = scenario.topology.network;
+        let network = scenario.cluster.network;
         let own = HeldCluster {
             folder,
             fingerprint: String::new(),
@@ -233,7 +233,7 @@ impl Session {
             seed: self.seed,
             cluster: self
                 .scenario
-                .topology
+                .cluster
                 .attachment()
                 .map(|it| it.file.display().to_string()),
             options: self.options.as_written.clone(),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quorate_builder::balancer;
 use quorate_engine::scenario::Scenario;
 use quorate_model::text::format_size;
-use quorate_model::{Kubeadm, Kubernetes, Machine, Origin, Recipe, Topology};
+use quorate_model::{Cluster, Kubeadm, Kubernetes, Machine, Origin, Recipe};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
@@ -14,13 +14,13 @@ use sha2::{Digest, Sha256};
 /// measurements.
 pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     // Without `..`, so that the compiler reports new settings here.
-    let Topology {
+    let Cluster {
         name,
         network: _,
         machines,
         layout,
         origin,
-    } = &scenario.topology;
+    } = &scenario.cluster;
     let mut settings = BTreeMap::from([
         ("scenario.sha256".to_owned(), digest(&scenario.text)),
         ("topology".to_owned(), name.clone()),
@@ -31,7 +31,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     let load = scenario.load.to_string();
     settings.extend((!load.is_empty()).then(|| ("load".to_owned(), load)));
     if scenario
-        .topology
+        .cluster
         .attachment()
         .is_some_and(|it| it.api.is_none())
     {

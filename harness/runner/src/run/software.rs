@@ -14,7 +14,7 @@ pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) 
         written: kubernetes.kubeadm.versions.clone(),
         upgrade: scenario.upgrades().then(|| Upgrade {
             from: kubernetes.upgraded_from.clone(),
-            external_etcd: scenario.topology.external_etcd(),
+            external_etcd: scenario.cluster.external_etcd(),
         }),
         calico: kubernetes.network_plugin.clone().into_calico(),
         dns: scenario.needs_dns(),
@@ -25,7 +25,7 @@ pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) 
 /// The software for the cluster that a run will create. `None` if the run uses an existing
 /// cluster, or the persistent cluster of `quorate up`.
 pub fn request_for_new_cluster(scenario: &Scenario, options: &Options) -> Option<SoftwareRequest> {
-    let recipe = scenario.topology.recipe()?;
+    let recipe = scenario.cluster.recipe()?;
     // The run itself reports a persistent cluster that cannot be read.
     let persistent = Standing::find().ok().flatten();
     let uses_persistent = options.uses_standing

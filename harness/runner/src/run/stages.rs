@@ -49,7 +49,7 @@ impl Session {
     /// Gets a cluster and runs the scenario on it.
     pub(super) async fn stages(&mut self) -> Result<Outcome> {
         // Without `dyn`, the futures of callers are nested more deeply than the compiler allows.
-        match self.scenario.topology.origin.clone() {
+        match self.scenario.cluster.origin.clone() {
             Origin::Built(recipe) => self.build_or_reuse(recipe).boxed_local().await,
             Origin::Attached(attachment) => self.attach(attachment).boxed_local().await,
         }
@@ -75,7 +75,7 @@ impl Session {
         folder.create_sockets().map_err(broken)?;
         let fleet = Fleet::attached(
             attached,
-            &self.scenario.topology,
+            &self.scenario.cluster,
             folder.path(),
             folder.sockets(),
             self.recorder.clone(),
@@ -120,7 +120,7 @@ impl Session {
             &self.workloads,
             &self.options,
         );
-        let chosen = (!recipe.any_network).then_some(self.scenario.topology.network);
+        let chosen = (!recipe.any_network).then_some(self.scenario.cluster.network);
         if self.left.is_none()
             && self.options.test.is_some()
             && self.options.ending == Ending::Leave
@@ -145,8 +145,8 @@ impl Session {
             {
                 self.recorder
                     .notice(format!("reusing the cluster of run {}", folder.run()));
-                let written = self.scenario.topology.clone();
-                self.scenario.topology.move_to(*network);
+                let written = self.scenario.cluster.clone();
+                self.scenario.cluster.move_to(*network);
                 let fleet = self.fleet(provider.name(), &folder, vm_box.clone())?;
                 match self.run_on(fleet, ClusterSource::Left(&folder)).await {
                     Attempt::Rejected(reason) => {
@@ -156,19 +156,19 @@ impl Session {
                     }
                     Attempt::Ended(outcome) => return Ok(outcome),
                 }
-                self.scenario.topology = written;
+                self.scenario.cluster = written;
             }
             self.remove(&folder, Phase::Prepare, REMOVE_MACHINES)
                 .await?;
             self.left = None;
         }
         // Moves the machines to a free network, unless the user has chosen one.
-        let before = self.scenario.topology.network;
-        let topology = &mut self.scenario.topology;
-        let _reservation = network::reserve(&Host::here(), provider.as_ref(), topology).await;
-        self.own.network = topology.network;
-        if topology.network != before {
-            let network = topology.network;
+        let before = self.scenario.cluster.network;
+        let cluster = &mut self.scenario.cluster;
+        let _reservation = network::reserve(&Host::here(), provider.as_ref(), cluster).await;
+        self.own.network = cluster.network;
+        if cluster.network != before {
+            let network = cluster.network;
             self.recorder.notice(format!(
                 "the machines use the network {network}, because {before} is not available"
             ));
@@ -256,7 +256,7 @@ impl Session {
         let (taken, notes) = end(&span, taken.ok_or(Failure::Interrupted)?.map_err(broken))?;
         notes.iter().for_each(|it| self.recorder.notice(it));
         self.recorder.notice("using the cluster of `quorate up`");
-        self.scenario.topology.move_to(taken.record.network);
+        self.scenario.cluster.move_to(taken.record.network);
         if !installs {
             taken
                 .record
@@ -292,7 +292,7 @@ impl Session {
                         providers::choose(
                             &Host::here(),
                             self.options.provider.as_deref(),
-                            &self.scenario.topology,
+                            &self.scenario.cluster,
                         )
                         .await
                     }
@@ -366,20 +366,20 @@ impl Session {
 
     /// The machines that the run in `folder` creates or has created.
     fn fleet(&self, provider: &str, folder: &RunFolder, vm_box: VmBox) -> Result<Fleet> {
-        let topology = &self.scenario.topology;
+        let cluster = &self.scenario.cluster;
         let recorder = self.recorder.clone();
         recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
         let site = MachineSite {
             run: folder.run().to_owned(),
             folder: folder.path().to_owned(),
             log: self.path().join(VAGRANT_LOG),
-            network: topology.network,
+            network: cluster.network,
             vm_box,
         };
         Ok(Fleet::built(
             providers::by_name(provider).map_err(broken)?,
             site,
-            topology,
+            cluster,
             folder.sockets(),
             recorder,
         ))
@@ -390,7 +390,7 @@ impl Session {
         let Self {
             scenario, recorder, ..
         } = self;
-        let topology = &scenario.topology;
+        let cluster = &scenario.cluster;
         let folder = source.folder(self);
         let standing = source.standing(self);
         // Faults end with the machines, unless those outlive the run.
@@ -404,11 +404,11 @@ impl Session {
             standing,
             scenario: scenario.clone(),
             folder: self.own.folder.clone(),
-            access: Access::new(folder.credentials(), topology.api_port()),
+            access: Access::new(folder.credentials(), cluster.api_port()),
             active,
             fleet: Arc::new(fleet),
             recorder: recorder.clone(),
-            monitor: Monitor::new(recorder, topology),
+            monitor: Monitor::new(recorder, cluster),
             cancel: self.cancel.clone(),
             seed: self.seed,
             workloads: self.workloads.clone(),
@@ -441,7 +441,7 @@ impl Session {
         let folder = source.folder(self);
         let registry = images::serve(&self.images, testbed, folder);
         let applications = Applications::new();
-        let masters = scenario.topology.masters().map(|it| it.ip).collect();
+        let masters = scenario.cluster.masters().map(|it| it.ip).collect();
         let volumes = Volumes::new(folder, &testbed.access, masters);
         let needs_volumes =
             testbed.fleet.is_built() && (testbed.standing.is_some() || scenario.runs_user_code());

@@ -100,7 +100,7 @@ impl Testbed {
         let current = ListParams::default().fields(fields);
         for parameters in [current.clone(), current.match_any()] {
             // `None` stands for the balancer, which may be all that this host can reach.
-            let masters = self.scenario.topology.masters().map(|it| Some(it.ip));
+            let masters = self.scenario.cluster.masters().map(|it| Some(it.ip));
             let each = (0..).zip(masters.chain([None])).map(|(index, master)| {
                 let parameters = &parameters;
                 Box::pin(async move {
@@ -124,7 +124,7 @@ impl Testbed {
 
     /// Gives etcd a database of the size that the scenario wants.
     pub(super) async fn fill_database(&self) -> Result<()> {
-        let member = self.scenario.topology.members().next();
+        let member = self.scenario.cluster.members().next();
         let Some((size, member)) = self.scenario.load.database.zip(member) else {
             return Ok(());
         };
@@ -145,7 +145,7 @@ impl Testbed {
         step: Option<usize>,
         cancel: &'a CancellationToken,
     ) -> FaultContext<'a> {
-        let machines = self.scenario.topology.machines.keys();
+        let machines = self.scenario.cluster.machines.keys();
         FaultContext {
             fleet: &self.fleet,
             access: &self.access,
@@ -153,7 +153,7 @@ impl Testbed {
             cancel,
             step,
             active: &self.active,
-            layout: self.scenario.topology.layout,
+            layout: self.scenario.cluster.layout,
             exports: machines.map(|it| (it.clone(), self.exports(it))).collect(),
         }
     }
@@ -189,9 +189,9 @@ impl Testbed {
 
     /// The variables that the user's commands have wherever they run.
     pub(super) fn variables(&self) -> Vec<(String, String)> {
-        let topology = &self.scenario.topology;
+        let cluster = &self.scenario.cluster;
         let machines: Vec<&str> = self.fleet.machines().map(|it| it.name.as_str()).collect();
-        let masters: Vec<&str> = topology.masters().map(|it| it.name.as_str()).collect();
+        let masters: Vec<&str> = cluster.masters().map(|it| it.name.as_str()).collect();
         let history = self.monitor.history();
         let mut variables = vec![
             ("MACHINES".to_owned(), machines.join(" ")),
@@ -210,11 +210,11 @@ impl Testbed {
 
     /// Bash that sets the variables of the user's commands on a machine.
     pub(super) fn exports(&self, machine: &MachineName) -> String {
-        let topology = &self.scenario.topology;
+        let cluster = &self.scenario.cluster;
         let mut variables = self.variables();
-        variables.push(("KUBECONFIG".to_owned(), topology.layout.kubeconfig.into()));
+        variables.push(("KUBECONFIG".to_owned(), cluster.layout.kubeconfig.into()));
         let export = |(name, value): &(String, String)| format!("export {name}={}\n", quote(value));
-        let address = topology.machines[machine].ip;
+        let address = cluster.machines[machine].ip;
         let interface = format!("ip -o -4 address show to {address} | cut -d ' ' -f 2");
         let exports: String = variables.iter().map(export).collect();
         format!("{exports}export INTERFACE=\"$({interface})\"\n")
@@ -223,7 +223,7 @@ impl Testbed {
     /// A machine by its name.
     pub(super) fn machine(&self, name: &str) -> Option<&MachineName> {
         self.scenario
-            .topology
+            .cluster
             .machines
             .keys()
             .find(|machine| machine.as_str() == name)

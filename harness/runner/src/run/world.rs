@@ -74,7 +74,7 @@ impl World for RealWorld<'_> {
             scenario, fleet, ..
         } = self.testbed;
         self.observers
-            .use_app(app, &scenario.topology, fleet)
+            .use_app(app, &scenario.cluster, fleet)
             .map_err(broken)
     }
 
@@ -158,7 +158,7 @@ impl World for RealWorld<'_> {
         .await?;
         let acknowledged = (before, self.observers.acknowledged());
         let faults = self.testbed.faults(Some(step), cancel);
-        let nodes = self.testbed.scenario.topology.nodes().map(|it| &it.name);
+        let nodes = self.testbed.scenario.cluster.nodes().map(|it| &it.name);
         // A command on this host can reach all of them.
         let reached = nodes.filter(|it| on.is_none_or(|on| on.contains(it)));
         join_all(reached.map(|node| faults.check_runtime(node))).await;
@@ -185,10 +185,10 @@ impl World for RealWorld<'_> {
             access,
             ..
         } = self.testbed;
-        let topology = &scenario.topology;
+        let cluster = &scenario.cluster;
         check
             .test(&TestContext {
-                topology,
+                cluster,
                 fleet,
                 access,
                 observers: self.observers,
@@ -228,14 +228,14 @@ impl World for RealWorld<'_> {
         let mut named = Vec::new();
         for host in output.stdout.split_whitespace() {
             let client = any_api(self.testbed).await?;
-            named.push(locate::resolve(&client, host, &scenario.topology).await?);
+            named.push(locate::resolve(&client, host, &scenario.cluster).await?);
         }
         Ok(named)
     }
 
     async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {
-        let topology = &self.testbed.scenario.topology;
-        locate::holder(&any_api(self.testbed).await?, lease, topology).await
+        let cluster = &self.testbed.scenario.cluster;
+        locate::holder(&any_api(self.testbed).await?, lease, cluster).await
     }
 
     async fn start_observer_pods(&self) -> Result<()> {
@@ -305,7 +305,7 @@ impl World for RealWorld<'_> {
         let history = || self.testbed.monitor.history();
         let audit = application.final_audit(|node| {
             history()
-                .cut_off(node.as_str(), &self.testbed.scenario.topology)
+                .cut_off(node.as_str(), &self.testbed.scenario.cluster)
                 .is_ongoing()
         });
         audit.await.map(drop)

@@ -1,7 +1,7 @@
 //! Whether the requests of clients get answers. They are the same clients that limits use.
 
 use quorate_model::history::{History, Request};
-use quorate_model::{App, Doubt, Except, Judgement, Moment, Obstacle, Probe, Target, Topology};
+use quorate_model::{App, Cluster, Doubt, Except, Judgement, Moment, Obstacle, Probe, Target};
 use quorate_syntax::Problems;
 use quorate_syntax::table::Field;
 
@@ -100,11 +100,11 @@ impl Definition for Answers {
 
     fn judge(
         &self,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
         since: Moment,
     ) -> Result<Judgement, Doubt> {
-        let nodes = targeted(self.from.as_ref(), topology, history);
+        let nodes = targeted(self.from.as_ref(), cluster, history);
         let is_meant = |client: &&App| {
             client
                 .machine()

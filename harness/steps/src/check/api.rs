@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
-    App, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Target, Topology,
+    App, Cluster, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Target,
 };
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::{Problems, Scope};
@@ -127,13 +127,13 @@ impl Definition for ApiIs {
 
     fn judge(
         &self,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
         since: Moment,
     ) -> Result<Judgement, Doubt> {
         match self {
-            Self::Reachable if topology.has_local_balancers() => {
-                let workers = from_workers(topology, history, since, reachable);
+            Self::Reachable if cluster.has_local_balancers() => {
+                let workers = from_workers(cluster, history, since, reachable);
                 Ok(Judgement::all(workers.chain([reachable(
                     BALANCER,
                     &history.requests,
@@ -141,8 +141,8 @@ impl Definition for ApiIs {
                     since,
                 )?])))
             }
-            Self::Unreachable if topology.has_local_balancers() => {
-                let workers: Vec<_> = from_workers(topology, history, since, unreachable).collect();
+            Self::Unreachable if cluster.has_local_balancers() => {
+                let workers: Vec<_> = from_workers(cluster, history, since, unreachable).collect();
                 if workers.is_empty() {
                     return unreachable(BALANCER, &history.requests, history, since);
                 }
@@ -151,13 +151,13 @@ impl Definition for ApiIs {
             Self::Reachable => reachable(BALANCER, &history.requests, history, since),
             Self::Unreachable => unreachable(BALANCER, &history.requests, history, since),
             Self::Balanced { on } => balanced(
-                &targeted(Some(on), topology, history),
-                topology,
+                &targeted(Some(on), cluster, history),
+                cluster,
                 history,
                 since,
             ),
             Self::Ready { on, ready } => {
-                let each = targeted(Some(on), topology, history)
+                let each = targeted(Some(on), cluster, history)
                     .into_iter()
                     .map(|name| server(name, *ready, history, since));
                 Ok(Judgement::all(
@@ -167,8 +167,8 @@ impl Definition for ApiIs {
         }
     }
 
-    fn details(&self, topology: &Topology, history: &History, since: Moment) -> Option<String> {
-        (matches!(self, Self::Reachable | Self::Unreachable) && !topology.has_local_balancers())
+    fn details(&self, cluster: &Cluster, history: &History, since: Moment) -> Option<String> {
+        (matches!(self, Self::Reachable | Self::Unreachable) && !cluster.has_local_balancers())
             .then(|| requests(history, since))
             .flatten()
     }
@@ -179,12 +179,12 @@ type Judge = fn(&str, &[Request], &History, Moment) -> Result<Judgement, Doubt>;
 
 /// Judges the requests through the balancer of each worker that runs.
 fn from_workers(
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
     since: Moment,
     judge: Judge,
 ) -> impl Iterator<Item = Judgement> {
-    let workers = topology.balancers().map(|worker| &worker.name);
+    let workers = cluster.balancers().map(|worker| &worker.name);
     workers.filter_map(move |name| {
         let client = App::ApiFromWorker(name.clone());
         let since = evidence::running_since(&client, history, since)?;
@@ -285,7 +285,7 @@ fn by_server<'a>(
 /// Whether every one of these masters has answered a request through the balancer.
 fn balanced(
     names: &[&str],
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
     since: Moment,
 ) -> Result<Judgement, Doubt> {
@@ -309,7 +309,7 @@ fn balanced(
         ));
     }
     let all: usize = answers.values().sum();
-    if all < TURNS * topology.masters().count() {
+    if all < TURNS * cluster.masters().count() {
         let obstacle = if sent.all(|request| request.ok) {
             Obstacle::TooEarly
         } else {

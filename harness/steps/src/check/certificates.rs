@@ -69,11 +69,11 @@ impl Definition for CertificatesValid {
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
         let api_servers = context
-            .topology
+            .cluster
             .masters()
             .map(|machine| (Service::KubeApiserver, "API server", machine));
         let members = context
-            .topology
+            .cluster
             .members()
             .map(|machine| (Service::Etcd, "etcd member", machine));
         let servers = api_servers

@@ -13,7 +13,7 @@ use quorate_model::event::names::{
     DAEMON_SETS, DEPLOYMENTS, LEASES, NODES, PODS, REPLICA_SETS, STATEFUL_SETS,
 };
 use quorate_model::history::{History, between, kubelet};
-use quorate_model::{Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role, Topology};
+use quorate_model::{Cluster, Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role};
 use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
@@ -71,7 +71,7 @@ impl Definition for ClusterWorking {
 
     fn judge(
         &self,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
         since: Moment,
     ) -> Result<Judgement, Doubt> {
@@ -95,26 +95,23 @@ impl Definition for ClusterWorking {
             failed.map(|it| format!("a request to the API failed: {}", it.why())),
         );
         let requests = first_false([api, tried]);
-        let pods = applications::judge(topology, history);
+        let pods = applications::judge(cluster, history);
         // A trial may fail for a moment, and that must not hide a pod that has been failing all along.
         let applications = Judgement::all([requests, pods]);
-        Ok(first_false([
-            machines_work(topology, history),
-            applications,
-        ]))
+        Ok(first_false([machines_work(cluster, history), applications]))
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
         let TestContext {
-            topology, history, ..
+            cluster, history, ..
         } = context;
-        let survivors = survivors(topology, history);
+        let survivors = survivors(cluster, history);
         // A trial would only add load to machines that are still starting.
-        let machines = machines_work(topology, history);
+        let machines = machines_work(cluster, history);
         if survivors.is_empty() || matches!(machines, Judgement::False(_)) {
             return (machines, json!({}));
         }
-        let lost = topology.nodes().filter(|it| is_lost(it, topology, history));
+        let lost = cluster.nodes().filter(|it| is_lost(it, cluster, history));
         Trial::new(context, survivors, lost.collect()).run().await
     }
 }
@@ -126,51 +123,46 @@ fn first_false<const N: usize>(parts: [Judgement; N]) -> Judgement {
 }
 
 /// The nodes that have no fault.
-fn survivors<'a>(topology: &'a Topology, history: &History) -> Vec<&'a Machine> {
+fn survivors<'a>(cluster: &'a Cluster, history: &History) -> Vec<&'a Machine> {
     let is_getting_fault = |it: &Machine| {
         history
             .new_fault()
             .is_some_and(|new| new.machines.contains(&it.name.to_string()))
     };
-    let nodes = topology.nodes();
+    let nodes = cluster.nodes();
     nodes
-        .filter(|it| !has_fault(it, history.now, topology, history) && !is_getting_fault(it))
+        .filter(|it| !has_fault(it, history.now, cluster, history) && !is_getting_fault(it))
         .collect()
 }
 
 /// Whether a node has a verified fault at this time of the run. A partition belongs to the side that it
 /// cuts off from etcd or from the balancers. If there is no such side, it belongs to the machines that the
 /// step names.
-pub(super) fn has_fault(
-    node: &Machine,
-    at: Moment,
-    topology: &Topology,
-    history: &History,
-) -> bool {
+pub(super) fn has_fault(node: &Machine, at: Moment, cluster: &Cluster, history: &History) -> bool {
     let is_cut_off = |it: &Machine| {
-        history.cut_off(it.name.as_str(), topology).overlaps(at, at)
-            || history.is_separated(it, topology.of_role(Role::Balancer), at)
+        history.cut_off(it.name.as_str(), cluster).overlaps(at, at)
+            || history.is_separated(it, cluster.of_role(Role::Balancer), at)
     };
     let name = node.name.as_str();
     let has_own_partition = history
         .faults_of(name)
         .filter(|fault| fault.period().contains(&at))
         .any(|fault| match &fault.verb {
-            FaultAction::Partition { from, .. } => topology
+            FaultAction::Partition { from, .. } => cluster
                 .machines
                 .values()
                 .any(|it| from.include(&it.name, it.role) && !is_cut_off(it)),
             _ => false,
         });
-    history.faulty(name, topology).overlaps(at, at) || is_cut_off(node) || has_own_partition
+    history.faulty(name, cluster).overlaps(at, at) || is_cut_off(node) || has_own_partition
 }
 
 /// Whether a node is off, or cannot reach the rest of the cluster at all. A partition does not block
 /// traffic to an external balancer, so kubelet may still report through it. Such a node is not lost.
-fn is_lost(node: &Machine, topology: &Topology, history: &History) -> bool {
-    let rest = survivors(topology, history)
+fn is_lost(node: &Machine, cluster: &Cluster, history: &History) -> bool {
+    let rest = survivors(cluster, history)
         .into_iter()
-        .chain(topology.of_role(Role::Balancer));
+        .chain(cluster.of_role(Role::Balancer));
     let name = node.name.as_str();
     let settled = history.last_change() + LATE_REPORT;
     let still_reports = kubelet::last_renewal(name, history) >= settled;
@@ -178,17 +170,17 @@ fn is_lost(node: &Machine, topology: &Topology, history: &History) -> bool {
         || history.is_separated(node, rest, history.now) && !still_reports
 }
 
-fn machines_work(topology: &Topology, history: &History) -> Judgement {
+fn machines_work(cluster: &Cluster, history: &History) -> Judgement {
     first_false([
-        nodes_work(topology, history),
-        api_servers_work(topology, history),
+        nodes_work(cluster, history),
+        api_servers_work(cluster, history),
     ])
 }
 
 /// The survivors are Ready and have reported since the last step, and the cluster has noticed each
 /// node that it has lost.
-fn nodes_work(topology: &Topology, history: &History) -> Judgement {
-    let survivors = survivors(topology, history);
+fn nodes_work(cluster: &Cluster, history: &History) -> Judgement {
+    let survivors = survivors(cluster, history);
     if survivors.is_empty() {
         return match history.new_fault() {
             // It may be over as soon as it is verified.
@@ -198,10 +190,10 @@ fn nodes_work(topology: &Topology, history: &History) -> Judgement {
     }
     let ready = survivors
         .iter()
-        .map(|node| has_state(node.name.as_str(), NodeState::Ready, topology, history));
-    let noticed = topology
+        .map(|node| has_state(node.name.as_str(), NodeState::Ready, cluster, history));
+    let noticed = cluster
         .nodes()
-        .filter(|it| is_lost(it, topology, history))
+        .filter(|it| is_lost(it, cluster, history))
         .map(|Machine { name, .. }| {
             let is_ready = history
                 .nodes
@@ -215,8 +207,8 @@ fn nodes_work(topology: &Topology, history: &History) -> Judgement {
 }
 
 /// The API servers of the survivors are ready. A balancer hides it if one is not.
-fn api_servers_work(topology: &Topology, history: &History) -> Judgement {
-    let names = survivors(topology, history)
+fn api_servers_work(cluster: &Cluster, history: &History) -> Judgement {
+    let names = survivors(cluster, history)
         .into_iter()
         .map(|it| it.name.as_str());
     let each = names
@@ -253,7 +245,7 @@ mod tests {
     use quorate_model::{Direction, Peers};
 
     use super::*;
-    use crate::check::tests::story::{Story, name, topology};
+    use crate::check::tests::story::{Story, cluster, name};
     use crate::constructors::tests::assert_documented;
 
     /// master1 was killed at 20 s, and the cluster noticed that at 60 s.
@@ -334,7 +326,7 @@ mod tests {
                 };
                 story = story.add(73.0, EventKind::Readyz(report));
             }
-            let judgement = api_servers_work(&topology(), &story.0);
+            let judgement = api_servers_work(&cluster(), &story.0);
             assert_eq!(judgement == Judgement::True, holds, "{machine} {reports:?}");
         }
     }
@@ -358,7 +350,7 @@ mod tests {
         let story = story.fault(30.0, 31.0, FaultAction::Resume, "master1");
         for (at, has_failed) in [(32.0, false), (40.0, true)] {
             let history = story.clone().add(at, report(false)).0;
-            let judgement = api_servers_work(&topology(), &history);
+            let judgement = api_servers_work(&cluster(), &history);
             assert_eq!(
                 matches!(judgement, Judgement::False(_)),
                 has_failed,
@@ -378,14 +370,14 @@ mod tests {
                 halts: true,
             },
         );
-        assert_eq!(survivors(&topology(), &story.0).len(), 2);
+        assert_eq!(survivors(&cluster(), &story.0).len(), 2);
         let given_up = story.add(21.0, EventKind::InjectionEnded);
-        assert_eq!(survivors(&topology(), &given_up.0).len(), 3);
+        assert_eq!(survivors(&cluster(), &given_up.0).len(), 3);
     }
 
     #[test]
     fn a_partition_belongs_to_the_side_that_is_cut_off() {
-        let topology = topology();
+        let cluster = cluster();
         for (on, from, is_gone) in [
             ("master1", &["balancer", "master2", "master3"][..], true),
             ("master1", &["master2"], false),
@@ -404,13 +396,13 @@ mod tests {
                 )
                 .0;
             let names = Vec::from_iter(
-                survivors(&topology, &history)
+                survivors(&cluster, &history)
                     .iter()
                     .map(|it| it.name.as_str()),
             );
             assert_eq!(names, ["master2", "master3"]);
             assert_eq!(
-                is_lost(&topology.machines[&name("master1")], &topology, &history),
+                is_lost(&cluster.machines[&name("master1")], &cluster, &history),
                 is_gone
             );
         }
@@ -418,7 +410,7 @@ mod tests {
 
     #[test]
     fn a_node_that_reports_from_behind_a_partition_is_not_lost() {
-        let topology = topology();
+        let cluster = cluster();
         for (reported, is_gone) in [(22.0, true), (60.0, false)] {
             let partition = FaultAction::Partition {
                 from: Peers::Machines(["balancer", "master2", "master3"].map(name).into()),
@@ -426,8 +418,8 @@ mod tests {
             };
             let story = Story::healthy().fault(20.0, 21.0, partition, "master1");
             let history = story.lease(reported, "master1", reported).0;
-            let node = &topology.machines[&name("master1")];
-            assert_eq!(is_lost(node, &topology, &history), is_gone);
+            let node = &cluster.machines[&name("master1")];
+            assert_eq!(is_lost(node, &cluster, &history), is_gone);
         }
     }
 

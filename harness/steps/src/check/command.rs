@@ -72,12 +72,12 @@ impl Definition for Succeeds {
         let Some(on) = &self.on else {
             return (self.attempt(None, context).await, Json::Null);
         };
-        let names = targeted(Some(on), context.topology, &context.history);
+        let names = targeted(Some(on), context.cluster, &context.history);
         if names.is_empty() {
             let early = Judgement::unknown(Obstacle::TooEarly, "no machine had been chosen");
             return (early, Json::Null);
         }
-        let machines = context.topology.machines.keys();
+        let machines = context.cluster.machines.keys();
         let meant = machines.filter(|machine| names.contains(&machine.as_str()));
         let each = join_all(meant.map(|machine| self.attempt(Some(machine), context))).await;
         (Judgement::all(each), json!({ "machines": names }))

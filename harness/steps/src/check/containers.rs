@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::event::{Window, names};
 use quorate_model::history::{ContainerExit, History, Periods, kubelet};
-use quorate_model::{Doubt, Moment, Obstacle, Topology};
+use quorate_model::{Cluster, Doubt, Moment, Obstacle};
 
 use super::cluster::has_fault;
 use super::evidence;
@@ -19,14 +19,14 @@ const REPORT_DELAY: Duration = Duration::from_secs(4);
 /// Fails while a crash before the steps `ended` may not have been reported.
 pub(super) fn are_reported(
     except: &[Exception],
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
     ended: Moment,
 ) -> Result<(), Doubt> {
     evidence::watched(names::CONTAINERS, history, ended)?;
-    for node in topology.nodes().map(|it| it.name.as_str()) {
-        if !left_out(node, except, topology, history).is_ongoing() {
-            kubelet::confirms_node(node, topology, history).map_err(|silence| {
+    for node in cluster.nodes().map(|it| it.name.as_str()) {
+        if !left_out(node, except, cluster, history).is_ongoing() {
+            kubelet::confirms_node(node, cluster, history).map_err(|silence| {
                 let since = history.clock.show(silence.since);
                 silence.doubt(format!("nobody has heard from {node} since {since}"))
             })?;
@@ -45,12 +45,12 @@ pub(super) fn are_reported(
 /// by deleting a pod without a grace period, or by powering off a node that already had a fault.
 pub(super) fn none_is_hidden(
     except: &[Exception],
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
     window: Window,
 ) -> Result<(), Doubt> {
     let counts = |node: &str, at: Moment| {
-        at >= window.from && !left_out(node, except, topology, history).overlaps(at, at)
+        at >= window.from && !left_out(node, except, cluster, history).overlaps(at, at)
     };
     let inconclusive = |cause: String| {
         let reason = format!("{cause}, which can hide a crash; exclude that time with `except`");
@@ -64,7 +64,7 @@ pub(super) fn none_is_hidden(
     for power_cut in history.injected().filter(|fault| fault.verb.powers_off()) {
         let node = power_cut.machine.as_str();
         let before = power_cut.begun.just_before();
-        if counts(node, before) && was_impaired(node, before, topology, history) {
+        if counts(node, before) && was_impaired(node, before, cluster, history) {
             return inconclusive(format!("{node} was powered off during another fault"));
         }
     }
@@ -72,23 +72,19 @@ pub(super) fn none_is_hidden(
 }
 
 /// Whether a node had a fault, was cut off, or lacked its container runtime at this time.
-fn was_impaired(name: &str, at: Moment, topology: &Topology, history: &History) -> bool {
-    let Some(node) = topology.nodes().find(|node| node.name.as_str() == name) else {
+fn was_impaired(name: &str, at: Moment, cluster: &Cluster, history: &History) -> bool {
+    let Some(node) = cluster.nodes().find(|node| node.name.as_str() == name) else {
         return false;
     };
     let mut outages = history.runtime_outages(name).iter();
-    has_fault(node, at, topology, history) || outages.any(|outage| outage.contains(&at))
+    has_fault(node, at, cluster, history) || outages.any(|outage| outage.contains(&at))
 }
 
 /// When no crash on a node would count.
-fn left_out(node: &str, except: &[Exception], topology: &Topology, history: &History) -> Periods {
+fn left_out(node: &str, except: &[Exception], cluster: &Cluster, history: &History) -> Periods {
     let mut periods = Vec::from_iter(history.off(node).iter());
     for exception in except.iter().filter(|it| it.containers.is_empty()) {
-        periods.extend(
-            exception
-                .periods(Some(node), None, topology, history)
-                .iter(),
-        );
+        periods.extend(exception.periods(Some(node), None, cluster, history).iter());
     }
     periods.into_iter().collect()
 }
@@ -96,7 +92,7 @@ fn left_out(node: &str, except: &[Exception], topology: &Topology, history: &His
 /// The crashes that no exception leaves out, in the order in which they were reported.
 pub(super) fn crashes(
     except: &[Exception],
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
     window: Window,
 ) -> Vec<Violation> {
@@ -108,7 +104,7 @@ pub(super) fn crashes(
         .filter(|it| {
             !except
                 .iter()
-                .any(|exception| leaves_out(exception, it, topology, history))
+                .any(|exception| leaves_out(exception, it, cluster, history))
         })
         .map(|it| Violation {
             message: it.exit.to_string(),
@@ -140,7 +136,7 @@ fn latest_end(container: &ContainerExit) -> Moment {
 fn leaves_out(
     exception: &Exception,
     container: &ContainerExit,
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
 ) -> bool {
     let exit = &container.exit;
@@ -148,7 +144,7 @@ fn leaves_out(
         exception.containers.is_empty() || exception.containers.contains(&exit.container);
     is_named
         && exception
-            .periods(Some(&exit.node), None, topology, history)
+            .periods(Some(&exit.node), None, cluster, history)
             .overlaps(container.ended, latest_end(container))
 }
 
@@ -162,7 +158,7 @@ mod tests {
 
     use super::*;
     use crate::check::except::During;
-    use crate::check::tests::story::topology;
+    use crate::check::tests::story::cluster;
 
     fn wall(at: i64) -> Timestamp {
         Timestamp::UNIX_EPOCH + SignedDuration::from_secs(1000 + at)
@@ -197,7 +193,7 @@ mod tests {
             steps_ended: Moment::from_secs(60.0),
             to: Moment::from_secs(60.0),
         };
-        !crashes(except, &topology(), &History::of(&events), window).is_empty()
+        !crashes(except, &cluster(), &History::of(&events), window).is_empty()
     }
 
     #[test]

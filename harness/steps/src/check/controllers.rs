@@ -110,7 +110,7 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswe
             last if created.elapsed() >= REACTION * slowness() => {
                 let masters = join_all(
                     context
-                        .topology
+                        .cluster
                         .masters()
                         .map(|master| lacks(context, master, &name)),
                 )

@@ -5,7 +5,7 @@ use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use quorate_model::history::History;
 use quorate_model::{
-    DEFAULT_WORKLOAD, Doubt, Judgement, Moment, Placement, Role, Topology, Workload,
+    Cluster, DEFAULT_WORKLOAD, Doubt, Judgement, Moment, Placement, Role, Workload,
 };
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Words};
@@ -84,12 +84,12 @@ impl Definition for DaemonSet {
         }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn judge(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let Self { name, pods } = self;
         if !history.daemon_sets.contains(name) {
             return Ok(Judgement::False(format!("there is no DaemonSet `{name}`")));
         }
-        let machines: Vec<&str> = topology
+        let machines: Vec<&str> = cluster
             .placed(*pods)
             .map(|machine| machine.name.as_str())
             .collect();
@@ -122,7 +122,7 @@ impl Definition for DaemonSet {
             several => Some(format!("{machine} has {several} such pods")),
         };
         let missing = machines.iter().filter_map(wrong).collect();
-        Ok(pods::run_on(&machines, &mine, missing, topology, history))
+        Ok(pods::run_on(&machines, &mine, missing, cluster, history))
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use quorate_model::history::History;
-use quorate_model::{App, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Target, Topology};
+use quorate_model::{App, Cluster, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Target};
 use quorate_observers::client::Application;
 use quorate_observers::probe::Observers;
 use quorate_providers::access::Access;
@@ -29,7 +29,7 @@ pub trait Definition: Any + Debug + Send + Sync {
     /// spec are current, and `on` selects a machine.
     ///
     /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
-    fn judge(&self, _: &Topology, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         latest_test(&self.spec().words, history, since)
     }
 
@@ -44,7 +44,7 @@ pub trait Definition: Any + Debug + Send + Sync {
 
     /// Details for the message of a failed check. They change all the time, so they are not a part
     /// of the [`Judgement`].
-    fn details(&self, _: &Topology, _: &History, _: Moment) -> Option<String> {
+    fn details(&self, _: &Cluster, _: &History, _: Moment) -> Option<String> {
         None
     }
 }
@@ -117,7 +117,7 @@ pub(crate) type Shell<'a> = dyn Fn(&str, Option<&MachineName>) -> Result<Command
 /// What tests can use.
 pub struct TestContext<'a> {
     /// The cluster.
-    pub topology: &'a Topology,
+    pub cluster: &'a Cluster,
     /// The machines.
     pub fleet: &'a Arc<Fleet>,
     /// The credentials of the cluster.
@@ -162,11 +162,11 @@ pub(super) const IN_A_STEP: &str = "move it into a step with `expect` or `hold`"
 /// The machines that a target currently selects, or all nodes if there is no target.
 pub(super) fn targeted<'a>(
     target: Option<&'a Target>,
-    topology: &'a Topology,
+    cluster: &'a Cluster,
     history: &'a History,
 ) -> Vec<&'a str> {
     match target {
-        None => topology
+        None => cluster
             .nodes()
             .map(|machine| machine.name.as_str())
             .collect(),
@@ -178,7 +178,7 @@ pub(super) fn targeted<'a>(
             .map(String::as_str)
             .collect(),
         Some(Target::Except(except)) => {
-            let without = targeted(Some(&except.without), topology, history);
+            let without = targeted(Some(&except.without), cluster, history);
             if without.is_empty() {
                 // No step has made that choice yet.
                 return Vec::new();

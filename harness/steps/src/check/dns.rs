@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::history::History;
-use quorate_model::{Destination, Doubt, Judgement, MachineName, Moment, Obstacle, Topology};
+use quorate_model::{Cluster, Destination, Doubt, Judgement, MachineName, Moment, Obstacle};
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, failures};
 use quorate_syntax::table::{Field, Words};
@@ -50,12 +50,12 @@ impl Definition for DnsResolves {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         attempts::judge(WORDS, history, since)
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
-        let nodes = context.topology.nodes().map(|machine| &machine.name);
+        let nodes = context.cluster.nodes().map(|machine| &machine.name);
         let running: Vec<_> = nodes
             .filter(|machine| context.history.halted(machine.as_str()).is_none())
             .filter(|machine| !context.history.is_halting(machine.as_str()))

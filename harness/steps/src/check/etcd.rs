@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_model::event::{Etcd, Silence};
 use quorate_model::history::History;
 use quorate_model::text::member::named;
-use quorate_model::{Doubt, Judgement, Moment, Obstacle, Topology};
+use quorate_model::{Cluster, Doubt, Judgement, Moment, Obstacle};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words, number, number_schema};
 use serde_json::json;
@@ -102,11 +102,11 @@ impl Definition for EtcdIs {
 
     fn judge(
         &self,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
         since: Moment,
     ) -> Result<Judgement, Doubt> {
-        let names = topology.members().map(|machine| machine.name.as_str());
+        let names = cluster.members().map(|machine| machine.name.as_str());
         let all: Vec<_> = names
             .map(|name| (name, member(name, history, since)))
             .collect();

@@ -6,7 +6,7 @@ use std::{fmt, slice};
 use quorate_model::history::{History, Periods};
 use quorate_model::named::named;
 use quorate_model::text::format_duration;
-use quorate_model::{MachineName, Moment, Target, Topology};
+use quorate_model::{Cluster, MachineName, Moment, Target};
 use quorate_syntax::table::{Field, Table, Words, at_most, list};
 use quorate_syntax::{Node, Problems, Scope, duration, name, target};
 use serde_json::{Value as Json, json};
@@ -169,7 +169,7 @@ impl Exception {
         &self,
         machine: Option<&str>,
         first_success: Option<Moment>,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
     ) -> Periods {
         if !self.applies_on(machine) {
@@ -178,8 +178,8 @@ impl Exception {
         let machine = machine.unwrap_or_default();
         let periods = match self.during {
             None => Periods::always(),
-            Some(During::CutOff) => history.cut_off(machine, topology),
-            Some(During::LocalFault) => history.faulty(machine, topology),
+            Some(During::CutOff) => history.cut_off(machine, cluster),
+            Some(During::LocalFault) => history.faulty(machine, cluster),
             Some(During::AnyFault) => history.injected().map(|it| it.period()).collect(),
             Some(During::StartUp) => {
                 (Moment::LONG_AGO..first_success.unwrap_or(Moment::NEVER)).into()

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
 use quorate_model::history::{History, LastFault, LeaseHolder};
 use quorate_model::text::quoted;
-use quorate_model::{Doubt, Judgement, Moment, Obstacle, Service, Topology};
+use quorate_model::{Cluster, Doubt, Judgement, Moment, Obstacle, Service};
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::{Node, Problems, name};
@@ -109,7 +109,7 @@ impl Definition for HolderChanged {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let Self { lease } = self;
         let fault = last_fault(lease, history)?;
         let verb = fault.verb.as_str();
@@ -180,7 +180,7 @@ impl Definition for LeaseMoved {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let name = self.component.as_str();
         let fault = last_fault(name, history)?;
         let verb = fault.verb.as_str();

@@ -4,7 +4,7 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
 use quorate_model::history::{History, kubelet};
 use quorate_model::named::named;
-use quorate_model::{Doubt, Judgement, Moment, Target, Topology};
+use quorate_model::{Cluster, Doubt, Judgement, Moment, Target};
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::target;
 use serde_json::json;
@@ -101,12 +101,12 @@ impl Definition for NodesAre {
         }
     }
 
-    fn judge(&self, topology: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
-        let names = targeted(self.node.as_ref(), topology, history);
+    fn judge(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+        let names = targeted(self.node.as_ref(), cluster, history);
         Ok(Judgement::all(
             names
                 .into_iter()
-                .map(|name| has_state(name, self.is, topology, history)),
+                .map(|name| has_state(name, self.is, cluster, history)),
         ))
     }
 }
@@ -114,7 +114,7 @@ impl Definition for NodesAre {
 pub(super) fn has_state(
     name: &str,
     state: NodeState,
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
 ) -> Judgement {
     let Some(node) = history
@@ -135,7 +135,7 @@ pub(super) fn has_state(
         };
         return Judgement::unless((state == NodeState::Ready).then(reason));
     }
-    match kubelet::confirms_node(name, topology, history) {
+    match kubelet::confirms_node(name, cluster, history) {
         Ok(()) => Judgement::unless(
             (state == NodeState::NotReady).then(|| format!("{name} is still Ready")),
         ),

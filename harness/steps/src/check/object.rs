@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::core::DynamicObject;
 use kube::{Client, ResourceExt};
 use quorate_model::history::{History, Liveness, kubelet};
-use quorate_model::{DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, Topology};
+use quorate_model::{Cluster, DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle};
 use quorate_observers::probe;
 use quorate_observers::probe::object::{Kind, ObjectSelector};
 use quorate_syntax::table::{Field, text_schema};
@@ -109,7 +109,7 @@ impl Definition for ObjectHas {
             Ok((kind, objects)) => self.evaluate(
                 &kind.resource.kind,
                 &objects,
-                context.topology,
+                context.cluster,
                 &context.history,
             ),
             Err(doubt) => (doubt.into(), Json::Null),
@@ -171,7 +171,7 @@ impl ObjectHas {
         &self,
         kind: &str,
         objects: &[DynamicObject],
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
     ) -> Tested {
         let mut results = Vec::new();
@@ -188,7 +188,7 @@ impl ObjectHas {
             let machine = pod.as_ref().and_then(machine_of);
             found.push(json!({ "name": name, "machine": machine, "has": reported }));
             results.push(match pod {
-                Some(pod) => self.verify_pod(&name, &pod, reported, topology, history),
+                Some(pod) => self.verify_pod(&name, &pod, reported, cluster, history),
                 None => reported,
             });
         }
@@ -201,7 +201,7 @@ impl ObjectHas {
         name: &str,
         pod: &Pod,
         reported: Judgement,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
     ) -> Judgement {
         let Some(machine) = machine_of(pod) else {
@@ -221,7 +221,7 @@ impl ObjectHas {
             (Some(wants_alive), _) => wants_alive == (reported == Judgement::True),
             (None, _) => self.wanted.is_about_containers(),
         };
-        match kubelet::confirms_pod(last_status_update(pod), &machine, topology, history) {
+        match kubelet::confirms_pod(last_status_update(pod), &machine, cluster, history) {
             Err(silence) if needs_confirmation => silence.judgement(format!(
                 "nobody has heard from {name} on {machine} since {}",
                 history.clock.show(silence.since)
@@ -273,7 +273,7 @@ pub(super) mod tests {
     use quorate_model::{FaultAction, State};
 
     use super::*;
-    use crate::check::tests::story::{Story, topology, wall};
+    use crate::check::tests::story::{Story, cluster, wall};
     use crate::constructors::tests::assert_documented;
 
     const RUNNING: &str = "jsonpath={.status.phase}=Running";
@@ -288,7 +288,7 @@ pub(super) mod tests {
             wanted: WaitCondition::parse(wanted).unwrap(),
             discovered: Mutex::default(),
         };
-        check.evaluate("Pod", pods, &topology(), &story.0).0
+        check.evaluate("Pod", pods, &cluster(), &story.0).0
     }
 
     /// Evaluates the ready pod that [`Story::healthy`] has on master1. Its kubelet last changed its

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use quorate_model::event::Pod;
 use quorate_model::history::kubelet::KubeletSilence;
 use quorate_model::history::{History, Liveness, kubelet};
-use quorate_model::{Judgement, Topology};
+use quorate_model::{Cluster, Judgement};
 
 /// Judges pods that should run on some machines. `missing` is what is wrong besides.
 pub(super) fn run_on(
     machines: &[&str],
     pods: &[(&String, &Pod)],
     mut missing: Vec<String>,
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
 ) -> Judgement {
     let mut silent: BTreeMap<&str, (KubeletSilence, Vec<&str>)> = BTreeMap::new();
@@ -26,7 +26,7 @@ pub(super) fn run_on(
         } else if let Some(reason) = unwell(name, pod, machine, history) {
             missing.push(reason);
         } else if let Err(unconfirmed) =
-            kubelet::confirms_pod(pod.started, machine, topology, history)
+            kubelet::confirms_pod(pod.started, machine, cluster, history)
         {
             silent
                 .entry(machine)

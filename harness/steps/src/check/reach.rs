@@ -5,8 +5,7 @@ use futures::future::join_all;
 use quorate_model::event::names::PODS;
 use quorate_model::history::{History, Liveness};
 use quorate_model::{
-    Destination, Doubt, Judgement, MachineName, Moment, NetworkPlugin, Obstacle, Placement,
-    Topology,
+    Cluster, Destination, Doubt, Judgement, MachineName, Moment, NetworkPlugin, Obstacle, Placement,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
@@ -78,7 +77,7 @@ pub struct PodAddress {
 }
 
 /// What the health check checks to see that the network plugin works.
-pub fn network_checks(topology: &Topology) -> Vec<Check> {
+pub fn network_checks(cluster: &Cluster) -> Vec<Check> {
     let on_every_node = |name: &str| {
         Check::new(DaemonSet {
             name: name.to_owned(),
@@ -89,10 +88,10 @@ pub fn network_checks(topology: &Topology) -> Vec<Check> {
         of: POD_NETWORK.to_owned(),
         port: PORT,
     });
-    match topology.recipe().map(|it| &it.kubernetes.network_plugin) {
+    match cluster.recipe().map(|it| &it.kubernetes.network_plugin) {
         None | Some(NetworkPlugin::Bridge) => Vec::new(),
         Some(NetworkPlugin::Calico(_)) => vec![on_every_node("kube-system/calico-node")],
-        Some(NetworkPlugin::Workload) if topology.nodes().count() == 1 => {
+        Some(NetworkPlugin::Workload) if cluster.nodes().count() == 1 => {
             vec![on_every_node(POD_NETWORK)]
         }
         Some(NetworkPlugin::Workload) => vec![on_every_node(POD_NETWORK), connected],
@@ -116,12 +115,12 @@ impl Definition for PodsConnected {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         attempts::judge(&self.spec().words, history, since)
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
-        let pods = match self.pods(context.topology, &context.history) {
+        let pods = match self.pods(context.cluster, &context.history) {
             Ok(pods) => pods,
             Err(judgement) => return (judgement, json!({ "machines": [] })),
         };
@@ -140,7 +139,7 @@ impl PodsConnected {
     /// if there is nothing to test.
     pub(super) fn pods(
         &self,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
     ) -> Result<Vec<PodAddress>, Judgement> {
         if history
@@ -161,7 +160,7 @@ impl PodsConnected {
         for pod in running.filter(|pod| !pod.terminating) {
             let machine = MachineName(pod.node.clone().unwrap_or_default());
             // A pod from before a boot stays, so that it is missed.
-            if !topology.machines.contains_key(&machine)
+            if !cluster.machines.contains_key(&machine)
                 || history.is_halting(machine.as_str())
                 || matches!(
                     history.pod_liveness(&pod.pod, machine.as_str(), None),
@@ -241,7 +240,7 @@ mod tests {
     use quorate_model::State;
 
     use super::*;
-    use crate::check::tests::story::{Story, topology};
+    use crate::check::tests::story::{Story, cluster};
 
     #[test]
     fn only_running_pods_with_an_address_on_two_machines_are_tested() {
@@ -250,7 +249,7 @@ mod tests {
                 of: "sh-cgi".into(),
                 port: PORT,
             }
-            .pods(&topology(), &story.0)
+            .pods(&cluster(), &story.0)
         };
         let wrong = |story| match pods(story) {
             Err(Judgement::False(reason)) => reason,

@@ -4,7 +4,7 @@
 use quorate_model::event::Pod;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Moment, Replicated, Target, Topology};
+use quorate_model::{Cluster, Doubt, Judgement, Moment, Replicated, Target};
 use quorate_syntax::table::{Field, number, number_schema};
 use quorate_syntax::{Problems, name, target};
 use serde_json::json;
@@ -98,22 +98,22 @@ impl Definition for Replicas {
 
     /// Terminating pods do not count: a machine that is off cannot confirm that they are gone. Nor
     /// do pods that have ended.
-    fn judge(&self, topology: &Topology, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn judge(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let Self {
             kind,
             name,
             pods,
             on,
         } = self;
-        let machines = targeted(on.as_ref(), topology, history);
+        let machines = targeted(on.as_ref(), cluster, history);
         let owner = kind.owner(name);
         let mine: Vec<(&String, &Pod)> = history
             .pods
             .iter()
             .filter(|(_, pod)| pod.owner == owner && pod.is_live())
             .collect();
-        let nodes = targeted(None, topology, history);
-        let is_ready = |pod| pods::run_on(&nodes, &[pod], Vec::new(), topology, history);
+        let nodes = targeted(None, cluster, history);
+        let is_ready = |pod| pods::run_on(&nodes, &[pod], Vec::new(), cluster, history);
         let mut ready = mine.clone();
         ready.retain(|pod| !matches!(is_ready(*pod), Judgement::False(_)));
         let certain = ready
@@ -124,7 +124,7 @@ impl Definition for Replicas {
                 &machines,
                 &ready,
                 Vec::new(),
-                topology,
+                cluster,
                 history,
             ));
         }
@@ -139,7 +139,7 @@ impl Definition for Replicas {
             &machines,
             &mine,
             count.into_iter().collect(),
-            topology,
+            cluster,
             history,
         ))
     }

@@ -6,7 +6,7 @@ use std::ops::Not;
 use std::sync::Arc;
 
 use quorate_model::history::History;
-use quorate_model::{Judgement, Moment, Obstacle, Topology};
+use quorate_model::{Cluster, Judgement, Moment, Obstacle};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
 use super::evidence;
@@ -53,8 +53,8 @@ impl Check {
     }
 
     /// Whether it is about machines that no step has chosen yet.
-    pub fn awaits_choice(&self, topology: &Topology, history: &History) -> bool {
-        targeted(self.spec().on, topology, history).is_empty()
+    pub fn awaits_choice(&self, cluster: &Cluster, history: &History) -> bool {
+        targeted(self.spec().on, cluster, history).is_empty()
     }
 }
 
@@ -95,7 +95,7 @@ impl fmt::Display for Check {
 }
 
 /// Judges a check. Only what was seen since `since` counts as current.
-pub fn judge(check: &Check, topology: &Topology, history: &History, since: Moment) -> Judgement {
+pub fn judge(check: &Check, cluster: &Cluster, history: &History, since: Moment) -> Judgement {
     let spec = check.spec();
     if let Err(doubt) = spec
         .watches
@@ -104,12 +104,12 @@ pub fn judge(check: &Check, topology: &Topology, history: &History, since: Momen
     {
         return doubt.into();
     }
-    if check.awaits_choice(topology, history) {
+    if check.awaits_choice(cluster, history) {
         return Judgement::unknown(Obstacle::Quorate, "no machine has been chosen");
     }
     let judged = check
         .definition
-        .judge(topology, history, since)
+        .judge(cluster, history, since)
         .unwrap_or_else(Judgement::Unknown);
     if check.is_negated {
         judged.negated(|| spec.words)
@@ -122,9 +122,9 @@ pub fn judge(check: &Check, topology: &Topology, history: &History, since: Momen
 /// part of the [`Judgement`].
 pub fn details(
     check: &Check,
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
     since: Moment,
 ) -> Option<String> {
-    check.definition.details(topology, history, since)
+    check.definition.details(cluster, history, since)
 }

@@ -25,7 +25,7 @@ mod liveness;
 mod observed;
 pub(super) mod story;
 
-use story::{MASTERS, PODS, Story, began, final_violation, name, topology, violation};
+use story::{MASTERS, PODS, Story, began, cluster, final_violation, name, violation};
 
 fn all_ready() -> Check {
     Check::new(NodesAre::ALL_READY)
@@ -137,7 +137,7 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
 #[test]
 fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lease_renewal() {
     let invariant = Invariant::Stays(all_ready());
-    let violation = |story: &Story| violation(&invariant, &topology(), &story.0, 10.0);
+    let violation = |story: &Story| violation(&invariant, &cluster(), &story.0, 10.0);
     let blocked = Story::healthy()
         .fault(20.0, 20.5, BLOCK(), "master1")
         .listed(21.0);
@@ -149,14 +149,14 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
     assert_eq!(
         judge(
             &!all_ready(),
-            &topology(),
+            &cluster(),
             &blocked.0,
             Moment::from_secs(20.5)
         ),
         {
             judge(
                 &all_ready(),
-                &topology(),
+                &cluster(),
                 &blocked.0,
                 Moment::from_secs(20.5),
             )
@@ -397,7 +397,7 @@ fn if_one_api_server_hangs_the_details_name_it_and_the_servers_that_answered() {
         .served(106.05, 4.0, "master3", false);
     let told = details(
         &Check::new(ApiIs::Reachable),
-        &topology(),
+        &cluster(),
         &story.0,
         Moment::from_secs(105.8),
     )
@@ -410,7 +410,7 @@ fn if_one_api_server_hangs_the_details_name_it_and_the_servers_that_answered() {
     let silent = Story::default().sample(10.0, 10.1, false);
     let told = details(
         &Check::new(ApiIs::Reachable),
-        &topology(),
+        &cluster(),
         &silent.0,
         Moment::from_secs(10.0),
     )
@@ -422,7 +422,7 @@ fn if_one_api_server_hangs_the_details_name_it_and_the_servers_that_answered() {
     assert_eq!(
         details(
             &Check::new(ApiIs::Reachable),
-            &topology(),
+            &cluster(),
             &silent.0,
             Moment::from_secs(10.2)
         ),
@@ -464,7 +464,7 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
     let violated = |seconds, story: &Story| {
         violation(
             &Invariant::OutageBelow(Traffic::Api, Duration::from_secs_f64(seconds)),
-            &topology(),
+            &cluster(),
             &story.0,
             0.0,
         )
@@ -495,7 +495,7 @@ fn the_negation_of_an_unknown_check_is_unknown() {
     let judged = |check, since| {
         judge(
             &contrary(check),
-            &topology(),
+            &cluster(),
             &story.0,
             Moment::from_secs(since),
         )
@@ -611,7 +611,7 @@ fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
 
 #[test]
 fn exactly_one_running_machine_must_have_the_virtual_address() {
-    let topology = load_topology(
+    let cluster = load_topology(
         Some(Path::new("../../scenarios/topologies/stacked-3-vip.yaml")),
         &LoadOptions::default(),
     )
@@ -619,7 +619,7 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
     let judged = |story: Story| {
         judge(
             &Check::new(VirtualAddressHeld),
-            &topology,
+            &cluster,
             &story.0,
             Moment::from_secs(12.0),
         )
@@ -733,7 +733,7 @@ fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
         for check in [web.clone(), PODS()] {
             story.unknown(&!check.clone(), 11.0, "nobody has heard from");
             assert_eq!(
-                violation(&Invariant::Stays(check), &topology(), &story.0, 10.0),
+                violation(&Invariant::Stays(check), &cluster(), &story.0, 10.0),
                 None
             );
         }
@@ -899,7 +899,7 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
 #[test]
 fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
     let mut story = Story::default();
-    let topology = topology();
+    let cluster = cluster();
     let mut turns = Vec::new();
     let path = Path::new("../reports/src/report/recorded/power.jsonl.gz");
     let text = flate2::read::GzDecoder::new(std::fs::File::open(path).unwrap());
@@ -912,7 +912,7 @@ fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
             story.listed(event.at.since_start())
         };
         story.0.apply(&event);
-        let holds = judge(&PODS(), &topology, &story.0, Moment::START) == Judgement::True;
+        let holds = judge(&PODS(), &cluster, &story.0, Moment::START) == Judgement::True;
         // At first, they do not count.
         if holds == (turns.len() % 2 == 0) {
             turns.push(event.at.since_start().round());

@@ -1,7 +1,7 @@
 //! Whether exactly one machine has the virtual address of the API.
 
 use quorate_model::history::History;
-use quorate_model::{Doubt, Judgement, Moment, Topology};
+use quorate_model::{Cluster, Doubt, Judgement, Moment};
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
@@ -46,13 +46,13 @@ impl Definition for VirtualAddressHeld {
 
     fn judge(
         &self,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
         since: Moment,
     ) -> Result<Judgement, Doubt> {
         let mut holders = Vec::new();
         let mut doubts = Vec::new();
-        let names = topology
+        let names = cluster
             .address_candidates()
             .map(|machine| machine.name.as_str());
         for name in names.filter(|name| history.halted(name).is_none()) {

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
 use quorate_model::text::{time, whole_seconds};
-use quorate_model::{App, Doubt, Judgement, Moment, Obstacle, Target, Topology};
+use quorate_model::{App, Cluster, Doubt, Judgement, Moment, Obstacle, Target};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
 use serde_json::Value as Json;
@@ -104,7 +104,7 @@ impl Definition for WritesAre {
         }
     }
 
-    fn judge(&self, _: &Topology, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+    fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         let judge: Judge = match self {
             Self::Acknowledged => acknowledged,
             Self::Stopped => stopped,
@@ -165,7 +165,7 @@ impl Definition for WritesTo {
 
     fn judge(
         &self,
-        topology: &Topology,
+        cluster: &Cluster,
         history: &History,
         since: Moment,
     ) -> Result<Judgement, Doubt> {
@@ -174,7 +174,7 @@ impl Definition for WritesTo {
             WritesAre::Stopped => stopped,
             WritesAre::Present => return latest_test(&self.spec().words, history, since),
         };
-        let nodes = targeted(self.on.as_ref(), topology, history);
+        let nodes = targeted(self.on.as_ref(), cluster, history);
         let clients = self.clients.iter().filter(|it| match it.machine() {
             Some(node) => nodes.contains(&node.as_str()),
             None => self.on.is_none(),
@@ -198,11 +198,8 @@ impl Definition for WritesTo {
         let history = &context.history;
         let judgement = match context.applications.iter().find(|it| it.name == self.of) {
             Some(application) => {
-                let audit = application.audit(|node| {
-                    history
-                        .cut_off(node.as_str(), context.topology)
-                        .is_ongoing()
-                });
+                let audit = application
+                    .audit(|node| history.cut_off(node.as_str(), context.cluster).is_ongoing());
                 let audit = audit.await;
                 audit.map_or_else(Judgement::Unknown, |audit| present(&audit))
             }

@@ -15,7 +15,7 @@ fn load_patches(keys: &str, patches: &str, files: &[(&str, &str)]) -> Result<Kub
         std::fs::write(folder.path().join(name), text).unwrap();
     }
     let loaded = load(&folder.path().join("a.yaml"), &Default::default())?;
-    let recipe = loaded.scenario.topology.recipe().unwrap();
+    let recipe = loaded.scenario.cluster.recipe().unwrap();
     Ok(recipe.kubernetes.clone())
 }
 

@@ -33,16 +33,16 @@ pub(super) fn text(scenario: &Scenario, diary: &Diary, folder: &Path) -> String 
 }
 
 /// Writes what the command line has changed into the topology.
-fn add_options(topology: &mut Node, scenario: &Scenario) {
+fn add_options(cluster: &mut Node, scenario: &Scenario) {
     let options = &scenario.options;
     let version = options.kubernetes_version.as_ref().map(|version| Override {
         key: "kubernetes.version".to_owned(),
         value: version.to_string(),
     });
     for change in options.overrides.iter().cloned().chain(version) {
-        *topology = topology.or_value_of("extends");
+        *cluster = cluster.or_value_of("extends");
         // The saved file is checked as a whole.
-        change.apply(topology, &mut Problems::default());
+        change.apply(cluster, &mut Problems::default());
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) fn propose<'a>(
         .iter()
         .any(|traffic| traffic.clients().contains(&Traffic::Api))
     {
-        items.extend(measurer.of_api(&App::reused_api_clients(&scenario.topology)));
+        items.extend(measurer.of_api(&App::reused_api_clients(&scenario.cluster)));
     }
     // A command may have created what later clients ask.
     let early = diary

@@ -114,7 +114,7 @@ pub(super) fn write(
 
 fn text(path: &Path, scenario: &Scenario, diary: &Diary, history: &History) -> String {
     let folder = path.parent().unwrap_or(path);
-    let mut replay = Replay::of(diary, &scenario.topology, history);
+    let mut replay = Replay::of(diary, &scenario.cluster, history);
     let mut always = limits::propose(scenario, diary, history, &replay.periods);
     let choices = targets::align(&mut replay.steps, &always, scenario, diary);
     for item in replay.steps.iter_mut().chain(&mut always) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Periods, Request, between};
 use quorate_model::text::{format_duration, time};
-use quorate_model::{ChoiceRule, FaultAction, MachineName, Moment, Service, Topology};
+use quorate_model::{ChoiceRule, Cluster, FaultAction, MachineName, Moment, Service};
 use quorate_syntax::flow;
 
 use super::Item;
@@ -46,12 +46,12 @@ struct Aftermath<'a> {
     until: Moment,
     /// Whether the cluster was healthy at its end, or the session is over.
     has_recovered: bool,
-    topology: &'a Topology,
+    cluster: &'a Cluster,
     history: &'a History,
 }
 
 impl<'a> Replay<'a> {
-    pub(super) fn of(diary: &'a Diary, topology: &'a Topology, history: &'a History) -> Self {
+    pub(super) fn of(diary: &'a Diary, cluster: &'a Cluster, history: &'a History) -> Self {
         let mut replay = Self {
             steps: Vec::new(),
             periods: Periods::default(),
@@ -67,7 +67,7 @@ impl<'a> Replay<'a> {
                     change: &group[0],
                     until: next.map_or(history.now, |it| it.began),
                     has_recovered: next.is_none_or(|it| it.was_healthy),
-                    topology,
+                    cluster,
                     history,
                 };
                 replay.add_change(group, &aftermath);
@@ -360,7 +360,7 @@ impl Aftermath<'_> {
             return Vec::new();
         }
         let ready = self
-            .topology
+            .cluster
             .nodes()
             .filter_map(|it| self.turn(&it.name, true))
             .reduce(Moment::max);

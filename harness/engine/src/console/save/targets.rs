@@ -36,10 +36,10 @@ pub(super) fn align(
         .split(|c: char| !c.is_alphanumeric() && c != '-')
         .collect();
 
-    let topology = &scenario.topology;
+    let cluster = &scenario.cluster;
     let choices = diary.entries.iter().flat_map(|it| &it.choices);
-    let roles = Vec::from_iter(choices.flat_map(|(part, _)| part.roles(topology.roles())));
-    let names_a_candidate = topology
+    let roles = Vec::from_iter(choices.flat_map(|(part, _)| part.roles(cluster.roles())));
+    let names_a_candidate = cluster
         .machines
         .values()
         .any(|it| roles.contains(&it.role) && words.contains(it.name.as_str()));

@@ -1,7 +1,7 @@
 //! Checks whether Docker can be used on a host (daemon, control groups, memory), and which faults
 //! containers do not support.
 
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use semver::Version;
 
 use super::kernel;
@@ -55,7 +55,7 @@ const UNSUITABLE: [(&str, &str, &str); 5] = [
     ),
 ];
 
-pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
+pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
     if !host.has("docker") {
         let fix = tools::install(&DOCKER);
         return vec![Finding::new(
@@ -85,8 +85,7 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
         ));
     }
     findings.extend(control_groups(host));
-    findings
-        .extend(topology.and_then(|topology| memory::findings(host, topology, Status::Limited)));
+    findings.extend(cluster.and_then(|cluster| memory::findings(host, cluster, Status::Limited)));
     findings
 }
 

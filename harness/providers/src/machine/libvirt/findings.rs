@@ -1,7 +1,7 @@
 //! Whether libvirt can be used on a host: its tool and daemon, the storage pool, Vagrant's plugin,
 //! KVM and memory.
 
-use quorate_model::Topology;
+use quorate_model::Cluster;
 
 use super::URI;
 use crate::artifact::tools::LIBVIRT;
@@ -12,7 +12,7 @@ use crate::machine::{memory, tools};
 const PLUGIN: &str = crate::artifact::tools::PLUGIN.name;
 const INSTALL: &str = "install it with `quorate setup --provider libvirt`";
 
-pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
+pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
     if !host.has("virsh") {
         let packages: Vec<&str> = LIBVIRT.iter().map(|tool| tool.package).collect();
         let packages = packages.join(" ");
@@ -31,8 +31,7 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
     if host.has("vagrant") {
         findings.push(plugin(host).await);
     }
-    findings
-        .extend(topology.and_then(|topology| memory::findings(host, topology, Status::Unusable)));
+    findings.extend(cluster.and_then(|cluster| memory::findings(host, cluster, Status::Unusable)));
     findings
 }
 

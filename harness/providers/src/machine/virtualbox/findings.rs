@@ -1,7 +1,7 @@
 //! Whether VirtualBox can be used on a host: versions, kernel modules, processor, host-only network
 //! and memory.
 
-use quorate_model::Topology;
+use quorate_model::Cluster;
 use semver::Version;
 
 use super::networks;
@@ -35,7 +35,7 @@ const SHARED_ON_AMD: Version = Version::new(7, 2, 6);
 const SECURE_BOOT: &str =
     "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c";
 
-pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding> {
+pub(super) async fn all(host: &Host, cluster: Option<&Cluster>) -> Vec<Finding> {
     if !host.has("VBoxManage") {
         let fix = "install VirtualBox from https://www.virtualbox.org/wiki/Linux_Downloads";
         return vec![Finding::new(
@@ -65,9 +65,9 @@ pub(super) async fn all(host: &Host, topology: Option<&Topology>) -> Vec<Finding
     );
     findings.extend(tools::virtualization(host));
     findings.extend(kvm(host, &version));
-    if let Some(topology) = topology {
-        findings.push(networks::finding(host, &version, topology.network));
-        findings.extend(memory::findings(host, topology, Status::Unusable));
+    if let Some(cluster) = cluster {
+        findings.push(networks::finding(host, &version, cluster.network));
+        findings.extend(memory::findings(host, cluster, Status::Unusable));
     }
     findings
 }

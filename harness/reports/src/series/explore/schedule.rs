@@ -203,17 +203,17 @@ impl ScheduledFault {
 
 impl Shape {
     pub(super) fn of(scenario: &Scenario) -> Self {
-        let topology = &scenario.topology;
-        let has_address = topology.virtual_address().is_some();
+        let cluster = &scenario.cluster;
+        let has_address = cluster.virtual_address().is_some();
         Self {
-            members: topology.members().count(),
-            masters: topology.masters().count(),
-            workers: topology.of_role(Role::Worker).count(),
-            has_external_etcd: topology.external_etcd(),
-            is_etcd_in_pods: topology.layout.supervisor(Service::Etcd) == Supervisor::StaticPod,
-            holders: usize::from(has_address) * topology.address_candidates().count(),
-            has_balancers_on_masters: topology.roles().balancer == Role::Master,
-            api_port: topology.api_port(),
+            members: cluster.members().count(),
+            masters: cluster.masters().count(),
+            workers: cluster.of_role(Role::Worker).count(),
+            has_external_etcd: cluster.external_etcd(),
+            is_etcd_in_pods: cluster.layout.supervisor(Service::Etcd) == Supervisor::StaticPod,
+            holders: usize::from(has_address) * cluster.address_candidates().count(),
+            has_balancers_on_masters: cluster.roles().balancer == Role::Master,
+            api_port: cluster.api_port(),
         }
     }
 

@@ -230,7 +230,7 @@ fn a_scenario_that_was_found_names_the_topology_of_the_command_line() {
     exploration.topology = Some("stacked-5".to_owned());
     let tried = search(&exploration, 1, |_, _| fails_if(true));
     let found = load(&exploration.coverage(&tried).findings[0].scenario);
-    assert_eq!(found.topology.name, "stacked-5");
+    assert_eq!(found.cluster.name, "stacked-5");
 }
 
 #[test]

@@ -51,7 +51,7 @@ impl Workloads {
         cancel: &CancellationToken,
     ) -> Result<Self, Error> {
         let renderer = Renderer { kubernetes, cancel };
-        let recipe = scenario.topology.recipe();
+        let recipe = scenario.cluster.recipe();
         let workloads = Self {
             shared: match recipe {
                 Some(recipe) => renderer.all(&recipe.workload).await?,

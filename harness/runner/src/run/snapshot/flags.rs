@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn flags_differ_unless_they_are_equal_or_name_their_own_machine() {
         let loaded = load("kill-master2".as_ref(), &LoadOptions::default()).unwrap();
-        let machines = Vec::from_iter(loaded.scenario.topology.masters().map(|it| {
+        let machines = Vec::from_iter(loaded.scenario.cluster.masters().map(|it| {
             let is_first = it.name.as_str() == "master1";
             let mut flags = BTreeMap::from([
                 ("--own".to_owned(), format!("https://{}/{}", it.ip, it.name)),

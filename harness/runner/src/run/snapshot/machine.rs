@@ -29,7 +29,7 @@ pub(super) async fn settings(
     name: &MachineName,
     deadline: Instant,
 ) -> Option<(MachineSnapshot, Flags)> {
-    let manifests = testbed.scenario.topology.layout.manifests;
+    let manifests = testbed.scenario.cluster.layout.manifests;
     let script = include_str!("settings.sh");
     let printed = run(testbed, name, script, &[manifests], deadline).await;
     // A missing line would look like a missing setting.

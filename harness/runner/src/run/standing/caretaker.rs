@@ -56,8 +56,8 @@ impl Standing {
         let recorder = Recorder::unwritten();
         let images = Images::new(&recorder);
         images.adopt(images::used(folder)?);
-        let topology = record.topology()?;
-        let nodes = topology.nodes().map(|it| it.name.as_str());
+        let cluster = record.cluster()?;
+        let nodes = cluster.nodes().map(|it| it.name.as_str());
         let registry = Registry::start(
             &images,
             nodes,
@@ -68,7 +68,7 @@ impl Standing {
         let volumes = Volumes::new(
             folder,
             &ClusterRecord::access(folder),
-            topology.masters().map(|it| it.ip).collect(),
+            cluster.masters().map(|it| it.ip).collect(),
         );
         let fleet = record.fleet(folder)?;
         let unchanged = async {

@@ -10,7 +10,7 @@ use quorate_engine::scenario::{Scenario, load_topology};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
-use quorate_model::{API_PORT, DEFAULT_NETWORK, Machine, MachineName, Role, Topology, relocate};
+use quorate_model::{API_PORT, Cluster, DEFAULT_NETWORK, Machine, MachineName, Role, relocate};
 use quorate_providers::access::Access;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::site::{MachineSite, VmBox};
@@ -56,17 +56,17 @@ impl ClusterRecord {
         provider: &str,
         image: &NodeImage,
     ) -> Self {
-        let topology = &testbed.scenario.topology;
+        let cluster = &testbed.scenario.cluster;
         Self {
             command: options.as_written.clone(),
             exports: Vec::new(),
             provider: provider.to_owned(),
-            network: topology.network,
+            network: cluster.network,
             owned: OwnedObjects::default(),
             parts: BTreeMap::new(),
             is_half_updated: false,
             server: balancer::servers(testbed).map(|it| it[0]),
-            machines: topology
+            machines: cluster
                 .machines
                 .values()
                 .map(|it| (it.name.clone(), it.role, it.ip))
@@ -129,7 +129,7 @@ impl ClusterRecord {
         Ok(Fleet::built(
             provider,
             site,
-            &self.topology()?,
+            &self.cluster()?,
             folder.sockets(),
             Recorder::unwritten(),
         ))
@@ -137,9 +137,9 @@ impl ClusterRecord {
 
     /// A topology with its machines. That is enough to start them and to revert faults, whatever has
     /// become of the user's files.
-    pub(super) fn topology(&self) -> Result<Topology, Error> {
-        let mut topology = load_topology(None, &LoadOptions::default()).map_err(|it| it.brief())?;
-        let any = topology.machines[0].clone();
+    pub(super) fn cluster(&self) -> Result<Cluster, Error> {
+        let mut cluster = load_topology(None, &LoadOptions::default()).map_err(|it| it.brief())?;
+        let any = cluster.machines[0].clone();
         let machines = self.machines.iter().cloned().map(|(name, role, ip)| {
             (
                 name.clone(),
@@ -151,9 +151,9 @@ impl ClusterRecord {
                 },
             )
         });
-        topology.machines = machines.collect();
-        topology.network = self.network;
-        Ok(topology)
+        cluster.machines = machines.collect();
+        cluster.network = self.network;
+        Ok(cluster)
     }
 
     /// How the cluster differs from the one that a run would build, as the end of a sentence.
@@ -162,7 +162,7 @@ impl ClusterRecord {
         scenario: &Scenario,
         options: &Options,
     ) -> Option<String> {
-        let topology = &scenario.topology;
+        let cluster = &scenario.cluster;
         if scenario.upgrades() {
             return Some("must not be upgraded".to_owned());
         }
@@ -173,9 +173,9 @@ impl ClusterRecord {
         {
             return Some(format!("runs on {}", self.provider));
         }
-        let may_move = topology.recipe()?.any_network
-            && topology.network.prefix_len() == self.network.prefix_len();
-        if !may_move && topology.network != self.network {
+        let may_move = cluster.recipe()?.any_network
+            && cluster.network.prefix_len() == self.network.prefix_len();
+        if !may_move && cluster.network != self.network {
             return Some(format!("has the network {}", self.network));
         }
         let name = difference(&self.settings, &identity(scenario, options))?;
@@ -232,16 +232,16 @@ impl ClusterRecord {
 /// The settings that cannot change while a cluster is up. Unlike the fingerprint of a cluster, they do
 /// not depend on the names of files, so a saved scenario fits the cluster that it was saved from.
 fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> {
-    let topology = &scenario.topology;
+    let cluster = &scenario.cluster;
     let mut all = settings::of(scenario);
     all.retain(|name, _| {
         !["scenario.sha256", "topology", "load", "host.cpus"].contains(&name.as_str())
     });
-    let Some(recipe) = topology.recipe() else {
+    let Some(recipe) = cluster.recipe() else {
         return all;
     };
     let kubeadm = &recipe.kubernetes.kubeadm;
-    let addresses = topology
+    let addresses = cluster
         .machines
         .values()
         .map(|it| it.ip)
@@ -299,7 +299,7 @@ pub(super) fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
         programs.map(|it| format!("export PATH=\"$PATH\":{}", quote(&it.display().to_string()))),
     );
     if !proxy::variables().is_empty() {
-        let bypass = proxy::bypass(&testbed.scenario.topology);
+        let bypass = proxy::bypass(&testbed.scenario.cluster);
         lines.extend(bypass.map(|(name, hosts)| format!("export {name}={}", quote(&hosts))));
     }
     lines

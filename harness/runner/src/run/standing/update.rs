@@ -132,7 +132,7 @@ async fn running_pods(client: &Client) -> kube::Result<Vec<Pod>> {
 }
 
 async fn renew(testbed: &Testbed, client: &Client, image: &str) -> Result<(), Error> {
-    for node in testbed.scenario.topology.nodes() {
+    for node in testbed.scenario.cluster.nodes() {
         let ssh = testbed.fleet.ssh(&node.name)?;
         ssh.script(include_str!("forget-images.sh"), &[image])
             .output()

@@ -53,7 +53,7 @@ impl<'a> Installer<'a> {
     pub(super) async fn new(testbed: &'a Testbed) -> Result<Self> {
         let find = async {
             loop {
-                for master in testbed.scenario.topology.masters() {
+                for master in testbed.scenario.cluster.masters() {
                     let client = testbed.access.directly(master.ip).await.map_err(broken)?;
                     let ready = http::Request::get("/readyz").body(Vec::new());
                     if client.request_text(ready.map_err(broken)?).await.is_ok() {
@@ -259,15 +259,11 @@ impl<'a> Installer<'a> {
         if !fleet.is_built() {
             return Ok(self.on_host(render::kubectl(None)).args(arguments));
         }
-        let topology = &scenario.topology;
+        let cluster = &scenario.cluster;
         let kubectl = [
             "kubectl".to_owned(),
-            format!("--kubeconfig={}", topology.layout.kubeconfig),
-            format!(
-                "--server=https://{}:{}",
-                self.master.ip,
-                topology.api_port()
-            ),
+            format!("--kubeconfig={}", cluster.layout.kubeconfig),
+            format!("--server=https://{}:{}", self.master.ip, cluster.api_port()),
         ];
         let ssh = fleet.ssh(&self.master.name).map_err(broken)?;
         Ok(ssh.command(kubectl.into_iter().chain(arguments)))
@@ -307,12 +303,12 @@ impl<'a> Installer<'a> {
         command
             .env("KUBECONFIG", &self.kubeconfig)
             .env("KUBECACHEDIR", cache)
-            .envs(proxy::bypass(&self.testbed.scenario.topology))
+            .envs(proxy::bypass(&self.testbed.scenario.cluster))
     }
 
     async fn await_ready(&self, rendered: &RenderedPart, span: &Span) -> Result<()> {
         // The health check waits for these pods while it checks the rest of the cluster.
-        let recipe = self.testbed.scenario.topology.recipe();
+        let recipe = self.testbed.scenario.cluster.recipe();
         if !self.testbed.was_healthy() && recipe.is_some_and(|it| it.workload.is_default()) {
             return Ok(());
         }

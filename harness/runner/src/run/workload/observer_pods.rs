@@ -70,7 +70,7 @@ async fn delete(client: &Client, namespace: &str) -> kube::Result<()> {
 
 /// The relay needs it to send requests from the pods.
 async fn require_perl(testbed: &Testbed) -> Result<()> {
-    for node in testbed.scenario.topology.nodes().map(|it| &it.name) {
+    for node in testbed.scenario.cluster.nodes().map(|it| &it.name) {
         let trial = testbed
             .fleet
             .ssh(node)
@@ -179,7 +179,7 @@ async fn check_ready(testbed: &Testbed, client: &Client) -> Result<(), Error> {
         return Err(trouble.into());
     }
     let found = pods.len();
-    let wanted = testbed.scenario.topology.nodes().count();
+    let wanted = testbed.scenario.cluster.nodes().count();
     if found < wanted {
         return Err(
             format!("the DaemonSet `{namespace}/{NAME}` has {found} of {wanted} pods").into(),

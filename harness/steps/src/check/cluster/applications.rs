@@ -7,7 +7,7 @@ mod tests;
 use quorate_model::event::Pod;
 use quorate_model::event::names::IGNORE_REPLICAS;
 use quorate_model::history::{FaultRecord, History, Liveness};
-use quorate_model::{Judgement, Machine, Topology};
+use quorate_model::{Cluster, Judgement, Machine};
 
 use super::survivors;
 
@@ -15,8 +15,8 @@ use super::survivors;
 const MOST_CONTROLLERS: usize = 3;
 
 /// True if no controller lacks ready pods.
-pub(super) fn judge(topology: &Topology, history: &History) -> Judgement {
-    let damage = Damage::new(topology, history);
+pub(super) fn judge(cluster: &Cluster, history: &History) -> Judgement {
+    let damage = Damage::new(cluster, history);
     let shortfalls: Vec<String> = history
         .replicas
         .iter()
@@ -79,7 +79,7 @@ struct Damage<'a> {
 }
 
 impl<'a> Damage<'a> {
-    fn new(topology: &'a Topology, history: &'a History) -> Self {
+    fn new(cluster: &'a Cluster, history: &'a History) -> Self {
         let faults: Vec<_> = history
             .injected()
             .filter(|fault| fault.period().contains(&history.now))
@@ -93,7 +93,7 @@ impl<'a> Damage<'a> {
             .collect();
         Self {
             history,
-            survivors: survivors(topology, history),
+            survivors: survivors(cluster, history),
             faults,
             snapshots,
         }

@@ -130,7 +130,7 @@ impl<'a> Trial<'a> {
     }
 
     fn requests(&self) -> usize {
-        REQUESTS_PER_MASTER * self.context.topology.masters().count().max(2)
+        REQUESTS_PER_MASTER * self.context.cluster.masters().count().max(2)
     }
 
     /// Reads from etcd through the balancer, each time over a new connection.

@@ -45,7 +45,7 @@ impl Limit<'_> {
         if self.always.invariant == Invariant::NoneCrashed {
             return containers::are_reported(
                 &self.always.except,
-                self.topology,
+                self.cluster,
                 self.history,
                 ended,
             );
@@ -148,12 +148,7 @@ impl Limit<'_> {
             Invariant::StalenessBelow(on, _) => return self.has_read_new_writes(on, &clients),
             Invariant::NoneCrashed => {
                 let except = &self.always.except;
-                return containers::none_is_hidden(
-                    except,
-                    self.topology,
-                    self.history,
-                    self.window,
-                );
+                return containers::none_is_hidden(except, self.cluster, self.history, self.window);
             }
             Invariant::Stays(_) => None,
             Invariant::OutageBelow(..)

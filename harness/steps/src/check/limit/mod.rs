@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use quorate_model::event::{LeftOut, Window};
 use quorate_model::history::{History, Periods, Request, between};
-use quorate_model::{Moment, Topology};
+use quorate_model::{Cluster, Moment};
 
 use super::invariant::{Always, Invariant, Traffic};
 
@@ -25,7 +25,7 @@ pub struct Limit<'a> {
     /// The invariant, with its exceptions.
     pub always: &'a Always,
     /// The cluster.
-    pub topology: &'a Topology,
+    pub cluster: &'a Cluster,
     /// What was observed.
     pub history: &'a History,
     /// The time that counts.
@@ -74,7 +74,7 @@ impl<'a> Limit<'a> {
         all.map(|it| {
             (
                 it.why(),
-                it.periods(machine, first_success, self.topology, self.history),
+                it.periods(machine, first_success, self.cluster, self.history),
             )
         })
         .collect()
@@ -106,7 +106,7 @@ impl<'a> Limit<'a> {
         clients.retain(|client| machines.insert(client.machine().map(str::to_owned)));
         let places: Vec<_> = match invariant {
             Invariant::NoneCrashed => {
-                let nodes = self.topology.nodes().map(|it| Some(it.name.as_str()));
+                let nodes = self.cluster.nodes().map(|it| Some(it.name.as_str()));
                 nodes.map(|it| (it, self.exceptions(it, None))).collect()
             }
             // Every write counts.

@@ -98,7 +98,7 @@ impl Limit<'_> {
             Invariant::NoneCrashed => {
                 let crashes = containers::crashes(
                     &self.always.except,
-                    self.topology,
+                    self.cluster,
                     self.history,
                     self.window,
                 );

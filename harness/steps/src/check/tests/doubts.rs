@@ -9,7 +9,7 @@ use super::*;
 impl Story {
     /// Why nobody could look, unless the check has an answer.
     fn obstacle(&self, check: &Check, since: f64) -> Option<Obstacle> {
-        match judge(check, &topology(), &self.0, Moment::from_secs(since)) {
+        match judge(check, &cluster(), &self.0, Moment::from_secs(since)) {
             Judgement::Unknown(doubt) => Some(doubt.obstacle),
             _ => None,
         }
@@ -162,7 +162,7 @@ fn a_dead_node_explains_nothing_about_the_pods_on_other_nodes() {
     assert_eq!(
         details(
             &check,
-            &topology(),
+            &cluster(),
             &story.node(60.0, "master3", Ready::Unknown).0,
             Moment::from_secs(10.0)
         ),
@@ -179,7 +179,7 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
     let story = Story::default().readyz(10.0, "master1", None).until(20.5);
     let reason = "the API server on master1 has not been checked since 10.0 s".to_owned();
     assert_eq!(
-        judge(&check, &topology(), &story.0, Moment::START),
+        judge(&check, &cluster(), &story.0, Moment::START),
         Doubt {
             obstacle: Quorate,
             reason,
@@ -194,7 +194,7 @@ fn most_checks_have_no_details() {
     assert_eq!(
         details(
             &all_ready(),
-            &topology(),
+            &cluster(),
             &Story::healthy().0,
             Moment::from_secs(10.0)
         ),

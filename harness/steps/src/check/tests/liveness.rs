@@ -6,7 +6,7 @@ use quorate_model::{
     Direction, FaultAction, Judgement, Moment, Peers, Replicated, Selector, Service, State,
 };
 
-use super::story::{PODS, Story, topology, wall};
+use super::story::{PODS, Story, cluster, wall};
 use crate::check::object::tests::evaluate_pod;
 use crate::check::replicas::Replicas;
 use crate::check::{Check, PodsConnected, containers, judge};
@@ -56,7 +56,7 @@ fn letter(judgement: &Judgement) -> char {
 }
 
 fn answer(check: &Check, story: &Story) -> char {
-    letter(&judge(check, &topology(), &story.0, Moment::from_secs(NOW)))
+    letter(&judge(check, &cluster(), &story.0, Moment::from_secs(NOW)))
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn all_checks_agree_on_whether_a_pod_runs() {
             port: 80,
         };
         assert_eq!(
-            check.pods(&topology(), &story.0).unwrap().len(),
+            check.pods(&cluster(), &story.0).unwrap().len(),
             connected,
             "{verb:?}"
         );
@@ -175,7 +175,7 @@ fn hides_a_crash(story: &Story) -> bool {
         steps_ended: story.0.now,
         to: story.0.now,
     };
-    containers::none_is_hidden(&[], &topology(), &story.0, window).is_err()
+    containers::none_is_hidden(&[], &cluster(), &story.0, window).is_err()
 }
 
 #[test]
@@ -191,8 +191,7 @@ fn a_kubelet_without_its_runtime_cannot_rule_out_a_crash() {
             error: None,
         };
         let history = after(&verb).add(NOW, watched).0;
-        let reported =
-            containers::are_reported(&[], &topology(), &history, Moment::from_secs(90.0));
+        let reported = containers::are_reported(&[], &cluster(), &history, Moment::from_secs(90.0));
         assert_eq!(reported.is_ok(), can, "{verb:?}");
     }
 }

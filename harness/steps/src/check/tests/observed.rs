@@ -133,7 +133,7 @@ fn is_judged(invariant: &Invariant, history: &History, since: f64) -> bool {
 }
 
 fn violated(invariant: &Invariant, story: &Story, since: f64) -> Option<String> {
-    violation(invariant, &topology(), &story.0, since)
+    violation(invariant, &cluster(), &story.0, since)
 }
 
 #[test]

@@ -8,7 +8,7 @@ use quorate_engine::scenario::load_topology;
 use quorate_model::event::{Etcd, EtcdHash, Event, EventKind, Pod, Ready, Silence, Window, names};
 use quorate_model::history::History;
 use quorate_model::{
-    Doubt, FaultAction, Judgement, MachineName, Moment, Placement, State, Topology,
+    Cluster, Doubt, FaultAction, Judgement, MachineName, Moment, Placement, State,
 };
 
 use crate::check::{Always, Check, DaemonSet, Invariant, Limit, judge};
@@ -21,7 +21,7 @@ pub(in crate::check) fn wall(at: f64) -> Timestamp {
     start + SignedDuration::from_millis((at * 1e3).round() as i64)
 }
 
-pub(in crate::check) fn topology() -> Topology {
+pub(in crate::check) fn cluster() -> Cluster {
     let file =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios/topologies/stacked-3.yaml");
     load_topology(Some(&file), &LoadOptions::default()).unwrap()
@@ -34,13 +34,13 @@ pub(in crate::check) fn name(name: &str) -> MachineName {
 /// The message of a violation while the run goes on.
 pub(super) fn violation(
     invariant: &Invariant,
-    topology: &Topology,
+    cluster: &Cluster,
     history: &History,
     since: f64,
 ) -> Option<String> {
     match invariant
         .check()
-        .map(|check| judge(check, topology, history, Moment::from_secs(since)))
+        .map(|check| judge(check, cluster, history, Moment::from_secs(since)))
     {
         Some(Judgement::False(reason)) => Some(reason),
         _ => with_limit(invariant, history, since, history.now, |it| {
@@ -85,7 +85,7 @@ pub(super) fn with_limit<T>(
     };
     ask(Limit {
         always: &always,
-        topology: &topology(),
+        cluster: &cluster(),
         history,
         window: Window {
             from: Moment::from_secs(from),
@@ -433,7 +433,7 @@ impl Story {
     }
 
     pub(in crate::check) fn unknown(&self, check: &Check, since: f64, words: &str) {
-        match judge(check, &topology(), &self.0, Moment::from_secs(since)) {
+        match judge(check, &cluster(), &self.0, Moment::from_secs(since)) {
             Judgement::Unknown(Doubt { reason, .. }) => {
                 assert!(reason.contains(words), "`{words}` is not in: {reason}");
             }
@@ -443,14 +443,14 @@ impl Story {
 
     pub(in crate::check) fn holds(&self, check: &Check, since: f64) {
         assert_eq!(
-            judge(check, &topology(), &self.0, Moment::from_secs(since)),
+            judge(check, &cluster(), &self.0, Moment::from_secs(since)),
             Judgement::True
         );
     }
 
     /// The check does not hold, and all of these words are in the reason.
     pub(in crate::check) fn misses(&self, check: &Check, since: f64, words: &[&str]) {
-        match judge(check, &topology(), &self.0, Moment::from_secs(since)) {
+        match judge(check, &cluster(), &self.0, Moment::from_secs(since)) {
             Judgement::True => panic!("it holds, but should not for {words:?}"),
             Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) => {
                 for word in words {

@@ -22,22 +22,22 @@ machines:
   m2: { role: master, ip: 10.0.0.2, ssh: m2, power: { off: 'true', on: 'true', state: sleep 0.3; echo off } }
 ";
     std::fs::write(&file, cluster).unwrap();
-    let topology =
+    let cluster =
         quorate_builder::topology::attached::load(&file, &std::fs::read_to_string(&file).unwrap())
             .unwrap();
-    let attached = AttachedMachines::new(topology.attachment().unwrap()).unwrap();
+    let attached = AttachedMachines::new(cluster.attachment().unwrap()).unwrap();
     let recorder = Recorder::unwritten();
     let context = FaultContext {
-        fleet: &Fleet::attached(attached, &topology, path, path.to_owned(), recorder.clone()),
-        access: &Access::new(path.to_owned(), topology.api_port()),
+        fleet: &Fleet::attached(attached, &cluster, path, path.to_owned(), recorder.clone()),
+        access: &Access::new(path.to_owned(), cluster.api_port()),
         recorder: &recorder,
         cancel,
         step: Some(0),
         active: &FaultTracker::default(),
-        layout: topology.layout,
+        layout: cluster.layout,
         exports: BTreeMap::new(),
     };
-    let on: Vec<MachineName> = topology.machines.keys().cloned().collect();
+    let on: Vec<MachineName> = cluster.machines.keys().cloned().collect();
     let error = context.inject(&verb, &on).await.unwrap_err();
     assert!(matches!(error, FaultError::Refused(_)), "{verb:?}: {error}");
     context.active.described()

@@ -4,7 +4,7 @@ use quorate_model::event::{EventKind, RestartPolicy};
 use quorate_model::{Direction, FaultAction, Peers, Selector};
 
 use super::*;
-use crate::check::tests::story::{Story, name, topology};
+use crate::check::tests::story::{Story, cluster, name};
 
 /// The digit in the name of a pod is that of its master. `a1'` is a new pod with the name `a1`.
 fn pod(uid: &str, state: &str) -> Pod {
@@ -94,11 +94,11 @@ fn history(events: &str) -> History {
 /// Each line of `cases` has the expected result, a colon, and the events that happen to a healthy
 /// application with two replicas.
 fn assert_results(cases: &str) {
-    let topology = topology();
+    let cluster = cluster();
     for case in cases.trim().lines() {
         let (expected, events) = case.trim().split_once(": ").unwrap();
         let history = history(&format!("scale 2, a1 ready, b2 ready, {events}"));
-        let result = judge(&topology, &history);
+        let result = judge(&cluster, &history);
         assert_eq!(
             result == Judgement::True,
             expected == "works",
@@ -166,7 +166,7 @@ fn a_pod_from_before_a_reboot_is_not_ready_whatever_the_api_says() {
         .clone()
         .pod(26.0, "sh-cgi-master1", Some("master1"), 25.0);
     for (Story(history), works) in [(rebooted, false), (restarted, true)] {
-        let judgement = judge(&topology(), &history);
+        let judgement = judge(&cluster(), &history);
         assert_eq!(judgement == Judgement::True, works);
     }
 }

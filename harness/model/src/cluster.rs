@@ -27,7 +27,7 @@ pub const ETCD_DISK: u64 = 512 << 20;
 
 /// A cluster of machines.
 #[derive(Debug, Clone)]
-pub struct Topology {
+pub struct Cluster {
     /// Its name in reports.
     pub name: String,
     /// The private network that all machines share.
@@ -71,7 +71,7 @@ pub struct Recipe {
     pub workload: Workload,
 }
 
-impl Topology {
+impl Cluster {
     /// Moves all machines to another network of the same size, where they stay.
     pub fn move_to(&mut self, network: Ipv4Net) {
         self.network = network;
