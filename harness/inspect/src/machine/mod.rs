@@ -1,37 +1,88 @@
 //! The part of a snapshot that comes from a machine.
 
+mod flags;
+
 use std::collections::BTreeSet;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use futures::future::join3;
+use futures::future::{join_all, join3};
 use jiff::Timestamp;
 use quorate_diagnosis::logs::new_errors;
 use quorate_model::snapshot::{
-    LoggedError, MachineSnapshot, ProgramFile, UnansweredConnection, UnitSnapshot,
+    LoggedError, MachineSnapshot, ProgramFile, Snapshot, UnansweredConnection, UnitSnapshot,
 };
-use quorate_model::{MachineName, Moment};
+use quorate_model::{Layout, Machine};
+use quorate_providers::machine::ssh::Ssh;
 use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
 
-use super::flags::Flags;
-use crate::run::evidence::visible_namespaces;
-use crate::run::testbed::Testbed;
+use self::flags::Flags;
 
 /// An error that was logged this long before the fault is not new.
 const BEFORE_FAULT: Duration = Duration::from_secs(20);
 /// For how many seconds to look for connections that get no answer during a fault.
 const WATCH_CALLS: &str = "6";
 
+/// The machines to inspect, and how to reach them.
+#[derive(Debug)]
+pub struct Machines<'a> {
+    /// Every machine of the cluster, with its connection if it can be reached.
+    pub all: Vec<(&'a Machine, Option<Ssh>)>,
+    /// Where the distribution keeps its files.
+    pub layout: &'static Layout,
+    /// Set after a failure, to also read logs and unanswered connections.
+    pub activity: Option<Activity<'a>>,
+    /// When to stop reading.
+    pub deadline: Instant,
+    /// Stops reading early.
+    pub cancel: &'a CancellationToken,
+}
+
+/// Selects the logs and connections to read after a failure.
+#[derive(Debug)]
+pub struct Activity<'a> {
+    /// The time since the most relevant fault began.
+    pub age_of_fault: Duration,
+    /// Whether that fault is still active.
+    pub is_active: bool,
+    /// Patterns of the namespaces whose pod logs may be read.
+    pub namespaces: BTreeSet<&'a str>,
+}
+
+/// Returns a snapshot that has only the parts that come from machines.
+pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
+    let each = machines.all.iter().map(async |(machine, ssh)| {
+        let ssh = ssh.as_ref()?;
+        let state = match &machines.activity {
+            Some(activity) => all(machines, ssh, activity).await,
+            None => settings(machines, ssh).await,
+        };
+        Some((*machine, state?))
+    });
+    let (states, flags): (_, Vec<_>) = join_all(each)
+        .await
+        .into_iter()
+        .flatten()
+        .map(|(machine, (state, flags))| ((machine.name.to_string(), state), (machine, flags)))
+        .unzip();
+    Snapshot {
+        addresses: machines
+            .all
+            .iter()
+            .map(|(machine, _)| (machine.name.to_string(), machine.ip.to_string()))
+            .collect(),
+        machines: states,
+        differences: flags::differences(&flags),
+        ..Snapshot::default()
+    }
+}
+
 /// Its settings, units and routes. The flags are separate, because their values must not be stored.
-pub(super) async fn settings(
-    testbed: &Testbed,
-    name: &MachineName,
-    deadline: Instant,
-) -> Option<(MachineSnapshot, Flags)> {
-    let manifests = testbed.scenario.cluster.layout.manifests;
+async fn settings(machines: &Machines<'_>, ssh: &Ssh) -> Option<(MachineSnapshot, Flags)> {
     let script = include_str!("settings.sh");
-    let printed = run(testbed, name, script, &[manifests], deadline).await;
+    let printed = run(machines, ssh, script, &[machines.layout.manifests]).await;
     // A missing line would look like a missing setting.
     if !printed.is_complete {
         return None;
@@ -78,37 +129,24 @@ pub(super) async fn settings(
 }
 
 /// The same with what it is doing.
-pub(super) async fn all(
-    testbed: &Testbed,
-    name: &MachineName,
-    deadline: Instant,
+async fn all(
+    machines: &Machines<'_>,
+    ssh: &Ssh,
+    activity: &Activity<'_>,
 ) -> Option<(MachineSnapshot, Flags)> {
-    let (fault, is_active) = {
-        let history = testbed.monitor.history();
-        let active = history.injected().find(|it| it.over.is_none());
-        let fault = active.or(history.injected().last());
-        (fault.map_or(Moment::START, |it| it.begun), active.is_some())
-    };
-    let age_of_fault = testbed.recorder.now() - fault;
-    let seconds = (age_of_fault + BEFORE_FAULT)
+    let seconds = (activity.age_of_fault + BEFORE_FAULT)
         .as_secs_f64()
         .ceil()
         .to_string();
     let mut log_args = vec![seconds.as_str()];
-    log_args.extend(visible_namespaces(testbed));
-    let call_args = [if is_active { WATCH_CALLS } else { "0" }];
+    log_args.extend(activity.namespaces.iter().copied());
+    let call_args = [if activity.is_active { WATCH_CALLS } else { "0" }];
     // First, because they say the most and cost the least.
-    let (mut machine, flags) = settings(testbed, name, deadline).await?;
+    let (mut machine, flags) = settings(machines, ssh).await?;
     let (targets, calls, logs) = join3(
-        run(testbed, name, SERVICE_TARGETS, &[], deadline),
-        run(
-            testbed,
-            name,
-            include_str!("calls.sh"),
-            &call_args,
-            deadline,
-        ),
-        run(testbed, name, include_str!("logs.sh"), &log_args, deadline),
+        run(machines, ssh, SERVICE_TARGETS, &[]),
+        run(machines, ssh, include_str!("calls.sh"), &call_args),
+        run(machines, ssh, include_str!("logs.sh"), &log_args),
     )
     .await;
 
@@ -120,7 +158,7 @@ pub(super) async fn all(
         .map(|(address, service)| (address.to_owned(), service.to_owned()))
         .collect();
     add_calls(&mut machine, &calls);
-    machine.errors = errors(&logs, age_of_fault);
+    machine.errors = errors(&logs, activity.age_of_fault);
     Some((machine, flags))
 }
 
@@ -176,24 +214,15 @@ impl Printed {
     }
 }
 
-async fn run(
-    testbed: &Testbed,
-    name: &MachineName,
-    script: &str,
-    args: &[&str],
-    deadline: Instant,
-) -> Printed {
-    let is_running = testbed.monitor.history().halted(name.as_str()).is_none();
-    let Some(session) = testbed.fleet.ssh(name).ok().filter(|_| is_running) else {
-        return Printed::default();
-    };
+async fn run(machines: &Machines<'_>, ssh: &Ssh, script: &str, args: &[&str]) -> Printed {
+    let deadline = machines.deadline;
     let (sender, lines) = mpsc::channel();
-    let script = session
+    let script = ssh
         .script(script, args)
-        .label(format!("reading the state of {name}"))
+        .label(format!("reading the state of {}", ssh.machine()))
         .deadline(deadline - Instant::now())
         .on_line(move |line| _ = sender.send(line.to_owned()));
-    let ended = timeout_at(deadline, script.run_async(&testbed.cancel)).await;
+    let ended = timeout_at(deadline, script.run_async(machines.cancel)).await;
     // An error is not logged, because it quotes the output, which may have secrets.
     Printed {
         lines: lines.try_iter().collect(),

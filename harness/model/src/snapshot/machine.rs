@@ -1,30 +1,8 @@
-//! The state of a cluster at one moment, as far as a diagnosis needs it.
+//! The part of a snapshot that is read from machines over ssh.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-
-/// The state of a cluster. What could not be read is empty.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
-pub struct Snapshot {
-    /// The URL at which clients reach the API.
-    pub api: String,
-    /// The address of every machine, by its name.
-    pub addresses: BTreeMap<String, String>,
-    /// The machines that have answered, by name.
-    pub machines: BTreeMap<String, MachineSnapshot>,
-    /// The `server` in the ConfigMap of kube-proxy.
-    pub kube_proxy_server: Option<String>,
-    /// The pods that have not ended.
-    pub pods: Vec<PodSnapshot>,
-    /// The Services.
-    pub services: Vec<ServiceSnapshot>,
-    /// The admission webhooks without which the API refuses requests: their Services, by their names.
-    pub webhooks: BTreeMap<String, String>,
-    /// The flags that are not the same on all machines of one role.
-    pub differences: Vec<Difference>,
-}
 
 /// A flag or a setting in a file that differs between machines. Its values are not kept, because they may be secret.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -119,62 +97,4 @@ pub struct LoggedError {
     pub message: String,
     /// How often it was logged.
     pub count: usize,
-}
-
-/// A pod.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
-pub struct PodSnapshot {
-    /// Its name, as in [`crate::event::Pod`].
-    pub name: String,
-    /// Its UID.
-    pub uid: String,
-    /// Its application, as in [`crate::event::Pod`]. Empty for a static pod.
-    pub owner: String,
-    /// Its machine. Empty if it is not scheduled.
-    pub node: String,
-    /// Its address. Empty if it has none.
-    pub address: String,
-    /// Whether its Ready condition is True.
-    pub ready: bool,
-    /// Whether it is being deleted.
-    pub terminating: bool,
-    /// For how many seconds it tolerates an unreachable node. `None` means forever.
-    pub toleration_seconds: Option<i64>,
-    /// Why it is not scheduled, or why one of its containers waits.
-    pub trouble: Option<String>,
-    /// Its `nodeSelector`, `affinity` and `topologySpreadConstraints` as JSON, if it has any.
-    pub placement: Option<String>,
-    /// What ties it to its node, if anything.
-    pub tie: Option<NodeConstraint>,
-    /// The Services that select it.
-    pub services: Vec<String>,
-}
-
-/// Why a pod can run on only one node.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum NodeConstraint {
-    /// The volume of its claim with this name exists only there.
-    Claim(String),
-    /// This field of its spec names that node.
-    Field(String),
-}
-
-/// A Service.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
-pub struct ServiceSnapshot {
-    /// `NAMESPACE/NAME`.
-    pub name: String,
-    /// Its cluster IP.
-    pub address: String,
-    /// Its node ports.
-    pub node_ports: Vec<u16>,
-    /// The addresses that its Endpoints list as ready.
-    pub endpoints: Vec<String>,
-    /// Whether Kubernetes maintains these.
-    pub has_selector: bool,
-    /// Its `publishNotReadyAddresses`.
-    pub publishes_not_ready: bool,
 }

@@ -1,0 +1,72 @@
+//! Predicts what breaks if a machine fails or reboots.
+//!
+//! Each rule is a pure function over a [`Snapshot`]. Rules must accept snapshots from earlier
+//! releases, in which newer fields are absent: absent means unknown.
+
+mod machines;
+mod prediction;
+
+use std::collections::BTreeMap;
+
+use quorate_model::snapshot::{Snapshot, Unknown};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+pub use self::prediction::{Component, Prediction, Rule, Severity, Subject, Trigger};
+
+/// The groups of rules.
+const RULES: [fn(&Snapshot, &mut Forecast); 1] = [machines::predict];
+
+/// The result of applying all rules to a snapshot.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Forecast {
+    /// The predicted problems, the most severe first.
+    pub findings: Vec<Prediction>,
+    /// Everything that could not be read or evaluated.
+    pub not_checked: Vec<Unknown>,
+}
+
+impl Forecast {
+    fn add(&mut self, prediction: Prediction) {
+        self.findings.push(prediction);
+    }
+
+    fn unknown(&mut self, what: impl Into<String>, reason: impl Into<String>) {
+        let unknown = Unknown::new(what, reason);
+        if !self.not_checked.contains(&unknown) {
+            self.not_checked.push(unknown);
+        }
+    }
+}
+
+/// Applies all rules to a snapshot.
+pub fn predict(snapshot: &Snapshot) -> Forecast {
+    let mut forecast = Forecast {
+        findings: Vec::new(),
+        not_checked: snapshot.unknown.clone(),
+    };
+    for rules in RULES {
+        rules(snapshot, &mut forecast);
+    }
+    forecast.findings = merge(forecast.findings);
+    forecast
+}
+
+/// Sorts predictions, and merges those that differ only in their machines.
+fn merge(predictions: Vec<Prediction>) -> Vec<Prediction> {
+    let mut merged: BTreeMap<Prediction, Vec<String>> = BTreeMap::new();
+    for mut prediction in predictions {
+        let machines = std::mem::take(&mut prediction.machines);
+        merged.entry(prediction).or_default().extend(machines);
+    }
+    let with_machines = merged.into_iter().map(|(prediction, mut machines)| {
+        machines.sort();
+        machines.dedup();
+        Prediction {
+            machines,
+            ..prediction
+        }
+    });
+    with_machines.collect()
+}

@@ -1,0 +1,187 @@
+//! One predicted problem.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+/// A problem that a failure or a reboot would cause.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Prediction {
+    /// How serious the problem is.
+    pub severity: Severity,
+    /// The rule that found the problem.
+    pub rule: Rule,
+    /// The event that causes the problem.
+    pub trigger: Trigger,
+    /// The trigger causes the problem if it happens to any one of these machines.
+    pub machines: Vec<String>,
+    /// The component or workload that breaks.
+    pub subject: Subject,
+    /// The consequence, in one line. The wording may change between releases.
+    pub summary: String,
+    /// The settings and observations that support the prediction.
+    pub evidence: Vec<String>,
+    /// How to prevent the problem.
+    pub fix: String,
+    /// The expected downtime in seconds. Absent if the problem lasts until somebody intervenes or the
+    /// machine returns, or if the duration is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub downtime_seconds: Option<u64>,
+}
+
+impl Prediction {
+    /// Starts a prediction without machines, evidence or fix. Predictions that differ only in their
+    /// machines are merged, so the texts should not name the machine of the trigger.
+    pub(super) fn new(
+        severity: Severity,
+        rule: Rule,
+        subject: Subject,
+        summary: impl Into<String>,
+    ) -> Self {
+        Self {
+            severity,
+            rule,
+            trigger: Trigger::Now,
+            machines: Vec::new(),
+            subject,
+            summary: summary.into(),
+            evidence: Vec::new(),
+            fix: String::new(),
+            downtime_seconds: None,
+        }
+    }
+
+    /// Sets the trigger, and the machines to which it applies.
+    pub(super) fn when(
+        mut self,
+        trigger: Trigger,
+        machines: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Self {
+        self.trigger = trigger;
+        self.machines = machines.into_iter().map(Into::into).collect();
+        self
+    }
+
+    pub(super) fn evidence(mut self, lines: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.evidence.extend(lines.into_iter().map(Into::into));
+        self
+    }
+
+    pub(super) fn fix(mut self, fix: impl Into<String>) -> Self {
+        self.fix = fix.into();
+        self
+    }
+}
+
+/// How serious a problem is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Severity {
+    /// Something stays broken until the machine returns or somebody intervenes, or an outage affects
+    /// the whole cluster.
+    Critical,
+    /// An outage ends by itself, or the evidence shows only a risk.
+    Warning,
+}
+
+/// The event that causes a problem.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum Trigger {
+    /// None is needed: the problem already exists on the machines.
+    Now,
+    /// The machine loses power or its network, and stays down.
+    Fails,
+    /// A service stops, while its machine keeps running.
+    ServiceStops {
+        /// The systemd unit or the static pod, such as `haproxy`.
+        service: String,
+    },
+    /// The machine restarts.
+    Reboots,
+}
+
+/// The component or workload that breaks.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum Subject {
+    /// A part of the platform.
+    Component {
+        /// The part that breaks.
+        component: Component,
+        /// The machines on which it breaks. Empty if it breaks on the machine of the trigger, or in
+        /// the whole cluster.
+        on: Vec<String>,
+    },
+    /// An application.
+    Workload {
+        /// The controller of its pods, such as `deployment/shop/web`. The namespace `default` is omitted.
+        owner: String,
+        /// The Services that select its pods, as `NAMESPACE/NAME`.
+        services: Vec<String>,
+        /// The part of the platform that the application provides, if any.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        provides: Option<Component>,
+    },
+}
+
+impl From<Component> for Subject {
+    fn from(component: Component) -> Self {
+        Self::Component {
+            component,
+            on: Vec::new(),
+        }
+    }
+}
+
+/// A part of the platform. Each part depends only on earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Component {
+    /// The operating system of a machine, including its mounts and firewall.
+    Machine,
+    /// containerd or CRI-O.
+    ContainerRuntime,
+    /// kubelet.
+    Kubelet,
+    /// etcd.
+    Etcd,
+    /// kube-apiserver.
+    ApiServer,
+    /// The load balancer of the API, including its virtual IP.
+    LoadBalancer,
+    /// kube-controller-manager.
+    ControllerManager,
+    /// kube-scheduler.
+    Scheduler,
+    /// kube-proxy.
+    KubeProxy,
+    /// The network between pods.
+    PodNetwork,
+    /// Cluster DNS.
+    Dns,
+    /// An admission webhook without which the API rejects requests.
+    Webhook,
+}
+
+/// The mechanism behind a problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Rule {
+    /// etcd has too few running members to keep its quorum.
+    Quorum,
+    /// A client or load balancer knows only one server.
+    SingleServer,
+    /// A component or workload runs on only one machine.
+    SingleInstance,
+    /// Traffic keeps going to a failed server.
+    NoFailover,
+    /// A timer delays the failover.
+    SlowFailover,
+    /// A pod cannot be replaced on another node.
+    NotReplaced,
+    /// A restart would load something other than the running state.
+    Restart,
+    /// Machines with the same role have different settings.
+    Drift,
+}
