@@ -72,7 +72,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         for deleted in retention.apply(&[])? {
             let _ = writeln!(out, "{deleted}");
         }
-        quorate_runner::series::tidy()?;
+        quorate_batch::store::tidy()?;
     }
     if let Some(idle) = args.unused_for {
         for removal in

@@ -7,7 +7,7 @@ use quorate_model::event::Verdict;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::compare::judge;
 use quorate_reports::report::regression;
-use quorate_reports::series::REGRESSED;
+use quorate_runner::results::REGRESSED;
 
 use crate::{Exit, which};
 

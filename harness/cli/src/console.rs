@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use quorate_runner::run::Ending;
+use quorate_runner::run::{Ending, clean_up_killed_consoles};
 
 use crate::cluster::{CLUSTER, Subject};
 use crate::{Exit, driver};
@@ -29,7 +29,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    driver::clean_up_after_consoles().await;
+    clean_up_killed_consoles().await;
     let (scenario, options) = args.subject.load("console", args.cluster, Ending::Remove)?;
     scenario.may_break_cluster()?;
     driver::run_once(&scenario, &options).await

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use quorate_batch::{Batch, Goal, Partition, Plan, Task, store};
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
@@ -14,25 +15,22 @@ use quorate_model::output;
 use quorate_model::record::Recorder;
 use quorate_providers::process::Signals;
 use quorate_reports::report::terminal::Mode;
-use quorate_reports::series::{Goal, Partition, Plan, Task};
 use quorate_runner::run::retention::Retention;
-use quorate_runner::run::{Options, Session};
-use quorate_runner::series;
-use quorate_runner::series::Series;
+use quorate_runner::run::{Options, Session, clean_up_killed_consoles};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{BuildArgs, CLUSTER};
 use crate::{Exit, caretaker};
 
-pub(super) const SERIES: &str = "Several runs";
+pub(super) const BATCH: &str = "Several runs";
 const OUTPUT: &str = "Output";
 
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct Args {
-    /// Do only one part of the work, such as 1/3. `quorate report --series` merges the parts
-    #[arg(long, value_name = "N/M", help_heading = SERIES)]
+    /// Do only one part of the work, such as 1/3. `quorate report --batch` merges the parts
+    #[arg(long, value_name = "N/M", help_heading = BATCH)]
     pub(super) partition: Option<Partition>,
 
     /// Run on your own cluster, described in this file (see `quorate attach`)
@@ -89,18 +87,18 @@ impl Args {
             std::fs::write(file, "")
                 .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
         }
-        clean_up_after_consoles().await;
+        clean_up_killed_consoles().await;
         Ok(())
     }
 
-    /// Creates the directories of the report files, and starts a series.
-    pub(super) fn open(&self, plan: Plan, seed: Option<u64>) -> Result<Series, Box<dyn Error>> {
+    /// Creates the directories of the report files, and starts a batch.
+    pub(super) fn open(&self, plan: Plan, seed: Option<u64>) -> Result<Batch, Box<dyn Error>> {
         let files = self.summary.iter().chain(&self.junit);
         for folder in files.filter_map(|file| file.parent()) {
             std::fs::create_dir_all(folder)
                 .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
         }
-        Series::start(plan, seed)
+        Batch::start(plan, seed)
     }
 
     /// Builds the Vagrant boxes that the runs need: see [`crate::boxes::build_all`].
@@ -112,56 +110,49 @@ impl Args {
         crate::boxes::build_all(runs, selection, self.mode()).await
     }
 
-    /// Takes the runs of a series, and reports on them. `prepare` turns a task into a run.
+    /// Takes the runs of a batch, and reports on them. `prepare` turns a task into a run.
     pub(super) async fn drive(
         &self,
-        mut series: Series,
+        mut batch: Batch,
         prepare: impl Fn(&Task) -> Result<(Scenario, Options), Box<dyn Error>>,
     ) -> Exit {
         let retention = Retention::from_environment()?;
-        let result = take_runs(&mut series, prepare, self.mode()).await;
-        let reported = series.report(self.mode(), self.summary.as_deref(), self.junit.as_deref());
-        if let Err(error) = delete_old_runs(retention) {
+        let result = take_runs(&mut batch, prepare, self.mode()).await;
+        let reported = batch.report(self.mode(), self.summary.as_deref(), self.junit.as_deref());
+        if let Err(error) = delete_old_runs(retention, &batch) {
             let _ = writeln!(output::stderr(), "warning: cannot delete old runs: {error}");
         }
         let is_interrupted = result?;
         let conclusion = reported.map_err(|error| format!("cannot write the report: {error}"))?;
-        if is_interrupted && series.folder().is_some() {
+        if is_interrupted && batch.folder().is_some() {
             return Ok(ExitCode::from(Verdict::Interrupted.exit_code()));
         }
         Ok(ExitCode::from(conclusion.exit_code()))
     }
 }
 
-/// Deletes old runs, and the series that have no runs left.
-fn delete_old_runs(retention: Retention) -> Result<(), Box<dyn Error>> {
-    retention.apply(&series::newest_runs())?;
-    Ok(series::tidy()?)
-}
-
-/// Reverts the faults of a console that was killed. If that fails, the command can still go on.
-pub(super) async fn clean_up_after_consoles() {
-    if let Err(error) = series::clean_up_killed_consoles().await {
-        let _ = writeln!(output::stderr(), "warning: {error}");
-    }
+/// Deletes old runs, except those of `batch`, and the batches that have no runs left.
+fn delete_old_runs(retention: Retention, batch: &Batch) -> Result<(), Box<dyn Error>> {
+    retention.apply(&batch.run_folders())?;
+    Ok(store::tidy()?)
 }
 
 /// Takes a single run, and returns its exit code.
 pub(super) async fn run_once(scenario: &Scenario, options: &Options) -> Exit {
     crate::boxes::build_all(&[(scenario, options)], &[], Mode::Normal).await?;
-    let mut series = Series::start(Plan::new(Goal::List(vec![scenario.name.clone()])), None)?;
+    let mut batch = Batch::start(Plan::new(Goal::List(vec![scenario.name.clone()])), None)?;
     take_runs(
-        &mut series,
+        &mut batch,
         |_| Ok((scenario.clone(), options.clone())),
         Mode::Normal,
     )
     .await?;
-    Ok(series.report(Mode::Normal, None, None)?.exit_code().into())
+    Ok(batch.report(Mode::Normal, None, None)?.exit_code().into())
 }
 
-/// Takes the runs of a series. Returns whether the user has interrupted them.
+/// Takes the runs of a batch. Returns whether the user has interrupted them.
 async fn take_runs(
-    series: &mut Series,
+    batch: &mut Batch,
     prepare: impl Fn(&Task) -> Result<(Scenario, Options), Box<dyn Error>>,
     mode: Mode,
 ) -> Result<bool, Box<dyn Error>> {
@@ -180,9 +171,7 @@ async fn take_runs(
             .send_replace(Some(session.recorder.clone()));
         Ok(session.with_console(console))
     };
-    let result = series
-        .run(open, &mut cluster, mode, &interrupt.cancel)
-        .await;
+    let result = batch.run(open, &mut cluster, mode, &interrupt.cancel).await;
     interrupt.current.send_replace(None);
     let removed = match cluster {
         Some(cluster) => cluster.remove().await,

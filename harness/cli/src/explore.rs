@@ -5,20 +5,20 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_batch::explore::{Exploration, Schedule};
+use quorate_batch::{Goal, Plan, Task};
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Action, LoadedScenario, Scenario, Template};
 use quorate_engine::{plan, scenario};
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_reports::series::explore::{Exploration, Schedule};
-use quorate_reports::series::{Goal, Plan, Task};
 use quorate_runner::run::Ending;
 use quorate_runner::support::unsupported;
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::CLUSTER;
-use crate::driver::SERIES;
+use crate::driver::BATCH;
 use crate::{Exit, driver, print_problems};
 
 /// The scenario for users who name none, without its topology.
@@ -48,10 +48,10 @@ pub(crate) struct Args {
     #[arg(value_name = "SCENARIO")]
     scenario: Option<PathBuf>,
     /// Start no more runs after this time
-    #[arg(long = "for", value_name = "TIME", default_value = "8h", value_parser = time_limit, help_heading = SERIES)]
+    #[arg(long = "for", value_name = "TIME", default_value = "8h", value_parser = time_limit, help_heading = BATCH)]
     limit: Duration,
     /// Try the schedules in the order of an earlier search
-    #[arg(long, value_name = "NUMBER", help_heading = SERIES)]
+    #[arg(long, value_name = "NUMBER", help_heading = BATCH)]
     seed: Option<u64>,
     /// Use this topology instead of the scenario's: a name or a file
     #[arg(long, value_name = "TOPOLOGY", help_heading = CLUSTER)]
@@ -96,10 +96,10 @@ pub(crate) async fn run(args: Args) -> Exit {
     common
         .build_boxes(&[(&base, &run_options)], &selection)
         .await?;
-    let mut series = common.open(plan, args.seed)?;
-    series.limit = Some(args.limit);
-    let _ = writeln!(output::stderr(), "exploring with --seed {}", series.seed());
-    let folder = series.folder().ok_or("bug: the search has no folder")?;
+    let mut batch = common.open(plan, args.seed)?;
+    batch.limit = Some(args.limit);
+    let _ = writeln!(output::stderr(), "exploring with --seed {}", batch.seed());
+    let folder = batch.folder().ok_or("bug: the search has no folder")?;
     let folder = folder.join("schedules");
     std::fs::create_dir_all(&folder)?;
     // What commands have prepared may be in their way the next time.
@@ -119,7 +119,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         std::fs::write(file, quorate_model::secret::mask(&scenario.text))?;
         Ok((scenario, common.build.options(&search.load, ending)?))
     };
-    common.drive(series, prepare).await
+    common.drive(batch, prepare).await
 }
 
 /// The scenario that has the invariants.

@@ -6,13 +6,13 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::rc::Rc;
 
+use quorate_batch::Goal;
 use quorate_engine::plan::outline::Outline;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::{network, providers};
-use quorate_reports::series::Goal;
 use quorate_runner::support::unsupported;
 use tokio_util::sync::CancellationToken;
 

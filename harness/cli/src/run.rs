@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::Duration;
 
+use quorate_batch::{Goal, Plan, Task, Variants};
 use quorate_builder::topology::{LoadOptions, Override};
 use quorate_engine::plan;
 use quorate_engine::scenario::{Scenario, ShippedScenario, StepSource};
@@ -14,15 +15,14 @@ use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
 use quorate_model::{KubernetesVersion, output};
 use quorate_providers::artifact;
-use quorate_reports::series::{Goal, Plan, Task, Variants};
+use quorate_runner::results::Baselines;
 use quorate_runner::run::{Ending, Options, can_share_cluster};
-use quorate_runner::series::Baselines;
 use quorate_runner::support::unsupported;
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::CLUSTER;
-use crate::driver::SERIES;
+use crate::driver::BATCH;
 use crate::{Exit, driver, print_problems};
 
 /// The time limit of a comparison of variants without `--count`.
@@ -68,15 +68,15 @@ pub(crate) struct Args {
     ///
     /// Default: once. With --baseline, as often as it takes to detect a regression. With variants,
     /// until the answer is clear, but for at most two hours.
-    #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = SERIES)]
+    #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = BATCH)]
     count: Option<usize>,
     /// Compare the runs with this baseline, which `quorate compare --save` creates
     ///
     /// For several scenarios, name a folder with a file SCENARIO.yaml for each.
-    #[arg(long, value_name = "PATH", conflicts_with = "partition", help_heading = SERIES)]
+    #[arg(long, value_name = "PATH", conflicts_with = "partition", help_heading = BATCH)]
     baseline: Option<PathBuf>,
     /// Compare variants that differ in one value of the topology or workload, such as load-balancer.fall=3,1
-    #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = SERIES)]
+    #[arg(long, value_name = "KEY=A,B", conflicts_with = "cluster", help_heading = BATCH)]
     vary: Option<Override>,
 
     /// Use this topology instead of the scenario's: a name or a file
@@ -265,9 +265,9 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         .map(|(scenario, options)| (scenario.as_ref(), options))
         .collect();
     args.common.build_boxes(&runs, &args.selection()).await?;
-    let mut series = args.common.open(work.plan, None)?;
-    series.baselines = work.baselines;
-    series.limit = work.limit;
+    let mut batch = args.common.open(work.plan, None)?;
+    batch.baselines = work.baselines;
+    batch.limit = work.limit;
     let prepare = |task: &Task| {
         let (Task::Listed(index) | Task::Variant(index)) = task else {
             return Err("bug: the task is not in the plan".into());
@@ -275,7 +275,7 @@ pub(crate) async fn run(mut args: Args) -> Exit {
         let (scenario, options) = &work.runs[*index];
         Ok((Scenario::clone(scenario), options.clone()))
     };
-    let code = args.common.drive(series, prepare).await?;
+    let code = args.common.drive(batch, prepare).await?;
     for scenario in &work.failed_downloads {
         let _ = writeln!(
             output::stderr(),

@@ -19,8 +19,8 @@ pub(crate) enum SchemaKind {
     Cluster,
     Report,
     Baseline,
-    /// report.json of a series of runs
-    Series,
+    /// report.json of a batch of runs
+    Batch,
 }
 
 impl SchemaKind {
@@ -31,7 +31,7 @@ impl SchemaKind {
             Self::Cluster => CLUSTER.schema(),
             Self::Report => derived::<Report<Summary>>(),
             Self::Baseline => derived::<Baseline>(),
-            Self::Series => derived::<quorate_reports::series::Page>(),
+            Self::Batch => derived::<quorate_batch::Page>(),
         };
         schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
         schema["title"] = ("Quorate ".to_owned() + &format!("{self:?}").to_lowercase()).into();

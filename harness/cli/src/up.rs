@@ -7,8 +7,8 @@ use std::process::ExitCode;
 
 use quorate_model::problem::Problem;
 use quorate_model::{output, paths};
-use quorate_runner::run::Ending;
 use quorate_runner::run::standing::Standing;
+use quorate_runner::run::{Ending, clean_up_killed_consoles};
 
 use crate::cluster::Subject;
 use crate::{Exit, driver, print_text};
@@ -37,7 +37,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         return Err(Problem::new("an upgrade needs a new cluster each time", fix).into());
     }
     let _only_one = lock()?;
-    driver::clean_up_after_consoles().await;
+    clean_up_killed_consoles().await;
     if Standing::find()?.is_some_and(|it| it.record().is_none()) {
         return Err(Problem::new(
             "machines are up, but Quorate cannot use their cluster",

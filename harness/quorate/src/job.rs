@@ -11,12 +11,11 @@ use quorate_engine::scenario::{LoadedScenario, Scenario};
 use quorate_model::event::Verdict;
 use quorate_model::{output, paths};
 use quorate_reports::report::html::PAGE;
-use quorate_reports::report::terminal::Mode;
-use quorate_reports::series::{Conclusion, Goal, Plan};
+use quorate_reports::report::regression;
+use quorate_reports::report::terminal::{Mode, Terminal};
+use quorate_runner::results::{Baselines, Conclusion, Finished};
 use quorate_runner::run::store::{Owner, RunFolder};
-use quorate_runner::run::{Ending, Link, Session};
-use quorate_runner::series;
-use quorate_runner::series::{Baselines, Series};
+use quorate_runner::run::{Ending, Link, Session, clean_up_killed_consoles};
 use quorate_syntax::{Problems, Rendering};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -127,9 +126,7 @@ impl Job {
         {
             say(&format!("warning: {}", error.reason()));
         }
-        if let Err(error) = series::clean_up_killed_consoles().await {
-            say(&format!("warning: {error}"));
-        }
+        clean_up_killed_consoles().await;
         if self.ending() == Ending::Remove {
             clean_up(
                 Owner::Left,
@@ -137,7 +134,8 @@ impl Job {
             )
             .await?;
         }
-        let ended = self.run_series(cancel).await;
+        let mut runs = Vec::new();
+        let ended = self.repeat(&mut runs, cancel).await;
         let is_needed = turn.is_awaited().map_err(Error::broken)?;
         let removed = if is_needed {
             Ok(())
@@ -148,14 +146,15 @@ impl Job {
             )
             .await
         };
-        if let Err(error) = self.environment.retention.apply(&series::newest_runs()) {
+        let own = Vec::from_iter(runs.into_iter().map(|run| run.folder));
+        if let Err(error) = self.environment.retention.apply(&own) {
             say(&format!("warning: cannot delete old runs: {error}"));
         }
         ended.and(removed)
     }
 
-    /// Runs the scenario once, or as often as its baseline needs.
-    async fn run_series(&mut self, cancel: &CancellationToken) -> Result {
+    /// Runs the scenario once, or as often as its baseline needs, and adds each run to `runs`.
+    async fn repeat(&mut self, runs: &mut Vec<Finished>, cancel: &CancellationToken) -> Result {
         let baselines = Baselines::read(
             std::slice::from_ref(&self.scenario),
             self.baseline.as_deref(),
@@ -164,21 +163,22 @@ impl Job {
         let count = baselines
             .count(&self.scenario, None)
             .map_err(Error::broken)?;
-        let plan = Plan::new(Goal::List(vec![self.scenario.name.clone(); count]));
-        let mut series = Series::start(plan, None).map_err(Error::broken)?;
-        series.baselines = baselines;
-        let mut cluster = None;
-        let ran = series
-            .run(|_| self.open(cancel), &mut cluster, Mode::Normal, cancel)
-            .await;
-        if let Some(cluster) = cluster {
-            cluster.leave().map_err(Error::broken)?;
+        for number in 1..=count {
+            if cancel.is_cancelled() {
+                return Err(Error::new(Verdict::Interrupted, "before the run began"));
+            }
+            if count > 1 {
+                say(&format!("\nrun {number} of {count}"));
+            }
+            let mut cluster = None;
+            let terminal = Terminal::new(Mode::Normal);
+            let run = Finished::run(self.open(cancel)?, &mut cluster, terminal).await;
+            if let Some(cluster) = cluster {
+                cluster.leave().map_err(Error::broken)?;
+            }
+            runs.push(run.map_err(Error::broken)?);
         }
-        ran.map_err(Error::broken)?;
-        if series.next_task().is_some() {
-            return Err(Error::new(Verdict::Interrupted, "before the run began"));
-        }
-        self.conclude(&mut series)
+        self.conclude(runs, &baselines)
     }
 
     /// What happens to the cluster of a run.
@@ -191,26 +191,32 @@ impl Job {
         }
     }
 
-    fn open(&mut self, cancel: &CancellationToken) -> Result<Session, Box<dyn std::error::Error>> {
+    fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
         let mut options = self.environment.options.clone();
         options.test = Some(self.name.clone());
         options.ending = self.ending();
         options.uses_standing = options.ending == Ending::Leave;
         let session = Session::open(self.scenario.clone(), options, cancel.child_token());
-        Ok(session?.linked_to(self.link.take()))
+        Ok(session.map_err(Error::broken)?.linked_to(self.link.take()))
     }
 
-    /// Writes the reports, and turns the worst run into the result of the test.
-    fn conclude(&self, series: &mut Series) -> Result {
-        let mut summary = None;
-        if let Some(folder) = &self.environment.summaries {
-            std::fs::create_dir_all(folder).map_err(Error::broken)?;
-            summary = Some(folder.join(format!("{}.md", self.name.replace("::", "-"))));
+    /// Compares the runs with the baseline, writes the Markdown summary, and turns the worst run into
+    /// the result of the test.
+    fn conclude(&self, runs: &mut [Finished], baselines: &Baselines) -> Result {
+        let comparisons = baselines.compare(runs.iter_mut()).map_err(Error::broken)?;
+        for comparison in &comparisons {
+            say(&format!("\n{}", regression::lines(comparison).join("\n")));
         }
-        let conclusion = series
-            .report(Mode::Normal, summary.as_deref(), None)
-            .map_err(Error::broken)?;
-        match conclusion {
+        if let Some(folder) = &self.environment.summaries {
+            let mut text: String = comparisons.iter().map(regression::markdown).collect();
+            for run in runs.iter() {
+                text += &run.markdown().map_err(Error::broken)?;
+            }
+            let file = folder.join(format!("{}.md", self.name.replace("::", "-")));
+            std::fs::create_dir_all(folder).map_err(Error::broken)?;
+            std::fs::write(file, text).map_err(Error::broken)?;
+        }
+        match Conclusion::of(runs.iter(), &comparisons) {
             Conclusion::Passed => Ok(()),
             Conclusion::Regressed => Err(Error::new(
                 Verdict::Failed,

@@ -1,6 +1,6 @@
 //! Everything that people and CI systems read about a run, computed from its events.
 //!
-//! [`report`] describes one run, [`series`] several, and [`compare`] tells a regression from noise.
+//! [`report`] describes one run, and [`compare`] tells a regression from noise.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -11,4 +11,3 @@
 
 pub mod compare;
 pub mod report;
-pub mod series;

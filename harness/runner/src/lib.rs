@@ -1,4 +1,4 @@
-//! Gets a real cluster, runs a scenario there, and cleans up: once ([`run`]) or as a [`series`].
+//! Gets a real cluster, runs a scenario there, and cleans up ([`run`]), then reports the [`results`].
 //!
 //! [`attach`] describes a cluster that somebody else built, and [`support`] asks whether its
 //! machines, or those of a provider, can do what a scenario needs.
@@ -11,6 +11,6 @@
 )]
 
 pub mod attach;
+pub mod results;
 pub mod run;
-pub mod series;
 pub mod support;

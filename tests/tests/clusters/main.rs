@@ -6,6 +6,7 @@
 mod application;
 mod attach;
 mod balancer;
+mod batch;
 mod broken;
 mod bugs;
 mod by_hand;
@@ -27,7 +28,6 @@ mod patroni;
 mod reasons;
 mod sandbox;
 mod secrets;
-mod series;
 mod sick;
 mod workload;
 
@@ -58,7 +58,7 @@ fn main() {
         reasons::cases(),
         sandbox::cases(),
         secrets::cases(),
-        series::cases(),
+        batch::cases(),
         sick::cases(),
         workload::cases(),
     ];

@@ -520,8 +520,8 @@ fn a_link_opens_a_log_at_the_right_time() {
     assert!(scrolled > 1000.0, "the log opened at the top ({scrolled})");
 }
 
-/// Opens the page of a series of real runs, each with its task. `goal` is that of its plan.
-fn open_series(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
+/// Opens the page of a batch of real runs, each with its task. `goal` is that of its plan.
+fn open_batch(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     let state = readable_folder();
     let recorded = quorate_scenarios::workspace().join("harness/reports/src/report/recorded");
     for (name, _) in runs {
@@ -531,17 +531,17 @@ fn open_series(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
         let unpack = duct::cmd!("gzip", "--decompress", "--stdout", log);
         unpack.stdout_path(run.join("events.jsonl")).run().unwrap();
     }
-    let series = state.path().join("series/1");
-    std::fs::create_dir_all(&series).unwrap();
+    let batch = state.path().join("batches/1");
+    std::fs::create_dir_all(&batch).unwrap();
     let partition = json!({ "part": 1, "of": 1 });
     let plan = json!({ "goal": goal, "partition": partition, "options": [], "fingerprint": "", "skipped": [] });
     let ledger = json!({ "plan": plan, "seed": 1, "runs": runs });
-    std::fs::write(series.join("series.json"), ledger.to_string()).unwrap();
-    let write = duct::cmd!(quorate(), "report", "--series", &series, "--out", &series);
+    std::fs::write(batch.join("batch.json"), ledger.to_string()).unwrap();
+    let write = duct::cmd!(quorate(), "report", "--batch", &batch, "--out", &batch);
     write.stdout_null().run().unwrap();
     let mut browser = Browser::start();
     for screen in [NARROW_PHONE, PHONE, DESKTOP] {
-        browser.open(&series.join("report.html"), screen);
+        browser.open(&batch.join("report.html"), screen);
         let wide = browser.eval("document.documentElement.scrollWidth");
         assert!(wide.as_u64().unwrap() <= screen.width.into(), "{screen:?}");
         assert_eq!(browser.console(), Vec::<String>::new());
@@ -552,7 +552,7 @@ fn open_series(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
 fn the_page_of_a_suite_begins_with_what_to_fix() {
     let names = ["tcp-check", "balancer-lost"];
     let runs = [0, 1].map(|index| (names[index], json!({ "listed": index })));
-    let (state, mut browser) = open_series(&json!({ "list": names }), &runs);
+    let (state, mut browser) = open_batch(&json!({ "list": names }), &runs);
     let change = "document.querySelector('.advice strong')";
     let text = browser.eval(&format!("{change}.textContent"));
     assert!(text.as_str().unwrap().contains("/readyz"), "{text}");
@@ -569,7 +569,7 @@ fn variants_page_lists_each_variant_under_each_measurement() {
         ("frozen-tcp", json!({ "variant": 0 })),
         ("frozen-readyz", json!({ "variant": 1 })),
     ];
-    let (_state, mut browser) = open_series(&variants, &runs);
+    let (_state, mut browser) = open_batch(&variants, &runs);
     let title = browser.eval("document.querySelector('h1').textContent");
     assert_eq!(title, "Which variant is better in <b>?");
     let variants = browser.eval(

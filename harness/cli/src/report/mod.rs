@@ -1,6 +1,6 @@
 //! `quorate report`: shows the report of a run, computed from its events.
 
-mod series;
+mod batch;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -13,29 +13,29 @@ use quorate_reports::report::{Summary, html, json, junit, markdown, text};
 
 use crate::{Exit, which};
 
-/// Show the report of a run, or the page of a series of runs
+/// Show the report of a run, or the page of a batch of runs
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
   quorate report                                   # the newest run
-  quorate report --series                          # the newest series
-  quorate report --series artifacts/ --out merged  # all series and runs below a folder")]
+  quorate report --batch                          # the newest batch
+  quorate report --batch artifacts/ --out merged  # all batches and runs below a folder")]
 pub(crate) struct Args {
     /// Run: its id or the beginning of it, `last`, the name of its scenario, its folder, or its
     /// events.jsonl
     #[arg(default_value = "last")]
     run: String,
-    /// Show these series on one page: ids or their beginnings, or folders with series or runs
+    /// Show these batches on one page: ids or their beginnings, or folders with batch or runs
     ///
-    /// A series is what one `quorate explore` does, or one `quorate run` with several runs. Default:
+    /// A batch is what one `quorate explore` does, or one `quorate run` with several runs. Default:
     /// the newest.
     #[arg(long, num_args = 0.., default_missing_value = "last", conflicts_with = "run")]
-    series: Vec<String>,
-    /// Also write the page of the series into this folder, as HTML, Markdown and JSON
+    batch: Vec<String>,
+    /// Also write the page of the batch into this folder, as HTML, Markdown and JSON
     #[arg(
         long,
         value_name = "FOLDER",
-        requires = "series",
+        requires = "batch",
         conflicts_with = "run"
     )]
     out: Option<PathBuf>,
@@ -61,8 +61,8 @@ enum Format {
 
 /// The exit code does not depend on the verdict of the run.
 pub(crate) fn run(args: &Args) -> Exit {
-    if !args.series.is_empty() {
-        return series::show(&args.series, args.format, args.out.as_deref());
+    if !args.batch.is_empty() {
+        return batch::show(&args.batch, args.format, args.out.as_deref());
     }
     let folder = which::find(&args.run)?;
     let log = log::read(&folder.join(EVENTS))?;

@@ -231,7 +231,7 @@ fn problems_in_shipped_files_have_positions() {
 }
 
 #[test]
-fn series_that_cannot_work_are_refused_before_anything_runs() {
+fn batches_that_cannot_work_are_refused_before_anything_runs() {
     let folder = tempfile::tempdir().unwrap();
     for (args, expected) in [
         (
@@ -250,7 +250,7 @@ fn series_that_cannot_work_are_refused_before_anything_runs() {
         ("run --suite --partition 3/2", "such as `1/3`"),
         ("run stop-etcd --partition 2/2", "has no runs"),
         ("explore dns-lost", "has no invariants"),
-        ("report --series", "no series yet"),
+        ("report --batch", "no batch yet"),
         ("run single --source cache", "write `kubernetes=upstream`"),
     ] {
         let printed = error(&folder, &args.split(' ').collect::<Vec<_>>());

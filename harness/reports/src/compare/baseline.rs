@@ -58,7 +58,8 @@ impl Baseline {
         )
     }
 
-    pub(crate) fn of_run(summary: &Summary) -> Self {
+    /// The baseline of a single run, whatever its verdict.
+    pub fn of_run(summary: &Summary) -> Self {
         let mut made_of = summary.settings.clone();
         made_of.insert("quorate".to_owned(), summary.run.version.clone());
         made_of.extend(
@@ -108,7 +109,7 @@ impl Baseline {
     }
 
     /// Adds the runs of another baseline. The limits of this one take precedence.
-    pub(crate) fn add(&mut self, other: &Self) {
+    pub fn add(&mut self, other: &Self) {
         let runs = self.runs.len();
         self.runs.extend_from_slice(&other.runs);
         for (id, entry) in &other.figures {
@@ -125,7 +126,7 @@ impl Baseline {
     }
 
     /// What differs between the runs of both: the scenario, and settings sorted by name.
-    pub(crate) fn differences(&self, other: &Self) -> Vec<Difference> {
+    pub fn differences(&self, other: &Self) -> Vec<Difference> {
         let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
         let names: BTreeSet<&String> = self.made_of.keys().chain(other.made_of.keys()).collect();
         let settings = names.into_iter().map(|name| {

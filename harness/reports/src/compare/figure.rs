@@ -113,7 +113,7 @@ const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
 /// The figures of a run, to compare it with runs of another length. Instead of their share, they
 /// have the number of failed requests: a run that ends sooner has fewer that succeed. They also
 /// have the requests that failed at each application, and the writes that it lost.
-pub(crate) fn whatever_the_length(summary: &Summary) -> IndexMap<String, BaselineEntry> {
+pub fn whatever_the_length(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let mut figures = of(summary);
     let failed = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
     let lost = Rule::higher_is_worse(Unit::Times, 25.0, 0.0);
@@ -140,7 +140,7 @@ fn apps(summary: &Summary) -> impl Iterator<Item = &ClientRequests> {
 }
 
 /// Whether something has happened in each of some runs, as 0 or 100 %.
-pub(crate) fn rate(happened: impl Iterator<Item = Option<bool>>) -> BaselineEntry {
+pub fn rate(happened: impl Iterator<Item = Option<bool>>) -> BaselineEntry {
     let percent = |happened: bool| 100.0 * f64::from(happened);
     BaselineEntry {
         samples: FlowSeq(happened.map(|it| it.map(percent)).collect()),

@@ -113,12 +113,12 @@ fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> FigureRes
 
 /// How much higher `after` is than `before`: the Hodges-Lehmann estimate, which is the median of
 /// all differences between a new and an old value. None if either is empty.
-pub(crate) fn change(before: &[f64], after: &[f64]) -> Option<f64> {
+pub fn change(before: &[f64], after: &[f64]) -> Option<f64> {
     Spread::of(differences(before, after)).map(|differences| differences.median)
 }
 
 /// All differences between a new and an old value.
-pub(crate) fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
+pub fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
     let each = |after: &f64| before.iter().map(|it| after - it).collect::<Vec<_>>();
     after.iter().flat_map(each).collect()
 }

@@ -6,9 +6,9 @@
 //! event log of the new runs stores.
 
 pub mod baseline;
-pub(crate) mod figure;
+pub mod figure;
 pub mod judge;
-pub(crate) mod permutation;
+pub mod permutation;
 
 #[cfg(test)]
 mod testing;

@@ -27,11 +27,7 @@ const SEED: u64 = 0x0051_756f_7261_7465;
 const EPSILON: f64 = 1e-9;
 
 /// The adjusted p-value of each figure. The last `after` of `runs` samples are the new ones.
-pub(crate) fn p_values(
-    figures: &IndexMap<String, BaselineEntry>,
-    runs: usize,
-    after: usize,
-) -> Vec<f64> {
+pub fn p_values(figures: &IndexMap<String, BaselineEntry>, runs: usize, after: usize) -> Vec<f64> {
     let columns: Vec<Centered> = figures.values().map(Centered::of).collect();
     let new: Vec<usize> = (runs - after..runs).collect();
     let observed: Vec<f64> = columns

@@ -9,14 +9,14 @@ use serde_saphyr::FlowSeq;
 
 use super::baseline::{Baseline, BaselineEntry, FORMAT, Tolerance, WorseDirection};
 
-/// Runs with these times for `bring-up`. `series` is a prefix for their ids.
-pub(super) fn baseline(bring_ups: &[f64], series: usize) -> Baseline {
+/// Runs with these times for `bring-up`. `batch` is a prefix for their ids.
+pub(super) fn baseline(bring_ups: &[f64], batch: usize) -> Baseline {
     let rows: Vec<Vec<f64>> = bring_ups.iter().map(|value| vec![*value]).collect();
-    of_rows(&["bring-up"], &rows, series)
+    of_rows(&["bring-up"], &rows, batch)
 }
 
 /// Runs with these figures, one row for each run.
-pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], series: usize) -> Baseline {
+pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], batch: usize) -> Baseline {
     let figure = |(column, id): (usize, &&str)| {
         let samples = FlowSeq(rows.iter().map(|row| Some(row[column])).collect());
         let allow = Tolerance {
@@ -38,7 +38,7 @@ pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], series: usize) -> Baselin
         scenario: "kill".to_owned(),
         made_of: BTreeMap::from([("load-balancer.fall".to_owned(), "3".to_owned())]),
         runs: (0..rows.len())
-            .map(|run| format!("{series}-{run}"))
+            .map(|run| format!("{batch}-{run}"))
             .collect(),
         figures: ids.iter().enumerate().map(figure).collect(),
     }

@@ -19,7 +19,7 @@ const LONGER: Duration = Duration::from_secs(2);
 const FEW: usize = 4;
 
 /// What the clients of the API and of each application felt.
-pub(crate) fn felt(summary: &Summary) -> Vec<String> {
+pub fn felt(summary: &Summary) -> Vec<String> {
     let Some(api) = &summary.api else {
         return Vec::new();
     };

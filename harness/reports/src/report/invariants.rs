@@ -56,7 +56,7 @@ fn left_out(all: &[LeftOut]) -> String {
 
 impl Summary {
     /// A line for each invariant.
-    pub(crate) fn results(&self) -> Vec<String> {
+    pub fn results(&self) -> Vec<String> {
         self.always
             .iter()
             .map(|it| format!("{}: {}", it.label(), it.sentence()))
@@ -64,7 +64,7 @@ impl Summary {
     }
 
     /// The invariant that the reason for the verdict is about.
-    pub(crate) fn decisive_invariant(&self) -> Option<&Always> {
+    pub fn decisive_invariant(&self) -> Option<&Always> {
         self.always.iter().find(|always| {
             let reason = always.result.reason.as_ref();
             reason.is_some_and(|it| {

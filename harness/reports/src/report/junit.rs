@@ -14,11 +14,11 @@ use super::{Summary, regression};
 
 /// Writes runs. Each comes with its folder.
 pub fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {
-    write_series(runs, &[], 0, to)
+    write_batch(runs, &[], 0, to)
 }
 
 /// The same, with the scenarios that were `skipped`, and the number of runs that never began.
-pub fn write_series(
+pub fn write_batch(
     runs: &[(&Summary, &Path)],
     skipped: &[String],
     missing: usize,
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn what_has_not_run_is_listed() {
         let mut text = Vec::new();
-        write_series(
+        write_batch(
             &[],
             &["original-recipe: no Calico".to_owned()],
             2,

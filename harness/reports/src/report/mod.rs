@@ -5,7 +5,7 @@
 
 mod applications;
 mod cause;
-pub(crate) mod clients;
+pub mod clients;
 mod describe;
 mod failure;
 pub mod html;
@@ -17,7 +17,7 @@ pub mod logs;
 pub mod markdown;
 pub mod numbers;
 pub(crate) mod observed;
-pub(crate) mod paint;
+pub mod paint;
 mod pressure;
 mod question;
 pub mod regression;
@@ -30,7 +30,7 @@ pub mod summary;
 pub mod table;
 pub mod terminal;
 pub mod text;
-pub(crate) mod versions;
+pub mod versions;
 mod words;
 
 #[cfg(test)]

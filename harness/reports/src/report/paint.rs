@@ -4,7 +4,8 @@ use anstyle::{AnsiColor, Style};
 
 use super::span::Outcome;
 
-pub(crate) fn bold(text: &str) -> String {
+/// The text in bold.
+pub fn bold(text: &str) -> String {
     with(Style::new().bold(), text)
 }
 
@@ -24,7 +25,8 @@ pub(super) fn mark(outcome: Outcome) -> String {
     with(color(outcome), symbol)
 }
 
-pub(crate) fn verdict(outcome: Outcome, headline: &str) -> String {
+/// The headline in capitals, in the color of the outcome.
+pub fn verdict(outcome: Outcome, headline: &str) -> String {
     with(color(outcome).bold(), &headline.to_uppercase())
 }
 

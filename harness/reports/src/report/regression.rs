@@ -111,7 +111,7 @@ fn row(comparison: &Comparison, finding: &FigureResult) -> [String; 7] {
 }
 
 /// The median, and the range if there are several values.
-pub(crate) fn spread(
+pub fn spread(
     Spread {
         count,
         min,
@@ -132,7 +132,7 @@ pub(crate) fn spread(
 }
 
 /// A value with its unit.
-pub(crate) fn value(value: f64, unit: Unit) -> String {
+pub fn value(value: f64, unit: Unit) -> String {
     format!("{} {}", number(value, unit), unit.as_str())
 }
 

@@ -133,7 +133,7 @@ pub struct FaultSummary {
 
 impl FaultSummary {
     /// Its description, with what the machine led.
-    pub(crate) fn with_leadership(&self) -> String {
+    pub fn with_leadership(&self) -> String {
         match &self.led[..] {
             [] => self.title.clone(),
             led => format!("{} (it led {})", self.title, led.join(" and ")),

@@ -4,7 +4,7 @@ use console::{Alignment, measure_text_width, pad_str, strip_ansi_codes};
 
 /// Rows as indented lines. The first and the last column are aligned to the left, all others to the
 /// right.
-pub(crate) fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> Vec<String> {
+pub fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> Vec<String> {
     let rows: Vec<[String; N]> = rows.into_iter().collect();
     let width = |column: usize| {
         rows.iter()
@@ -32,7 +32,7 @@ pub(crate) fn aligned<const N: usize>(rows: impl IntoIterator<Item = [String; N]
 }
 
 /// Lines of text with a fixed width, without colors.
-pub(crate) fn block(lines: &[String]) -> String {
+pub fn block(lines: &[String]) -> String {
     let text = lines.join("\n").replace("```", "'''");
     format!(
         "```text\n{}\n```\n",

@@ -97,7 +97,7 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
 }
 
 /// `text` after a label, in lines of at most `width` columns.
-pub(crate) fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
+pub fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
     let width = width.map_or(usize::MAX, |width| width.max(40));
     let indent = " ".repeat(label.len());
     let mut options = textwrap::Options::new(width)

@@ -3,7 +3,7 @@
 use super::Summary;
 
 /// The note for a run whose Kubernetes or etcd is not the one that was asked for.
-pub(crate) fn note(summary: &Summary) -> Option<String> {
+pub fn note(summary: &Summary) -> Option<String> {
     let [kubernetes, etcd] =
         ["kubernetes", "etcd"].map(|name| summary.artifacts.iter().find(|it| it.name == name));
     let both = [kubernetes?, etcd?];

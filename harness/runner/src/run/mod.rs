@@ -45,6 +45,7 @@ pub use attach::changes;
 pub use cluster::{HeldCluster, can_share_cluster};
 pub use code::{Link, Ready};
 use quorate_providers::artifact::Sources;
+pub use removal::clean_up_killed_consoles;
 pub use session::Session;
 
 /// The options of a run.

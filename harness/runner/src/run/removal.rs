@@ -1,13 +1,37 @@
 //! Removes what the ledger of a run lists.
 
+use std::io::Write;
 use std::path::Path;
 
 use quorate_model::event::REMOVAL_LOG;
+use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_providers::machine::providers;
 
 use super::restoration::{Restoration, RestorationNotes};
-use super::store::{Entry, RunFolder, StoreError, remove_folder};
+use super::store::{Entry, Owner, RunFolder, StoreError, remove_folder};
+
+/// Reverts the faults of console sessions that were killed, and removes their machines. An error is
+/// only a warning, because the caller's own run can still go ahead.
+pub async fn clean_up_killed_consoles() {
+    let say = |line: &str| drop(writeln!(output::stderr(), "{line}"));
+    let clean_up = async {
+        for folder in RunFolder::all()? {
+            if folder.is_by_hand() && folder.owner().is_ok_and(|owner| owner == Owner::Orphaned) {
+                say(&format!("cleaning up after run {}", folder.run()));
+                folder
+                    .remove_orphan()
+                    .await?
+                    .iter()
+                    .for_each(|note| say(note));
+            }
+        }
+        Ok::<(), StoreError>(())
+    };
+    if let Err(error) = clean_up.await {
+        say(&format!("warning: {error}"));
+    }
+}
 
 impl RunFolder {
     /// Removes everything in the ledger, newest first, and the credentials, but not the evidence.

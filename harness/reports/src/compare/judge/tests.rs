@@ -7,8 +7,8 @@ use crate::compare::testing::{Noise, baseline, of_rows};
 
 const IDS: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
 
-fn of(rows: &[Vec<f64>], series: usize) -> Baseline {
-    of_rows(&IDS, rows, series)
+fn of(rows: &[Vec<f64>], batch: usize) -> Baseline {
+    of_rows(&IDS, rows, batch)
 }
 
 fn judged(before: &[f64], after: &[f64]) -> FigureResult {

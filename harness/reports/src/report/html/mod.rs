@@ -36,13 +36,14 @@ use super::table::aligned;
 use super::words::{moment, wall};
 use crate::report::Summary;
 
-/// The page, in the folder of a run or a series.
+/// The page, in the folder of a run or a batch.
 pub const PAGE: &str = "report.html";
 
 /// Longer lists of events omit changes that Quorate only observed.
 const MAX_LINES: usize = 1500;
 const TEMPLATE: &str = include_str!("report.html");
-pub(crate) const STYLE: &str = include_str!("report.css");
+/// The style sheet of all HTML reports.
+pub const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
 
 /// The page of a run.
@@ -140,7 +141,7 @@ fn script_data(history: &History, started: Timestamp, axis: &Range<Moment>) -> V
 }
 
 /// What the templates of all pages share.
-pub(crate) fn environment() -> Result<Environment<'static>, minijinja::Error> {
+pub fn environment() -> Result<Environment<'static>, minijinja::Error> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.set_syntax(
@@ -187,7 +188,8 @@ fn template(
     Ok(environment)
 }
 
-pub(crate) fn value(of: &impl Serialize) -> Value {
+/// Converts data into a template variable.
+pub fn value(of: &impl Serialize) -> Value {
     Value::from(Serde(of))
 }
 

@@ -1,0 +1,239 @@
+//! Looks for failures that nobody has thought of: tries all pairs of faults, and then longer
+//! schedules at random. A failure is repeated and shrunk before the search goes on.
+
+mod finding;
+mod schedule;
+#[cfg(test)]
+mod tests;
+
+pub use finding::Finding;
+pub(crate) use finding::Tried;
+use finding::{Investigation, Outcome, Tally};
+use quorate_engine::scenario::{Scenario, Template};
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{RngExt, SeedableRng};
+pub use schedule::Schedule;
+use schedule::{FaultKind, FaultTarget, LONG, SHORT, ScheduledFault, Shape};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The seconds that faults can last in random schedules.
+const DURATIONS: [u32; 4] = [5, SHORT, LONG, 60];
+/// How many random schedules are drawn. That is more than a night can try.
+const DRAWS: usize = 50_000;
+/// The search gives up after this many broken runs in a row.
+const MOST_BROKEN: usize = 4;
+
+/// A search for schedules that violate the invariants of a scenario.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Exploration {
+    /// The scenario without its faults.
+    pub template: Template,
+    /// The options that its runs need, as on the command line.
+    options: Vec<String>,
+    /// The topology that replaces the template's, as the template would name it.
+    pub topology: Option<String>,
+    shape: Shape,
+    /// The kinds of faults that are left out.
+    excluded: Vec<FaultKind>,
+}
+
+/// What an exploration has tried and found.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Coverage {
+    /// The failures.
+    pub findings: Vec<Finding>,
+    /// The number of pairs of faults that the cluster claims to survive.
+    pub pairs: usize,
+    /// Those of them without a verdict.
+    pub untried: Vec<String>,
+    /// The number of other schedules with a verdict: random ones, and those of shrinking.
+    pub others: usize,
+    /// What was covered and what was not, in sentences.
+    pub sentences: Vec<String>,
+}
+
+impl Exploration {
+    /// A search on the cluster of a scenario, which runs with these options.
+    pub fn new(scenario: &Scenario, template: Template, options: Vec<String>) -> Self {
+        Self {
+            template,
+            options,
+            topology: None,
+            shape: Shape::of(scenario),
+            excluded: Vec::new(),
+        }
+    }
+
+    /// A schedule with a single fault for each kind of fault, to find out whether it can run.
+    pub fn samples(&self) -> Vec<Schedule> {
+        let sample = |kind| self.singles(SHORT).find(|it| it.0[0].kind == kind);
+        FaultKind::ALL.into_iter().filter_map(sample).collect()
+    }
+
+    /// Leaves out all schedules with the fault of one of the [samples](Self::samples).
+    pub fn exclude(&mut self, sample: &Schedule) {
+        self.excluded.push(sample.0[0].kind);
+    }
+
+    /// The text of the scenario of a schedule.
+    pub fn scenario(&self, schedule: &Schedule) -> String {
+        self.write(&self.template, schedule, "")
+    }
+
+    /// The same for a schedule that has failed. It needs no `--topology`.
+    fn found(&self, schedule: &Schedule, result: &str) -> String {
+        let template = self.topology.as_ref().map(|it| self.template.on(it));
+        self.write(
+            template.as_ref().unwrap_or(&self.template),
+            schedule,
+            result,
+        )
+    }
+
+    fn write(&self, template: &Template, schedule: &Schedule, result: &str) -> String {
+        let mut paragraphs = vec![format!("From `quorate explore`: {schedule}.")];
+        paragraphs.extend((!result.is_empty()).then(|| result.to_owned()));
+        let mut description = textwrap::fill(&paragraphs.join("\n\n"), 110);
+        if !self.options.is_empty() {
+            description += &format!("\n\nIt ran with: {}", self.options.join(" "));
+        }
+        if !self.template.is_shipped() {
+            let file = self.template.path.file_name().unwrap_or_default().display();
+            description += &format!("\n\nKeep this file beside {file}, whose paths it uses.");
+        }
+        let steps = schedule.steps(self.shape);
+        template.fill(&schedule.name(), &description, &steps)
+    }
+
+    fn allows(&self, schedule: &Schedule) -> bool {
+        let is_excluded = |hit: &ScheduledFault| self.excluded.contains(&hit.kind);
+        schedule.fits(self.shape) && !schedule.0.iter().any(is_excluded)
+    }
+
+    fn singles(&self, seconds: u32) -> impl Iterator<Item = Schedule> {
+        let all = hits(seconds, false).map(|hit| Schedule(vec![hit]));
+        all.filter(|it| self.allows(it))
+    }
+
+    /// All ordered pairs of faults that the cluster claims to survive.
+    fn pairs(&self) -> Vec<Schedule> {
+        let mut pairs = Vec::new();
+        for first in hits(LONG, false) {
+            let seconds = hits(SHORT, false).chain(hits(SHORT, true));
+            pairs.extend(seconds.map(|second| Schedule(vec![first, second])));
+        }
+        pairs.retain(|pair| self.allows(pair));
+        pairs
+    }
+
+    /// The schedules in the order in which they are tried. The pairs are shuffled, so that a short
+    /// search covers all kinds.
+    fn candidates(
+        &self,
+        seed: u64,
+        is_mine: impl Fn(usize) -> bool,
+    ) -> impl Iterator<Item = Schedule> {
+        let mut random = StdRng::seed_from_u64(seed);
+        let pairs = self.pairs().into_iter().enumerate();
+        let mut pairs: Vec<_> = pairs.filter(|it| is_mine(it.0)).map(|it| it.1).collect();
+        pairs.shuffle(&mut random);
+        let drawn = (0..DRAWS).filter_map(move |index| {
+            let schedule = self.draw(&mut random)?;
+            is_mine(index).then_some(schedule)
+        });
+        pairs.into_iter().chain(drawn)
+    }
+
+    /// A random schedule of three or four faults, unless no fault fits.
+    fn draw(&self, random: &mut StdRng) -> Option<Schedule> {
+        let mut schedule = Schedule(Vec::new());
+        for _ in 0..random.random_range(3..=4) {
+            let seconds = *DURATIONS.choose(random)?;
+            let all = hits(seconds, false).chain(hits(seconds, true));
+            let longer = all.map(|hit| Schedule([&schedule.0[..], &[hit]].concat()));
+            let longer: Vec<Schedule> = longer.filter(|it| self.allows(it)).collect();
+            schedule = longer.choose(random)?.clone();
+        }
+        Some(schedule)
+    }
+
+    /// The next schedule: one that a failure still needs, or else a new one. `is_mine` divides the
+    /// schedules among hosts, by their index.
+    pub(crate) fn next(
+        &self,
+        seed: u64,
+        is_mine: impl Fn(usize) -> bool,
+        tried: &[Tried],
+    ) -> Option<Schedule> {
+        let latest = tried.iter().rev();
+        if latest
+            .take_while(|it| it.outcome == Outcome::Broken)
+            .count()
+            >= MOST_BROKEN
+        {
+            return None;
+        }
+        let investigations = Investigation::all(tried, &|it| self.allows(it));
+        if investigations.iter().any(Investigation::needs_no_fault) {
+            return None;
+        }
+        investigations
+            .iter()
+            .find_map(|it| it.next().cloned())
+            .or_else(|| {
+                self.candidates(seed, is_mine)
+                    .find(|schedule| Tally::of(schedule, tried).needs(1))
+            })
+    }
+
+    pub(crate) fn coverage(&self, tried: &[Tried]) -> Coverage {
+        let investigations = Investigation::all(tried, &|it| self.allows(it));
+        let finding =
+            |it: &Investigation| it.finding(tried, |schedule, result| self.found(schedule, result));
+        let pairs = self.pairs();
+        let has_verdict = |it: &Schedule| Tally::of(it, tried).runs > 0;
+        let untried = pairs.iter().filter(|it| !has_verdict(it));
+        let untried: Vec<String> = untried.map(ToString::to_string).collect();
+        let mut others: Vec<&Schedule> = Vec::new();
+        for Tried { schedule, .. } in tried {
+            if has_verdict(schedule) && !pairs.contains(schedule) && !others.contains(&schedule) {
+                others.push(schedule);
+            }
+        }
+        let singles: Vec<String> = self.singles(LONG).map(|it| it.0[0].phrase()).collect();
+        let sentences = vec![
+            format!(
+                "Tried {} of the {} pairs of faults that this cluster should survive, and {} other schedules.",
+                pairs.len() - untried.len(),
+                pairs.len(),
+                others.len()
+            ),
+            format!("The faults: {}.", singles.join(", ")),
+            "Never tried: other faults, such as full disks and slow networks, and more faults at once than the cluster should survive."
+                .to_owned(),
+            "A schedule that has passed once can still fail now and then.".to_owned(),
+        ];
+        Coverage {
+            findings: investigations.iter().map(finding).collect(),
+            pairs: pairs.len(),
+            untried,
+            others: others.len(),
+            sentences,
+        }
+    }
+}
+
+/// Every kind of fault at every aim.
+fn hits(seconds: u32, overlaps: bool) -> impl Iterator<Item = ScheduledFault> {
+    FaultTarget::ALL.into_iter().flat_map(move |aim| {
+        FaultKind::ALL.map(|kind| ScheduledFault {
+            kind,
+            aim,
+            seconds,
+            overlaps,
+        })
+    })
+}

@@ -1,0 +1,279 @@
+//! The page of a batch. [`Page`] has all of its content, and the submodules write that as text,
+//! Markdown and HTML.
+
+mod html;
+mod text;
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::path::{Component, Path, PathBuf};
+
+use quorate_model::comparison::Spread;
+use quorate_model::event::Verdict;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::explore::Coverage;
+use super::plan::{CompletedTask, Goal, Plan, Task, by_variant, tried};
+use super::variants::Answer;
+use super::weakness;
+use super::weakness::Weakness;
+use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::report::html::PAGE;
+use quorate_reports::report::{Summary, clients, regression};
+
+/// The version of the format. It changes if readers of the old version would misread the new one.
+const SCHEMA: &str = "quorate-batch/1";
+/// The folder for the scenarios that an exploration has found, beside the page.
+const FOUND: &str = "found";
+
+/// What a batch of runs shows.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Page {
+    /// `quorate-batch/1`.
+    pub schema: &'static str,
+    /// The question that it answers.
+    pub question: String,
+    /// How many runs had which result.
+    pub tally: String,
+    /// The clusters that were tested, each with its version of Kubernetes if that is known.
+    pub clusters: Vec<String>,
+    /// What the runs do not cover.
+    pub notes: Vec<String>,
+    /// What to fix, the most urgent first. Absent for variants and explorations.
+    pub weaknesses: Option<Vec<Weakness>>,
+    /// The comparison of variants.
+    pub answer: Option<Answer>,
+    /// What an exploration has tried and found.
+    pub coverage: Option<Coverage>,
+    /// For repetitions of one scenario: each number, with its median and range.
+    pub figures: Vec<[String; 2]>,
+    /// The runs: failed ones first, then broken ones, then the rest.
+    pub rows: Vec<Row>,
+}
+
+/// A run.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct Row {
+    /// Its id.
+    pub run: String,
+    /// Its scenario or its variant.
+    pub name: String,
+    /// Its faults in words.
+    pub faults: String,
+    /// The verdict that it counts as.
+    pub verdict: Verdict,
+    /// Its result in a word or two.
+    pub result: &'static str,
+    /// Why it did not pass. Empty if it passed.
+    pub why: String,
+    /// The result of each invariant of its scenario, in words.
+    pub invariants: Vec<String>,
+    /// The path of its report, relative to the page.
+    pub link: String,
+    /// The outages and errors of its clients, one sentence each.
+    pub clients: Vec<String>,
+}
+
+impl Page {
+    /// `base` is the folder that links start from.
+    pub(crate) fn of(plan: &Plan, done: &[CompletedTask], base: &Path) -> Self {
+        let plan = &quorate_model::secret::masked(plan);
+        let mut rows: Vec<Row> = done.iter().map(|it| Row::of(plan, it, base)).collect();
+        rows.sort_by_key(|row| {
+            let rank = [Verdict::Failed, Verdict::Broken, Verdict::Interrupted];
+            let rank = rank.iter().position(|it| *it == row.verdict);
+            rank.unwrap_or(usize::MAX)
+        });
+        let runs: Vec<&Summary> = done.iter().map(|it| &it.run.summary).collect();
+        let mut page = Self {
+            schema: SCHEMA,
+            question: String::new(),
+            tally: tally(&runs),
+            clusters: clusters(&runs),
+            notes: notes(plan, done),
+            weaknesses: None,
+            answer: None,
+            coverage: None,
+            figures: Vec::new(),
+            rows,
+        };
+        match &plan.goal {
+            Goal::List(_) => {
+                page.question = "What should I fix first?".to_owned();
+                page.weaknesses = Some(weakness::ranked(&runs));
+                page.figures = figures(&runs);
+            }
+            Goal::Variants(variants) => {
+                page.question = format!("Which variant is better in {}?", variants.scenario);
+                page.answer = Some(variants.answer(&by_variant(variants, done)));
+            }
+            Goal::Explore(exploration) => {
+                page.question = "Which faults does the cluster not survive?".to_owned();
+                page.coverage = Some(exploration.coverage(&tried(done)));
+            }
+        }
+        page
+    }
+
+    /// The page for programs.
+    pub fn json(&self) -> serde_json::Result<String> {
+        Ok(serde_json::to_string_pretty(self)? + "\n")
+    }
+
+    /// Writes it into a folder in all formats, with the scenarios that were found.
+    pub fn write(&self, folder: &Path) -> Result<(), Box<dyn Error>> {
+        std::fs::write(folder.join(PAGE), self.html()?)?;
+        std::fs::write(folder.join("report.json"), self.json()?)?;
+        std::fs::write(folder.join("report.md"), self.markdown())?;
+        for finding in self.coverage.iter().flat_map(|it| &it.findings) {
+            std::fs::create_dir_all(folder.join(FOUND))?;
+            std::fs::write(folder.join(file_of(&finding.name)), &finding.scenario)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the scenarios that an earlier page of the same batch had. They may have shrunk.
+    pub fn forget_findings(folder: &Path) -> std::io::Result<()> {
+        match std::fs::remove_dir_all(folder.join(FOUND)) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// What to say instead of weaknesses or findings.
+    fn nothing_found(&self) -> &'static str {
+        let has_verdict = |row: &Row| matches!(row.verdict, Verdict::Passed | Verdict::Failed);
+        if !self.rows.iter().any(has_verdict) {
+            "No run has a verdict, so nothing is known about the cluster."
+        } else if self.coverage.is_some() {
+            "No schedule has failed."
+        } else {
+            "These runs show none of the weaknesses that Quorate can recognize."
+        }
+    }
+}
+
+/// The file of a finding, relative to the page.
+fn file_of(name: &str) -> String {
+    format!("{FOUND}/{name}.yaml")
+}
+
+impl Row {
+    fn of(plan: &Plan, CompletedTask { task, run }: &CompletedTask, base: &Path) -> Self {
+        let summary = &run.summary;
+        let name = match task {
+            Task::Variant(_) => plan.describe(task),
+            Task::Listed(_) | Task::Schedule(_) => summary.run.scenario.clone(),
+        };
+        let injected = summary.faults.iter().filter(|fault| !fault.reverts);
+        let faults: Vec<String> = injected.map(|fault| fault.with_leadership()).collect();
+        Self {
+            run: summary.run.id.clone(),
+            name,
+            faults: faults.join(", "),
+            verdict: summary.counts_as(),
+            result: summary.headline(),
+            why: summary.why().to_owned(),
+            invariants: summary.results(),
+            link: link(base, &run.folder.join(PAGE)),
+            clients: clients::felt(summary),
+        }
+    }
+}
+
+/// A relative URL from a folder to a file. Both paths are absolute.
+fn link(base: &Path, file: &Path) -> String {
+    let pairs = base.components().zip(file.components());
+    let shared = pairs.take_while(|(one, other)| one == other).count();
+    let up = base.components().skip(shared).map(|_| Component::ParentDir);
+    let path: PathBuf = up.chain(file.components().skip(shared)).collect();
+    let mut url = String::new();
+    for byte in path.as_os_str().as_encoded_bytes() {
+        match *byte {
+            byte if byte.is_ascii_alphanumeric() || b"-._/".contains(&byte) => {
+                url.push(byte.into());
+            }
+            byte => url += &format!("%{byte:02X}"),
+        }
+    }
+    url
+}
+
+fn tally(runs: &[&Summary]) -> String {
+    let results = runs
+        .iter()
+        .map(|it| (it.counts_as().exit_code(), it.headline()));
+    let mut results: Vec<_> = results.collect();
+    results.sort_unstable();
+    let counts: Vec<String> = results
+        .chunk_by(PartialEq::eq)
+        .map(|same| format!("{} {}", same.len(), same[0].1))
+        .collect();
+    match runs.len() {
+        0 => "no runs".to_owned(),
+        1 => format!("1 run: {}", counts[0]),
+        runs => format!("{runs} runs: {}", counts.join(", ")),
+    }
+}
+
+fn clusters(runs: &[&Summary]) -> Vec<String> {
+    let cluster = |run: &&Summary| {
+        let name = run.run.cluster.as_ref().or(run.settings.get("topology"))?;
+        let kubernetes = run.artifacts.iter().find(|it| it.name == "kubernetes");
+        let version = kubernetes.map(|it| format!(" with Kubernetes {}", it.version));
+        Some(name.clone() + &version.unwrap_or_default())
+    };
+    let all: BTreeSet<String> = runs.iter().filter_map(cluster).collect();
+    all.into_iter().collect()
+}
+
+fn notes(plan: &Plan, done: &[CompletedTask]) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Goal::List(names) = &plan.goal {
+        let is_missing = |index: &usize| done.iter().all(|it| it.task != Task::Listed(*index));
+        let missing = (0..names.len()).filter(is_missing);
+        let mut missing: Vec<&str> = missing.map(|index| names[index].as_str()).collect();
+        let count = missing.len();
+        missing.dedup();
+        if count > 0 {
+            let all = names.len();
+            let missing = missing.join(", ");
+            notes.push(format!("{count} of {all} runs are missing: {missing}."));
+        }
+    }
+    if done
+        .iter()
+        .any(|it| it.run.summary.verdict == Verdict::Broken)
+    {
+        notes.push(
+            "Broken runs say nothing about the cluster. Their reports say what went wrong."
+                .to_owned(),
+        );
+    }
+    let summaries = done.iter().map(|it| &it.run.summary);
+    let substitutes: BTreeSet<String> = summaries
+        .filter_map(quorate_reports::report::versions::note)
+        .collect();
+    notes.extend(
+        substitutes
+            .iter()
+            .map(|it| format!("Other versions than you asked for: {it}.")),
+    );
+    notes.extend(plan.skipped.iter().map(|it| format!("Skipped {it}.")));
+    notes
+}
+
+/// The numbers of runs that repeat one scenario.
+fn figures(runs: &[&Summary]) -> Vec<[String; 2]> {
+    let baseline = Baseline::of(runs.iter().copied()).ok();
+    let baseline = baseline.filter(|it| it.runs.len() > 1);
+    let figures = baseline.into_iter().flat_map(|it| it.figures);
+    let rows = figures.filter_map(|(name, entry)| {
+        let values = Spread::of(entry.samples.0.into_iter().flatten().collect())?;
+        Some([name, regression::spread(values, entry.unit)])
+    });
+    rows.collect()
+}

@@ -1,0 +1,169 @@
+//! The page for terminals and as Markdown. Both have the same sections.
+
+use std::path::Path;
+
+use quorate_model::event::Verdict;
+
+use super::{Page, Row, file_of};
+use crate::explore::Finding;
+use crate::variants::Answer;
+use crate::weakness::Weakness;
+use quorate_reports::report::paint;
+use quorate_reports::report::table::{aligned, block};
+use quorate_reports::report::text::wrapped;
+
+/// The width of paragraphs, in characters.
+const WIDTH: usize = 110;
+/// Only the HTML page has more rows.
+const MOST_ROWS: usize = 20;
+
+struct Section {
+    title: String,
+    lines: Vec<String>,
+}
+
+impl Page {
+    /// The page for a terminal, with colors. The most important section comes last, because that
+    /// stays on the screen. `folder` is where the page was written, if it was.
+    pub fn lines(&self, folder: Option<&Path>) -> Vec<String> {
+        let mut lines = vec![paint::bold(&self.tally)];
+        let answer = Section {
+            title: self.question.clone(),
+            lines: self.verdict(),
+        };
+        let sections = self.details().into_iter().chain([answer]);
+        for section in sections.chain(self.advice(folder)) {
+            lines.extend([String::new(), paint::bold(&section.title)]);
+            lines.extend(section.lines);
+        }
+        lines
+    }
+
+    /// The page for the summary of a CI job. What clusters and files have said is in code blocks.
+    pub fn markdown(&self) -> String {
+        let mut text = format!("## {}\n\n{}\n\n", self.question, self.tally);
+        let verdict = self.verdict();
+        if !verdict.is_empty() {
+            text += &(block(&verdict) + "\n");
+        }
+        for section in self.advice(None).into_iter().chain(self.details()) {
+            text += &format!("### {}\n\n{}\n", section.title, block(&section.lines));
+        }
+        let link = |row: &Row| {
+            let name = row.name.replace(|c: char| "[]<>`\\\n".contains(c), " ");
+            format!("[{name}]({})", row.link)
+        };
+        let links: Vec<String> = self.rows.iter().map(link).collect();
+        text + &format!("Reports: {}\n\n", links.join(", "))
+    }
+
+    /// The short answer to the question, and what limits it.
+    fn verdict(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if self.weaknesses.as_ref().is_some_and(Vec::is_empty)
+            || self
+                .coverage
+                .as_ref()
+                .is_some_and(|it| it.findings.is_empty())
+        {
+            sentences.push(self.nothing_found().to_owned());
+        }
+        sentences.extend(self.answer.iter().flat_map(|it| it.conclusion.clone()));
+        sentences.extend(self.notes.iter().cloned());
+        paragraphs(&sentences)
+    }
+
+    fn advice(&self, folder: Option<&Path>) -> Vec<Section> {
+        let weaknesses = self.weaknesses.iter().flatten().zip(1..).map(weakness);
+        let findings = self.coverage.iter().flat_map(|it| &it.findings).zip(1..);
+        weaknesses
+            .chain(findings.map(|(it, number)| finding(it, number, folder)))
+            .collect()
+    }
+
+    fn details(&self) -> Vec<Section> {
+        let mut sections = Vec::new();
+        let mut add = |title: &str, lines: Vec<String>| {
+            let title = title.to_owned();
+            sections.extend((!lines.is_empty()).then_some(Section { title, lines }));
+        };
+        add("Runs", self.runs());
+        add("Median and range", aligned(self.figures.clone()));
+        if let Some(answer) = &self.answer {
+            add("What differs", paragraphs(&answer.differences));
+            add("Measurements", measurements(answer));
+        }
+        if let Some(coverage) = &self.coverage {
+            add("What was covered", paragraphs(&coverage.sentences));
+        }
+        sections
+    }
+
+    fn runs(&self) -> Vec<String> {
+        // Variants and explorations have many runs, and a better summary of those with a verdict.
+        let is_shown = |row: &&Row| self.weaknesses.is_some() || row.verdict == Verdict::Broken;
+        let rows: Vec<&Row> = self.rows.iter().filter(is_shown).collect();
+        let mut lines = Vec::new();
+        for row in rows.iter().take(MOST_ROWS) {
+            let result = paint::verdict(row.verdict.into(), row.result);
+            lines.push(format!("  {result}  {}  {}", row.name, row.run));
+            lines.extend((!row.why.is_empty()).then(|| format!("    {}", row.why)));
+            lines.extend(row.invariants.iter().map(|it| format!("    {it}")));
+            lines.extend(row.clients.iter().map(|sentence| format!("    {sentence}")));
+        }
+        if let more @ 1.. = rows.len().saturating_sub(MOST_ROWS) {
+            lines.push(format!("  and {more} more runs"));
+        }
+        lines
+    }
+}
+
+fn paragraphs(sentences: &[String]) -> Vec<String> {
+    let lines = sentences.iter().map(|it| wrapped(it, "  ", Some(WIDTH)));
+    lines.flatten().collect()
+}
+
+fn labelled(label: &str, text: &str) -> Vec<String> {
+    wrapped(text, &format!("  {label:<10}"), Some(WIDTH))
+}
+
+fn weakness((weakness, number): (&Weakness, usize)) -> Section {
+    let mut lines = Vec::new();
+    for (index, it) in weakness.evidence.iter().enumerate() {
+        let label = if index == 0 { "seen" } else { "" };
+        lines.extend(labelled(label, &format!("{}: {}", it.scenario, it.text)));
+    }
+    lines.extend(weakness.change.iter().flat_map(|it| labelled("change", it)));
+    Section {
+        title: format!("{number}. {}", weakness.title),
+        lines,
+    }
+}
+
+fn finding(finding: &Finding, number: usize, folder: Option<&Path>) -> Section {
+    let mut lines = labelled("result", &finding.result);
+    lines.extend(
+        finding
+            .similar
+            .iter()
+            .flat_map(|it| labelled("similar", it)),
+    );
+    let file = folder.unwrap_or(Path::new("")).join(file_of(&finding.name));
+    lines.push(format!("  scenario  {}", file.display()));
+    Section {
+        title: format!("{number}. It fails if you {}", finding.schedule),
+        lines,
+    }
+}
+
+/// Each measurement, with one line per variant.
+fn measurements(answer: &Answer) -> Vec<String> {
+    let mut lines = Vec::new();
+    for figure in &answer.figures {
+        lines.push(format!("  {}", figure.name));
+        let samples = figure.samples.iter();
+        let rows = samples.map(|sample| [format!("  {}", sample.variant), sample.text.clone()]);
+        lines.extend(aligned(rows));
+    }
+    lines
+}

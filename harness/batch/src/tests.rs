@@ -1,0 +1,286 @@
+//! Tests pages with the logs of real runs.
+
+use std::path::Path;
+
+use console::strip_ansi_codes;
+use quorate_model::event::{Event, EventKind};
+use quorate_model::record::EVENTS;
+use serde_json::json;
+
+use quorate_reports::report::Summary;
+use quorate_runner::results::{Conclusion, Finished};
+
+use super::*;
+use crate::ledger::{LEDGER, Ledger};
+use crate::plan::CompletedTask;
+use crate::testing::{jsonl, recorded};
+use crate::weakness::Severity;
+
+fn finished(events: &[Event]) -> Finished {
+    let summary = Summary::of(events);
+    let folder = Path::new("/state/runs").join(&summary.run.id);
+    Finished { folder, summary }
+}
+
+fn page(goal: Goal, runs: Vec<(Task, Vec<Event>)>) -> Page {
+    let done = |(task, events): (Task, Vec<Event>)| {
+        let run = finished(&events);
+        CompletedTask { task, run }
+    };
+    let done: Vec<CompletedTask> = runs.into_iter().map(done).collect();
+    Page::of(&Plan::new(goal), &done, Path::new("/state/batches/1"))
+}
+
+fn list(logs: Vec<Vec<Event>>) -> Page {
+    let names = logs.iter().map(|log| Summary::of(log).run.scenario);
+    let goal = Goal::List(names.collect());
+    page(goal, (0..).map(Task::Listed).zip(logs).collect())
+}
+
+fn text(page: &Page) -> String {
+    strip_ansi_codes(&page.lines(None).join("\n")).into_owned()
+}
+
+#[test]
+fn each_weakness_is_named_where_a_run_shows_it_and_nowhere_else() {
+    for (name, expected) in [
+        (
+            "tcp-check",
+            "the balancer on balancer keeps sending requests to master2",
+        ),
+        (
+            "balancer-lost",
+            "all clients reach the API through balancer",
+        ),
+        (
+            "worker-lost",
+            "requests to http://master1:30081/ failed until Kubernetes noticed the loss of worker1",
+        ),
+        (
+            "one-pod",
+            "all pods of the Deployment one-pod were on worker1",
+        ),
+        ("frozen-readyz", ""),
+        ("passed", ""),
+        ("quorum-lost", ""),
+        ("broken", ""),
+    ] {
+        let weaknesses = list(vec![recorded(name)]).weaknesses.unwrap();
+        let titles = Vec::from_iter(weaknesses.into_iter().map(|it| it.title));
+        assert_eq!(titles.join("\n"), expected, "{name}");
+    }
+}
+
+#[test]
+fn findings_with_the_same_remedy_are_one_weakness() {
+    let page = list(
+        ["dns-together", "one-pod", "one-pod"]
+            .map(recorded)
+            .to_vec(),
+    );
+    let spread = page.weaknesses.unwrap().pop().unwrap();
+    let scenarios = Vec::from_iter(spread.evidence.iter().map(|it| &it.scenario));
+    assert_eq!(scenarios, ["dns-together", "one-pod"]);
+}
+
+#[test]
+fn lost_writes_of_an_application_come_before_everything_else() {
+    let mut lossy = recorded("passed");
+    let end = lossy.len() - 1;
+    let write =
+        json!({ "kind": "client-write", "of": "db", "outcome": "acknowledged", "latency-ms": 1.0 });
+    let audit = EventKind::WritesAudit(quorate_model::event::WritesAudit {
+        of: Some("db".to_owned()),
+        acknowledged: 9,
+        lost: 2,
+        ..Default::default()
+    });
+    for what in [serde_json::from_value(write).unwrap(), audit] {
+        lossy.insert(
+            end,
+            Event {
+                what,
+                ..lossy[end].clone()
+            },
+        );
+    }
+    let page = list(vec![recorded("tcp-check"), recorded("failed"), lossy]);
+    let severities = Vec::from_iter(page.weaknesses.unwrap().iter().map(|it| it.severity));
+    assert_eq!(
+        severities,
+        [Severity::LostWrites, Severity::Failed, Severity::Tolerated]
+    );
+}
+
+#[test]
+fn the_page_of_a_suite() {
+    let names = ["balancer-lost", "worker-lost", "tcp-check", "broken"];
+    let page = list(names.map(recorded).to_vec());
+    insta::assert_snapshot!("suite", text(&page));
+    insta::assert_snapshot!("suite-markdown", page.markdown());
+}
+
+#[test]
+fn repetitions_have_figures() {
+    let page = list(vec![
+        recorded("passed"),
+        recorded("passed"),
+        recorded("failed"),
+    ]);
+    insta::assert_snapshot!("repetitions", text(&page));
+}
+
+#[test]
+fn the_page_of_variants() {
+    let variants = Variants {
+        scenario: "frozen-leader".to_owned(),
+        names: vec!["tcp".to_owned(), "readyz".to_owned()],
+        count: None,
+    };
+    let both = [recorded("frozen-tcp"), recorded("frozen-readyz")];
+    let runs = (0..10).map(|run| (Task::Variant(run % 2), both[run % 2].clone()));
+    let page = page(Goal::Variants(variants), runs.collect());
+    insta::assert_snapshot!("variants", text(&page));
+}
+
+#[test]
+fn runs_that_are_missing_or_broken_are_no_good_news() {
+    let goal = Goal::List(vec!["a".to_owned(), "b".to_owned()]);
+    let text = text(&page(goal, vec![(Task::Listed(0), recorded("broken"))]));
+    for expected in ["nothing is known", "1 of 2 runs are missing: b."] {
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+/// Writes the state folder of a host that has begun to run a part of a list.
+fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
+    let mut ledger = Ledger {
+        plan: Plan {
+            partition: partition.parse().unwrap(),
+            ..Plan::new(Goal::List(vec!["kill".to_owned(); logs.len()]))
+        },
+        seed: 1,
+        runs: Vec::new(),
+    };
+    for (index, events) in logs.iter().enumerate() {
+        let run = folder.join(format!("runs/{index}"));
+        std::fs::create_dir_all(&run).unwrap();
+        std::fs::write(run.join(EVENTS), jsonl(events)).unwrap();
+        ledger.runs.push((index.to_string(), Task::Listed(index)));
+    }
+    let batch = folder.join("batches").join(id);
+    std::fs::create_dir_all(&batch).unwrap();
+    std::fs::write(batch.join(LEDGER), json!(ledger).to_string()).unwrap();
+}
+
+#[test]
+fn parts_are_merged_and_what_is_missing_is_said() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().canonicalize().unwrap();
+    let passed = recorded("passed");
+    let killed = &passed[..passed.len() / 2];
+    host(&root.join("a"), "1", "1/3", &[&passed, killed]);
+    host(&root.join("b b"), "2", "3/3", &[&recorded("failed")]);
+    host(&root.join("copy"), "2", "3/3", &[&recorded("failed")]);
+    let page = merge(std::slice::from_ref(&root), &root.join("out")).unwrap();
+    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
+    assert_eq!(page.rows[0].link, "../b%20b/runs/0/report.html");
+    let notes = page.notes.join("\n");
+    for expected in ["Left out 1 of", "Part 2 of 3", "1 of 3 runs are missing"] {
+        assert!(notes.contains(expected), "{notes}");
+    }
+}
+
+#[test]
+fn older_batches_and_older_copies_are_not_mixed_into_the_parts() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path();
+    let passed = recorded("passed");
+    host(&root.join("whole"), "1", "1/1", &[&recorded("failed")]);
+    host(&root.join("yesterday"), "2", "1/2", &[&recorded("failed")]);
+    host(&root.join("a"), "3", "1/2", &[&passed]);
+    host(&root.join("b"), "3", "1/2", &[&passed, &passed]);
+    host(&root.join("c"), "4", "2/2", &[&passed]);
+    let page = merge(&[root.to_owned()], root).unwrap();
+    assert_eq!(page.tally, "3 runs: 3 passed");
+    assert!(
+        page.notes[0].ends_with("Left out: 1, 2."),
+        "{:?}",
+        page.notes
+    );
+}
+
+#[test]
+fn an_old_split_batch_hides_no_newer_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path();
+    host(&root.join("old"), "1", "1/2", &[&recorded("passed")]);
+    host(&root.join("new"), "2", "1/1", &[&recorded("failed")]);
+    let page = merge(&[root.to_owned()], root).unwrap();
+    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
+}
+
+#[test]
+fn ledger_counts_broken_runs_but_not_interrupted_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let logs: [&[Event]; 2] = [&recorded("broken"), &recorded("interrupted")];
+    host(folder.path(), "1", "1/1", &logs);
+    let batch = folder.path().join("batches/1");
+    let done = Ledger::read(&batch).unwrap().done(&batch);
+    let tasks = Vec::from_iter(done.into_iter().map(|completed| completed.task));
+    assert_eq!(tasks, [Task::Listed(0)]);
+}
+
+#[test]
+fn runs_without_a_batch_are_merged_too() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = [folder.path().to_owned()];
+    assert!(merge(&root, &root[0]).is_err());
+    host(
+        &root[0],
+        "1",
+        "1/1",
+        &[&recorded("passed"), &recorded("failed")],
+    );
+    std::fs::remove_dir_all(root[0].join("batches")).unwrap();
+    let page = merge(&root, &root[0]).unwrap();
+    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
+}
+
+#[test]
+fn the_worst_run_decides() {
+    let conclusion = |logs: &[Vec<Event>]| {
+        let runs = Vec::from_iter(logs.iter().map(|log| finished(log)));
+        Conclusion::of(&runs, &[]).exit_code()
+    };
+    let logs = [
+        recorded("passed"),
+        recorded("failed"),
+        recorded("broken"),
+        recorded("interrupted"),
+    ];
+    assert_eq!(
+        [1, 2, 3, 4].map(|runs| conclusion(&logs[..runs])),
+        [0, 1, 2, 130]
+    );
+}
+
+#[test]
+fn a_damaged_ledger_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = Plan::new(Goal::List(vec!["a".to_owned()]));
+    let good = serde_json::json!({ "plan": plan, "seed": 1, "runs": [["a", { "listed": 0 }]] })
+        .to_string();
+    for (from, to) in [
+        ("", ""),
+        (r#""of":1"#, r#""of":99999999999"#),
+        (r#""listed":0"#, r#""listed":1"#),
+        (
+            r#""list":["a"]"#,
+            r#""variants":{"scenario":"a","names":[]}"#,
+        ),
+    ] {
+        std::fs::write(folder.path().join("batch.json"), good.replace(from, to)).unwrap();
+        assert_eq!(Ledger::read(folder.path()).is_ok(), to.is_empty(), "{to}");
+    }
+}

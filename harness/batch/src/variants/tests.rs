@@ -1,0 +1,152 @@
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use super::*;
+use quorate_reports::report::numbers::Number;
+
+fn variants(count: Option<usize>) -> Variants {
+    Variants {
+        scenario: "node-dies".to_owned(),
+        names: vec!["50s".to_owned(), "20s".to_owned()],
+        count,
+    }
+}
+
+/// A run with a grace period. In a third of them, the dead master led the controller manager.
+fn run(grace: f64, random: &mut StdRng) -> Summary {
+    let takeover = if random.random_ratio(1, 3) { 17.0 } else { 0.0 };
+    let number = |name, seconds| Number {
+        name,
+        machine: None,
+        step: None,
+        duration: Duration::from_secs_f64(seconds),
+    };
+    let not_ready = grace + takeover - random.random_range(0.0..8.0);
+    Summary {
+        verdict: Verdict::Passed,
+        numbers: vec![
+            number(Name::FaultToNotReady, not_ready),
+            number(Name::HealToReady, random.random_range(5.0..25.0)),
+            number(Name::BringUp, grace),
+        ],
+        ..Summary::default()
+    }
+}
+
+fn borrowed(runs: &[Vec<Summary>]) -> Vec<Vec<&Summary>> {
+    runs.iter().map(|it| it.iter().collect()).collect()
+}
+
+/// The turns of a batch of at most `most` runs, and its answer.
+fn simulate(
+    variants: &Variants,
+    most: usize,
+    mut run: impl FnMut(usize) -> Summary,
+) -> (Vec<usize>, Answer) {
+    let mut runs = vec![Vec::new(); variants.names.len()];
+    let mut turns = Vec::new();
+    while turns.len() < most
+        && let Some(turn) = variants.next(&borrowed(&runs))
+    {
+        turns.push(turn);
+        runs[turn].push(run(turn));
+    }
+    (turns, variants.answer(&borrowed(&runs)))
+}
+
+fn different(answer: &Answer) -> Vec<&str> {
+    let figures = answer.figures.iter();
+    let different = figures.filter(|it| it.shown() == Significance::Different);
+    different.map(|it| it.name.as_str()).collect()
+}
+
+#[test]
+fn a_shorter_grace_period_is_found_early() {
+    let mut random = StdRng::seed_from_u64(1);
+    for _ in 0..20 {
+        let grace = |turn: usize| run([50.0, 20.0][turn], &mut random);
+        let (turns, answer) = simulate(&variants(None), 40, grace);
+        assert_eq!(different(&answer), ["fault-to-not-ready"]);
+        assert!(turns.len() <= 14, "{turns:?}");
+    }
+}
+
+#[test]
+fn equal_variants_differ_in_less_than_one_of_twenty_batches() {
+    let mut random = StdRng::seed_from_u64(2);
+    let is_false_alarm = |_: &usize| {
+        let (_, answer) = simulate(&variants(None), 40, |_| run(50.0, &mut random));
+        !different(&answer).is_empty()
+    };
+    let false_alarms = (0..100).filter(is_false_alarm).count();
+    assert!(false_alarms < 5, "{false_alarms}");
+}
+
+#[test]
+fn variants_take_turns_in_both_orders() {
+    let mut random = StdRng::seed_from_u64(3);
+    let (turns, answer) = simulate(&variants(Some(3)), 40, |_| run(50.0, &mut random));
+    assert_eq!(turns, [0, 1, 1, 0, 0, 1]);
+    assert!(answer.conclusion[0].contains("only 3"), "{answer:?}");
+    assert_eq!(answer.differences, ["20s has the same settings as 50s"]);
+}
+
+#[test]
+fn a_variant_that_fails_is_an_answer_and_one_that_is_broken_is_none() {
+    let mut random = StdRng::seed_from_u64(4);
+    let mut with = |verdict| {
+        simulate(&variants(None), 40, |turn| Summary {
+            verdict: [Verdict::Passed, verdict][turn],
+            ..run(50.0, &mut random)
+        })
+    };
+    assert_eq!(different(&with(Verdict::Failed).1), ["failed-runs"]);
+    let (turns, answer) = with(Verdict::Broken);
+    assert_eq!(turns, [0, 1, 1, 1]);
+    assert!(different(&answer).is_empty());
+}
+
+#[test]
+fn a_few_failures_are_not_called_negligible_and_failures_alone_compare_nothing() {
+    let mut random = StdRng::seed_from_u64(5);
+    let mut with = |fails: &dyn Fn(usize, usize) -> bool| {
+        let mut number = 0;
+        let (turns, answer) = simulate(&variants(None), 20, |turn| {
+            number += 1;
+            let mut run = run(50.0, &mut random);
+            if fails(turn, number) {
+                run.verdict = Verdict::Failed;
+            }
+            run
+        });
+        (turns.len(), answer.conclusion.concat())
+    };
+    let (_, rarely) = with(&|turn, number| turn == 1 && number < 4);
+    assert!(rarely.contains("More runs might show one"), "{rarely}");
+    let (runs, always) = with(&|_, _| true);
+    assert!(runs == 10 && always.contains("never passed"), "{always}");
+}
+
+#[test]
+fn a_node_that_is_not_ready_in_one_variant_only_is_a_difference() {
+    let mut random = StdRng::seed_from_u64(6);
+    let (_, answer) = simulate(&variants(None), 40, |turn| {
+        let mut run = run(20.0, &mut random);
+        run.numbers
+            .retain(|it| turn == 1 || it.name != Name::FaultToNotReady);
+        run
+    });
+    assert_eq!(different(&answer), ["not-ready-runs"]);
+}
+
+#[test]
+fn the_interval_has_the_ranks_of_the_tables() {
+    let before = [0.0, 1.0, 2.0, 3.0, 4.0];
+    let after = [10.0, 20.0, 30.0, 40.0, 50.0];
+    // The third of 25 differences from each end.
+    assert_eq!(interval_of_ranks(&before, &after), Some((8.0, 48.0)));
+    assert_eq!(interval_of_ranks(&before[..3], &after[..3]), None);
+    assert_eq!(interval_of_ranks(&[], &[]), None);
+}

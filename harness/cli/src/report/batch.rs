@@ -1,0 +1,61 @@
+//! `quorate report --batch`: shows the page of a batch, or of several parts together.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+
+use quorate_batch::store;
+use quorate_model::problem::Problem;
+use quorate_reports::report::html::PAGE;
+
+use super::Format;
+use crate::Exit;
+
+/// Prints the page of these batches, and also writes it into `out`.
+pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit {
+    let folders: Result<Vec<_>, _> = parts.iter().map(|it| find(it)).collect();
+    let folders = folders?;
+    let base = out.unwrap_or(Path::new("."));
+    let resolved = std::fs::create_dir_all(base).and_then(|()| base.canonicalize());
+    let base = resolved.map_err(|error| format!("cannot create {}: {error}", base.display()))?;
+    let page = quorate_batch::merge(&folders, &base)?;
+    let mut written = match &folders[..] {
+        [folder] if store::all().contains(folder) => Some(folder.as_path()),
+        _ => None,
+    };
+    if let Some(out) = out {
+        page.write(out)?;
+        written = Some(out);
+    }
+    crate::print_text(&match format {
+        Format::Text => {
+            let lines = page.lines(written).join("\n");
+            let file = written.map(|it| format!("\n\nthe page: {}", it.join(PAGE).display()));
+            lines + &file.unwrap_or_default() + "\n"
+        }
+        Format::Markdown => page.markdown(),
+        Format::Json => page.json()?,
+        Format::Junit => {
+            let fix = "write one during the runs: `quorate run --junit FILE`";
+            return Err(Problem::new("a batch has no JUnit report", fix).into());
+        }
+        Format::Html => page.html()?,
+    })
+}
+
+/// The folder that a word of the command line stands for. Of several batches, it is the newest.
+fn find(word: &str) -> Result<PathBuf, Box<dyn Error>> {
+    if Path::new(word).is_dir() {
+        return Ok(word.into());
+    }
+    let is_meant = |folder: &PathBuf| {
+        let id = folder.file_name().unwrap_or_default().to_string_lossy();
+        word == "last" || id.starts_with(word)
+    };
+    let problem = match word {
+        "last" => "there is no batch yet".to_owned(),
+        _ => format!("`{word}` is neither a batch nor a folder"),
+    };
+    let fix = "`quorate run --suite` starts a batch, and ends with the path of its page";
+    let found = store::all().into_iter().rfind(is_meant);
+    Ok(found.ok_or(Problem::new(problem, fix))?)
+}

@@ -1,0 +1,113 @@
+//! The baselines that the runs of a command or test are compared with.
+
+use std::error::Error;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use quorate_engine::scenario::Scenario;
+use quorate_model::comparison::Comparison;
+use quorate_model::event::{EventKind, Verdict};
+use quorate_model::history::log;
+use quorate_model::problem::Problem;
+use quorate_model::record::EVENTS;
+use quorate_model::{output, record};
+use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::compare::judge;
+
+use super::Finished;
+
+/// The baselines of some scenarios, each with its file.
+#[derive(Debug, Default)]
+pub struct Baselines(Vec<(PathBuf, Baseline)>);
+
+impl Baselines {
+    /// Reads them before the first run, so that one that is missing or invalid is reported at once. `path` is a
+    /// file, or a folder with a file `SCENARIO.yaml` for each scenario.
+    pub fn read(scenarios: &[Scenario], path: Option<&Path>) -> Result<Self, String> {
+        let Some(path) = path else {
+            return Ok(Self::default());
+        };
+        if scenarios.len() > 1 && !path.is_dir() {
+            return Err(Problem::new(
+                format!(
+                    "several scenarios need a folder of baselines, and {} is none",
+                    path.display()
+                ),
+                "run them with `-n 5 --fresh`, which prints the command that creates one",
+            )
+            .into());
+        }
+        let mut baselines = Vec::new();
+        for scenario in scenarios {
+            let name = &scenario.name;
+            if scenario.has_known_failure() {
+                let _ = writeln!(
+                    output::stderr(),
+                    "warning: ignoring the baseline of {name}: it has a known failure, and only runs that pass can be compared"
+                );
+                continue;
+            }
+            let file = Baseline::file(path, name);
+            let baseline = Baseline::read(&file)?;
+            judge::check_scenarios(&baseline.scenario, name)?;
+            baselines.push((file, baseline));
+        }
+        Ok(Self(baselines))
+    }
+
+    /// How often to run a scenario. If the user does not say: once, or as often as the comparison with its
+    /// baseline needs.
+    pub fn count(&self, scenario: &Scenario, wanted: Option<usize>) -> Result<usize, Problem> {
+        match (
+            self.0.iter().find(|(_, it)| it.scenario == scenario.name),
+            wanted,
+        ) {
+            (None, wanted) => Ok(wanted.unwrap_or(1)),
+            (Some((_, baseline)), None) => judge::runs_for(baseline),
+            (Some((_, baseline)), Some(wanted)) => judge::require_enough(baseline, wanted),
+        }
+    }
+
+    /// Compares the passed runs with the baselines of their scenarios, and adds each comparison to
+    /// the event logs and reports of its runs.
+    ///
+    /// # Errors
+    /// If the runs of a scenario have different settings, or their files cannot be updated.
+    pub fn compare<'a>(
+        &self,
+        runs: impl IntoIterator<Item = &'a mut Finished>,
+    ) -> Result<Vec<Comparison>, Box<dyn Error>> {
+        let mut runs = Vec::from_iter(runs);
+        let mut comparisons = Vec::new();
+        for (file, before) in &self.0 {
+            let summaries = runs.iter().map(|run| &run.summary);
+            let own = summaries.filter(|summary| summary.run.scenario == before.scenario);
+            if own
+                .clone()
+                .all(|summary| summary.verdict != Verdict::Passed)
+            {
+                continue;
+            }
+            let file = Some(file.display().to_string());
+            let comparison = judge::compare(before, file, &Baseline::of(own)?)?;
+            for run in &mut runs {
+                if comparison.after.runs.contains(&run.summary.run.id) {
+                    add_to_run(&comparison, run)?;
+                }
+            }
+            comparisons.push(comparison);
+        }
+        Ok(comparisons)
+    }
+}
+
+/// Appends a comparison to a run's event log, and rewrites the run's reports.
+fn add_to_run(comparison: &Comparison, run: &mut Finished) -> Result<(), Box<dyn Error>> {
+    let path = run.folder.join(EVENTS);
+    if let Some(end) = log::read(&path)?.events.last() {
+        let comparison = comparison.clone();
+        record::append(&path, end, EventKind::Compared { comparison })?;
+    }
+    *run = Finished::write_reports(&run.folder)?;
+    Ok(())
+}

@@ -1,0 +1,80 @@
+//! Runs a session to its end, writes its reports, and combines the results of several runs. The
+//! command line and the test library share this code.
+
+mod baselines;
+mod conclusion;
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+
+pub use baselines::Baselines;
+pub use conclusion::{Conclusion, REGRESSED};
+use futures::FutureExt;
+use quorate_model::history::log;
+use quorate_model::record::EVENTS;
+use quorate_reports::report::html::PAGE;
+use quorate_reports::report::terminal::Terminal;
+use quorate_reports::report::{Summary, html, json, markdown};
+
+use crate::run::{HeldCluster, Session};
+
+/// A run that has ended.
+#[derive(Debug)]
+pub struct Finished {
+    /// The run's directory.
+    pub folder: PathBuf,
+    /// The run's verdict and metrics.
+    pub summary: Summary,
+}
+
+impl Finished {
+    /// Runs a session, shows its progress and verdict on `terminal`, and writes its reports.
+    ///
+    /// `cluster` holds the cluster that the previous run left, and afterwards the one that this run
+    /// leaves.
+    ///
+    /// # Errors
+    /// If the reports cannot be written. A run that does not pass is not an error.
+    pub async fn run(
+        session: Session,
+        cluster: &mut Option<HeldCluster>,
+        terminal: Terminal,
+    ) -> Result<Self, String> {
+        let folder = session.path().to_owned();
+        let terminal = terminal.follow(&session.recorder);
+        *cluster = session.run(cluster.take()).boxed_local().await;
+        let finished = Self::write_reports(&folder)
+            .map_err(|error| format!("cannot write the report: {error}"));
+        match terminal.await {
+            Ok(mut terminal) => terminal.conclude(&folder),
+            Err(error) => tracing::warn!(%error, "the terminal ended early"),
+        }
+        finished
+    }
+
+    /// Reads the event log in a run's directory. Fails if the log is missing or damaged.
+    pub fn read(folder: &Path) -> Result<Self, Box<dyn Error>> {
+        Ok(Self {
+            folder: folder.to_owned(),
+            summary: Summary::of(&log::read(&folder.join(EVENTS))?.events),
+        })
+    }
+
+    /// The run's report as Markdown. Fails if the event log can no longer be read.
+    pub fn markdown(&self) -> Result<String, Box<dyn Error>> {
+        let log = log::read(&self.folder.join(EVENTS))?;
+        Ok(markdown::markdown(&log, Some(&self.folder)))
+    }
+
+    /// Writes the JSON and HTML reports into a run's directory.
+    fn write_reports(folder: &Path) -> Result<Self, Box<dyn Error>> {
+        let log = log::read(&folder.join(EVENTS))?;
+        let summary = Summary::of(&log.events);
+        json::write(&summary, std::fs::File::create(folder.join("report.json"))?)?;
+        std::fs::write(folder.join(PAGE), html::html(&log)?)?;
+        Ok(Self {
+            folder: folder.to_owned(),
+            summary,
+        })
+    }
+}
