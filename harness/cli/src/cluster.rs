@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{CommandFactory, FromArgMatches, Parser};
 use ipnet::Ipv4Net;
 use quorate_builder::topology::{LoadOptions, Override};
-use quorate_engine::scenario::{Scenario, load_for_console};
+use quorate_engine::scenario::Scenario;
 use quorate_model::problem::Problem;
 use quorate_runner::run::standing::Standing;
 use quorate_runner::run::{Ending, Options};
@@ -127,7 +127,7 @@ impl Subject {
             ..subject.load_options()
         };
         let file = subject.file.as_deref().unwrap_or(Path::new(default));
-        let loaded = load_for_console(file, &load)?;
+        let loaded = quorate_console::load(file, &load)?;
         print_problems(&loaded.warnings);
         let mut options = subject.build.options(&load, ending)?;
         // A later command may run in another folder.

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use quorate_engine::console::{COMMANDS, PROBES};
 use quorate_engine::scenario::SCENARIO;
 use quorate_model::{ChoiceRule, Cluster};
 use quorate_syntax::target;
 use serde_json::{Value as Json, json};
+
+use crate::command::{COMMANDS, PROBES};
 
 #[derive(Debug, Default)]
 pub(crate) struct Completer {

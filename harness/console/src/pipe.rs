@@ -3,10 +3,11 @@
 use std::io::{BufRead, IsTerminal, Write, stdin};
 
 use async_trait::async_trait;
-use quorate_engine::console::Console;
 use quorate_model::history::History;
 use quorate_model::{Cluster, output};
 use tokio::sync::{Mutex, mpsc};
+
+use crate::frontend::Frontend;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pipe {
@@ -14,7 +15,7 @@ pub(crate) struct Pipe {
 }
 
 #[async_trait(?Send)]
-impl Console for Pipe {
+impl Frontend for Pipe {
     fn open(&self, _: &Cluster) -> std::io::Result<()> {
         Ok(())
     }

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate_engine::console::Console;
 use quorate_model::history::History;
 use quorate_model::{Cluster, output};
 use ratatui::backend::CrosstermBackend;
@@ -20,6 +19,7 @@ use ratatui::crossterm::{cursor, execute};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::Notify;
 
+use crate::frontend::Frontend;
 use crate::prompt::Prompt;
 use crate::screen::{Reaction, Screen};
 use crate::view::View;
@@ -47,7 +47,7 @@ struct Shared {
 }
 
 #[async_trait(?Send)]
-impl Console for Terminal {
+impl Frontend for Terminal {
     fn open(&self, cluster: &Cluster) -> io::Result<()> {
         self.shared.change().prompt = Prompt::new(cluster);
         enable_raw_mode()?;

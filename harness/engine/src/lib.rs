@@ -6,7 +6,7 @@
 //! `monitor` follows the events, and a `tracker` says what they mean for one check. `health` proves
 //! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
 //! `demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
-//! for with a `request`, and [`console`] those that a person types.
+//! for with a `request`, and `interactive` those that the user types in a [`Console`].
 //! `verdict` ends the run.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
@@ -17,10 +17,10 @@
 )]
 
 mod choice;
-pub mod console;
 mod demand;
 pub mod failure;
 mod health;
+mod interactive;
 mod invariants;
 mod monitor;
 pub mod plan;
@@ -39,6 +39,7 @@ use std::time::Duration;
 
 pub use choice::known as known_machines;
 use failure::{Failure, Result, broken, end, unseen};
+pub use interactive::{Console, Controls};
 use invariants::WatchedInvariant;
 pub use monitor::Monitor;
 use monitor::Tracked;
@@ -60,7 +61,6 @@ use tokio_util::sync::CancellationToken;
 use tracker::{Breach, CheckTracker};
 pub use world::{Inspection, World};
 
-use crate::console::Console;
 use crate::scenario::{Action, Scenario, Step, StepSource};
 
 /// How long a step whose time is up waits for requests that are under way.
@@ -282,7 +282,7 @@ impl<'a> Engine<'a> {
             && !self.is_by_hand.get()
             && !self.cancel.is_cancelled()
         {
-            Box::pin(console::after_failure(self, console, failure)).await;
+            console.after_failure(Controls::open(self), failure).await;
         }
     }
 
@@ -300,7 +300,7 @@ impl<'a> Engine<'a> {
     /// Takes the steps of a scenario file, or those that are typed instead.
     pub async fn take_all(&self) -> Result<()> {
         if let (Some(console), StepSource::Console) = (self.console, self.scenario.steps_from) {
-            return Box::pin(console::instead_of_steps(self, console)).await;
+            return console.instead_of_steps(Controls::open(self)).await;
         }
         for (index, step) in self.scenario.planned_steps().iter().enumerate() {
             self.position.set(Some(index));
@@ -778,5 +778,8 @@ impl<'a> Engine<'a> {
     }
 }
 
+// The console's tests include the fake cluster too, so it refers to this crate by name.
+#[cfg(test)]
+extern crate self as quorate_engine;
 #[cfg(test)]
 mod tests;

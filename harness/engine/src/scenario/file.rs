@@ -192,8 +192,8 @@ fn decode(
     }
 }
 
-/// Reads a scenario.
-pub(super) fn decode_scenario(
+/// Decodes a scenario from parsed YAML. Errors and warnings are added to `problems`.
+pub fn decode_scenario(
     node: &Node,
     steps_from: StepSource,
     options: &LoadOptions,

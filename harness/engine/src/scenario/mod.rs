@@ -3,7 +3,6 @@
 //!
 //! [`crate::plan`] checks afterwards whether the steps make sense in their order.
 
-mod by_hand;
 mod code;
 mod file;
 mod shipped;
@@ -16,11 +15,9 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub use by_hand::load_for_console;
-pub(crate) use by_hand::{added_clients, parse_line};
 pub(crate) use code::place;
 pub use code::{TestDeclaration, Written, WrittenClients};
-pub use file::{LoadedScenario, SCENARIO, load, load_text, load_topology, validate};
+pub use file::{LoadedScenario, SCENARIO, decode_scenario, load, load_text, load_topology, validate};
 use quorate_builder::topology::LoadOptions;
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
@@ -34,7 +31,7 @@ use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
 use quorate_syntax::{Node, Scope};
-pub use shipped::{SCENARIOS, ShippedScenario};
+pub use shipped::{SCENARIOS, ShippedScenario, read};
 pub(crate) use step::next as next_step;
 pub use template::Template;
 
@@ -65,11 +62,11 @@ pub struct Scenario {
     /// Where its steps come from.
     pub steps_from: StepSource,
     /// The file as a tree.
-    pub(crate) written: Node,
+    pub written: Node,
     /// What the command line has changed in it.
-    pub(crate) options: LoadOptions,
+    pub options: LoadOptions,
     /// What steps that arrive later can refer to.
-    pub(crate) scope: Scope,
+    pub scope: Scope,
 }
 
 /// Where the steps of a run come from.
@@ -239,7 +236,7 @@ impl Scenario {
     }
 
     /// The applications that limits are about. Their clients start with the observers.
-    pub(crate) fn limited_apps(&self) -> impl Iterator<Item = &App> {
+    pub fn limited_apps(&self) -> impl Iterator<Item = &App> {
         self.always.iter().flat_map(|it| it.invariant.apps())
     }
 

@@ -315,7 +315,7 @@ pub(super) fn as_written(path: &Path) -> PathBuf {
 
 /// Reads what the user names: a file, or a scenario that ships with Quorate if there is neither a
 /// `/` nor an extension.
-pub(super) fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
+pub fn read(path: &Path, problems: &mut Problems) -> Option<Arc<Source>> {
     let name = path
         .to_str()
         .filter(|name| !name.contains('/') && path.extension().is_none());

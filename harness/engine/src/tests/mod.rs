@@ -4,7 +4,6 @@
 mod applications;
 mod attacks;
 mod clients;
-mod console;
 mod generator;
 mod known_failures;
 mod language;
@@ -16,19 +15,13 @@ mod time_limits;
 mod verdicts;
 mod world;
 
-use std::time::Duration;
-
 use quorate_builder::topology::LoadOptions;
 use quorate_model::event::{Event, Verdict};
-use quorate_model::record::Recorder;
 use quorate_reports::report::Summary;
 use quorate_syntax::Rendering;
-use tokio_util::sync::CancellationToken;
-use world::{Script, Timeline};
+use world::{Timeline, events_of};
 
-use crate::failure::{Failure, last_event};
 use crate::scenario::{LoadedScenario, Scenario, load};
-use crate::{Engine, Monitor, record_plan};
 
 /// Reads a scenario without `name`. Without `topology`, it gets `cluster.yaml`.
 fn scenario(text: &str) -> Result<Scenario, String> {
@@ -66,44 +59,6 @@ fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
 fn events(scenario: &Scenario, timeline: &Timeline) -> Vec<Event> {
     events_of(scenario, timeline, None, async |engine| {
         engine.take_all().await
-    })
-}
-
-/// The same with other steps.
-fn events_of(
-    scenario: &Scenario,
-    timeline: &Timeline,
-    console: Option<&dyn crate::console::Console>,
-    steps: impl AsyncFnOnce(&Engine<'_>) -> Result<(), Failure>,
-) -> Vec<Event> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap();
-    runtime.block_on(async {
-        let recorder = Recorder::simulated("2026-11-23T06:00:00Z".parse().unwrap());
-        let mut events = recorder.follow();
-        let cancel = CancellationToken::new();
-        let monitor = Monitor::new(&recorder, &scenario.cluster);
-        let world = Script::new(scenario, timeline, &recorder, &cancel);
-        let engine =
-            Engine::new(scenario, &world, &monitor, &recorder, &cancel, 1).with_console(console);
-        record_plan(scenario, &recorder);
-        let run = async {
-            engine.check_health().await?;
-            // What the health check has seen must be older than the first step.
-            tokio::time::sleep(Duration::from_millis(1)).await;
-            world.begun.set(Some(recorder.now()));
-            engine.run(steps(&engine)).await
-        };
-        let ended = tokio::select! {
-            biased;
-            ended = run => ended,
-            never = world.observe() => match never {},
-        };
-        recorder.record(last_event(ended));
-        std::iter::from_fn(|| events.try_recv().ok()).collect()
     })
 }
 

@@ -1,5 +1,7 @@
 //! A scripted world: a healthy cluster, to which the faults of the scenario and the troubles of a
 //! timeline happen.
+//!
+//! The tests of `quorate-console` include this file too, so it uses only the engine's public items.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -8,8 +10,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use quorate_engine::failure::{Failure, Result, last_event};
+use quorate_engine::scenario::{Scenario, Step};
+use quorate_engine::{Console, Engine, Inspection, Monitor, World, record_plan};
 use quorate_model::event::{
-    Etcd, EtcdHash, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, WriteOutcome,
+    Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, WriteOutcome,
     WritesAudit, names,
 };
 use quorate_model::history::History;
@@ -26,10 +31,6 @@ use quorate_steps::procedure::Procedure;
 use serde_json::Value as Json;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-
-use crate::failure::{Failure, Result};
-use crate::scenario::Scenario;
-use crate::{Inspection, World};
 
 const TICK: Duration = Duration::from_millis(250);
 /// How many seconds clients wait for an answer.
@@ -110,6 +111,44 @@ pub(super) enum Trouble {
 /// that is there from the start.
 pub(super) type Timeline = [(Range<f64>, Trouble)];
 
+/// Runs `steps` against the fake cluster on a paused clock, and returns the event log.
+pub(super) fn events_of(
+    scenario: &Scenario,
+    timeline: &Timeline,
+    console: Option<&dyn Console>,
+    steps: impl AsyncFnOnce(&Engine<'_>) -> Result<()>,
+) -> Vec<Event> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let recorder = Recorder::simulated("2026-11-23T06:00:00Z".parse().unwrap());
+        let mut events = recorder.follow();
+        let cancel = CancellationToken::new();
+        let monitor = Monitor::new(&recorder, &scenario.cluster);
+        let world = Script::new(scenario, timeline, &recorder, &cancel);
+        let engine =
+            Engine::new(scenario, &world, &monitor, &recorder, &cancel, 1).with_console(console);
+        record_plan(scenario, &recorder);
+        let run = async {
+            engine.check_health().await?;
+            // What the health check has seen must be older than the first step.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            world.begun.set(Some(recorder.now()));
+            engine.run(steps(&engine)).await
+        };
+        let ended = tokio::select! {
+            biased;
+            ended = run => ended,
+            never = world.observe() => match never {},
+        };
+        recorder.record(last_event(ended));
+        std::iter::from_fn(|| events.try_recv().ok()).collect()
+    })
+}
+
 /// Somebody who sends requests.
 #[derive(Clone, Copy, PartialEq)]
 enum Client<'a> {
@@ -118,7 +157,7 @@ enum Client<'a> {
     App(&'a App),
 }
 
-pub(super) struct Script<'a> {
+struct Script<'a> {
     scenario: &'a Scenario,
     /// The clients of its applications.
     clients: &'a [App],
@@ -128,7 +167,7 @@ pub(super) struct Script<'a> {
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
     /// When the timeline begins.
-    pub(super) begun: Cell<Option<Moment>>,
+    begun: Cell<Option<Moment>>,
     faults: RefCell<ActiveFaults<MachineName>>,
     /// When each fault was injected, and when each machine booted.
     steps: RefCell<Vec<(MachineName, FaultAction, Moment)>>,
@@ -149,7 +188,7 @@ pub(super) struct Script<'a> {
 }
 
 impl<'a> Script<'a> {
-    pub(super) fn new(
+    fn new(
         scenario: &'a Scenario,
         timeline: &'a Timeline,
         recorder: &'a Recorder,
@@ -340,7 +379,7 @@ impl<'a> Script<'a> {
     }
 
     /// Records what the observers see, four times a second.
-    pub(super) async fn observe(&self) -> Infallible {
+    async fn observe(&self) -> Infallible {
         let mut waiting = Vec::new();
         let mut reported = Vec::new();
         let mut gap = None;
@@ -896,7 +935,7 @@ impl World for Script<'_> {
         Ok(())
     }
 
-    async fn admit(&self, _: &crate::scenario::Step) -> Result<()> {
+    async fn admit(&self, _: &Step) -> Result<()> {
         Ok(())
     }
 

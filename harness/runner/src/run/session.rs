@@ -7,9 +7,8 @@ use std::path::Path;
 use std::rc::Rc;
 
 use futures::FutureExt;
-use quorate_engine::console::Console;
 use quorate_engine::failure::{Failure, Result, broken, bug, end, last_event};
-use quorate_engine::record_plan;
+use quorate_engine::{Console, record_plan};
 use quorate_engine::scenario::{Scenario, StepSource};
 use quorate_model::event::{
     EventKind, FORMAT, FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict,

@@ -5,13 +5,11 @@ use std::path::Path;
 
 use quorate_builder::topology::{LoadOptions, attached};
 use quorate_builder::{foreign, topology};
+use quorate_engine::scenario::{LoadedScenario, SCENARIO, Scenario, ShippedScenario, StepSource, decode_scenario, read};
 use quorate_model::source::Source;
 use quorate_observers::client::ClientSpec;
 use quorate_steps::clients;
 use quorate_syntax::{Node, Problems, Scope, Value, finish, yaml};
-
-use super::file::decode_scenario;
-use super::{LoadedScenario, Scenario, ShippedScenario, StepSource, shipped};
 
 /// The scenario around a topology. Its step stands for those that will be typed.
 const BARE: &str = "\
@@ -27,7 +25,7 @@ steps: [hold: 1s]
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load_for_console(subject: &Path, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
+pub fn load(subject: &Path, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
     let (scenario, warnings) = finish(|problems| decode(subject, options, problems))?;
     Ok(LoadedScenario { scenario, warnings })
 }
@@ -37,7 +35,7 @@ fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Opt
     if name.contains(['/', '.'])
         || ShippedScenario::all().any(|it| it.name == name) && !topology::library::has(&name)
     {
-        let node = foreign::parse(&shipped::read(subject, problems)?, problems)?;
+        let node = foreign::parse(&read(subject, problems)?, problems)?;
         if attached::is_cluster(&node) {
             problems
                 .file_error(subject, "this describes a cluster that exists already")
@@ -95,15 +93,13 @@ pub(crate) fn added_clients(node: &Node, scope: &mut Scope) -> Result<Vec<Client
     Ok(decoded?.0)
 }
 
-impl Scenario {
-    /// The steps that its file has now.
-    pub(crate) fn steps_on_disk(&self) -> Result<Vec<Node>, Problems> {
-        let steps = finish(|problems| {
-            let source = shipped::read(&self.written.place.source.path, problems)?;
-            let node = yaml::parse(&source, problems)?;
-            let fields = super::SCENARIO.open(&node, problems)?;
-            Some(quorate_syntax::list(fields.get("steps")?, problems)?.to_vec())
-        });
-        Ok(steps?.0)
-    }
+/// Reads the steps of a scenario again, because the user may have edited its file.
+pub(crate) fn steps_on_disk(scenario: &Scenario) -> Result<Vec<Node>, Problems> {
+    let steps = finish(|problems| {
+        let source = read(&scenario.written.place.source.path, problems)?;
+        let node = yaml::parse(&source, problems)?;
+        let fields = SCENARIO.open(&node, problems)?;
+        Some(quorate_syntax::list(fields.get("steps")?, problems)?.to_vec())
+    });
+    Ok(steps?.0)
 }

@@ -1,5 +1,9 @@
 //! The verdicts of sessions in the console, and the scenarios that they save.
 
+#[path = "../../engine/src/tests/world.rs"]
+#[allow(dead_code, reason = "these tests use only a part of the fake cluster")]
+mod world;
+
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::path::Path;
@@ -7,19 +11,20 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use quorate_builder::topology::LoadOptions;
+use quorate_engine::scenario::{Scenario, StepSource};
+use quorate_engine::{Console, plan};
 use quorate_model::Cluster;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 use quorate_model::history::History;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use tokio::time::{Instant, sleep_until};
+use world::Trouble::{ApiDown, Interrupt, WriteLost};
+use world::{Timeline, events_of};
 
-use super::world::Timeline;
-use super::world::Trouble::{ApiDown, Interrupt, WriteLost};
-use super::{events_of, play};
-use crate::console::Console;
-use crate::plan;
-use crate::scenario::{Scenario, StepSource, load_for_console};
+use crate::frontend::Frontend;
+use crate::load::load;
+use crate::session::Interpreter;
 
 /// Types each line after its delay in seconds.
 #[derive(Debug, Default)]
@@ -31,7 +36,7 @@ struct Typist {
 }
 
 #[async_trait(?Send)]
-impl Console for Typist {
+impl Frontend for &Typist {
     fn open(&self, _: &Cluster) -> std::io::Result<()> {
         Ok(())
     }
@@ -73,14 +78,22 @@ impl Typist {
     }
 
     fn works_on(&self, scenario: &Scenario, timeline: &Timeline) -> Summary {
-        Summary::of(&events_of(scenario, timeline, Some(self), async |engine| {
-            engine.take_all().await
-        }))
+        run(scenario, timeline, Some(&Interpreter(self)))
     }
 }
 
+fn run(scenario: &Scenario, timeline: &Timeline, console: Option<&dyn Console>) -> Summary {
+    Summary::of(&events_of(scenario, timeline, console, async |engine| {
+        engine.take_all().await
+    }))
+}
+
+fn play(scenario: &Scenario, timeline: &Timeline) -> Summary {
+    run(scenario, timeline, None)
+}
+
 fn cluster() -> Scenario {
-    load_for_console(Path::new("stacked-3"), &LoadOptions::default())
+    load(Path::new("stacked-3"), &LoadOptions::default())
         .unwrap()
         .scenario
 }
@@ -217,7 +230,7 @@ fn saved_steps_stay_on_the_same_machines_as_each_other() {
 #[test]
 fn a_saved_session_expects_a_working_cluster_if_the_api_has_survived_a_lost_balancer() {
     for (topology, is_expected) in [("stacked-3-vip", true), ("stacked-3", false)] {
-        let cluster = load_for_console(Path::new(topology), &LoadOptions::default()).unwrap();
+        let cluster = load(Path::new(topology), &LoadOptions::default()).unwrap();
         let balancer = if is_expected { "balancer2" } else { "balancer" };
         let text = saved_on(
             &cluster.scenario,

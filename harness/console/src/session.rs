@@ -1,93 +1,66 @@
-//! Takes the steps that a person types: instead of those of a file, or after one of them has failed.
-//!
-//! A [`Console`] shows the cluster and reads lines. `command` says what a line asks for, the `diary`
-//! remembers the steps, and `save` turns them into a scenario.
-
-mod command;
-mod diary;
-mod save;
+//! Runs the commands that the user types: instead of a scenario's steps, or after one has failed.
 
 use std::convert::Infallible;
-use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
-pub use command::{COMMANDS, PROBES};
-use command::{Command, error, yaml};
-use diary::{Diary, Entry};
-use quorate_model::Cluster;
-use quorate_model::event::{EventKind, NO_LINE};
-use quorate_model::history::History;
+use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::scenario::{Action, Step, StepSource};
+use quorate_engine::{Console, Controls};
+use quorate_model::MachineName;
+use quorate_model::event::EventKind;
 use quorate_model::text::format_duration;
 use quorate_syntax::{Node, Problems, Rendering, Scope};
 
-use crate::failure::{Failure, Result, broken};
-use crate::scenario::{Action, Step, StepSource, added_clients, next_step};
-use crate::{Engine, plan};
+use crate::command::{Command, error, yaml};
+use crate::diary::{Diary, Entry};
+use crate::frontend::Frontend;
+use crate::load::{added_clients, steps_on_disk};
+use crate::save;
 
 /// After this long without a line, the console ends its faults on a cluster of the user's.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// How often the console gets the state of the cluster.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(400);
 
-/// Where a person sees the cluster and types steps.
+/// A console that reads its commands from a frontend.
+#[derive(Debug)]
+pub(crate) struct Interpreter<F>(pub(crate) F);
+
 #[async_trait(?Send)]
-pub trait Console: Debug {
-    /// Takes over the terminal.
-    fn open(&self, cluster: &Cluster) -> std::io::Result<()>;
-
-    /// Gives the terminal back.
-    fn close(&self);
-
-    /// Whether somebody sees mistakes, and can correct them.
-    fn is_attended(&self) -> bool;
-
-    /// Shows the cluster as it is now.
-    fn show(&self, cluster: &Cluster, history: &History);
-
-    /// Shows a text that is not a part of the run's log.
-    fn say(&self, text: &str);
-
-    /// The next line, or `None` at the end of the input. No line is lost if this is dropped.
-    async fn read(&self) -> Option<String>;
-
-    /// Waits until the person wants to stop the step that is under way.
-    async fn interruption(&self);
-}
-
-/// Takes typed steps until the person quits, and then ends all faults. Fails if a step has failed.
-pub(crate) async fn instead_of_steps(engine: &Engine<'_>, console: &dyn Console) -> Result<()> {
-    let mut session = Session::new(engine, console);
-    let ended = match session
-        .run("Type a step, such as `kill: etcd-leader`, or `help`.")
-        .await
-    {
-        Ok(()) => session.restore().await,
-        Err(failure) => Err(failure),
-    };
-    session.result.and(ended)
-}
-
-/// Lets the person look around after a failure. Nothing that they do makes the run pass.
-pub(crate) async fn after_failure(engine: &Engine<'_>, console: &dyn Console, failure: &Failure) {
-    let mut session = Session::new(engine, console);
-    let greeting = format!(
-        "The run has stopped: {}\nIts faults are still active. {}",
-        failure.reason(),
-        session.ways_on()
-    );
-    if let Err(Failure::Broken(problem)) = session.run(&greeting).await {
-        engine.recorder.notice(problem);
+impl<F: Frontend> Console for Interpreter<F> {
+    async fn instead_of_steps(&self, controls: Controls<'_>) -> Result<()> {
+        let mut session = Session::new(controls, &self.0);
+        let ended = match session
+            .run("Type a step, such as `kill: etcd-leader`, or `help`.")
+            .await
+        {
+            Ok(()) => session.restore().await,
+            Err(failure) => Err(failure),
+        };
+        session.result.and(ended)
     }
-    engine.recorder.record(EventKind::Caveat {
-        message: "the run went on by hand after this failure; outages and other times were measured only until then".to_owned(),
-    });
+
+    async fn after_failure(&self, controls: Controls<'_>, failure: &Failure) {
+        let mut session = Session::new(controls, &self.0);
+        let greeting = format!(
+            "The run has stopped: {}\nIts faults are still active. {}",
+            failure.reason(),
+            session.ways_on()
+        );
+        if let Err(Failure::Broken(problem)) = session.run(&greeting).await {
+            controls.recorder.notice(problem);
+        }
+        controls.recorder.record(EventKind::Caveat {
+            message: "the run went on by hand after this failure; outages and other times were measured only until then".to_owned(),
+        });
+    }
 }
 
 /// Closes the console however the session ends.
-struct Opened<'a>(&'a dyn Console);
+struct Opened<'a>(&'a dyn Frontend);
 
 impl Drop for Opened<'_> {
     fn drop(&mut self) {
@@ -99,10 +72,12 @@ impl Drop for Opened<'_> {
 type Refusal = String;
 
 struct Session<'a> {
-    engine: &'a Engine<'a>,
-    console: &'a dyn Console,
+    controls: Controls<'a>,
+    frontend: &'a dyn Frontend,
     scope: Scope,
     diary: Diary,
+    /// The position in the scenario file: the number of its latest step that has started.
+    steps_begun: usize,
     /// The files that `save` has written. It replaces no others.
     saved: Vec<PathBuf>,
     /// The first failure.
@@ -111,15 +86,16 @@ struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    fn new(engine: &'a Engine<'a>, console: &'a dyn Console) -> Self {
+    fn new(controls: Controls<'a>, frontend: &'a dyn Frontend) -> Self {
         Self {
-            engine,
-            console,
+            controls,
+            frontend,
             scope: Scope {
                 runs: true,
-                ..engine.scenario.scope.clone()
+                ..controls.scenario.scope.clone()
             },
             diary: Diary::default(),
+            steps_begun: controls.steps_begun(),
             saved: Vec::new(),
             result: Ok(()),
             is_over: false,
@@ -129,24 +105,22 @@ impl<'a> Session<'a> {
     /// Shows the cluster and follows commands, until the person quits or the run is interrupted.
     async fn run(&mut self, greeting: &str) -> Result<()> {
         let Self {
-            engine, console, ..
+            controls, frontend, ..
         } = *self;
-        engine.is_by_hand.set(true);
-        engine.recorder.record(EventKind::ConsoleOpened);
         flush().await;
-        let _opened = Opened(console);
-        console
-            .open(&engine.scenario.cluster)
+        let _opened = Opened(frontend);
+        frontend
+            .open(&controls.scenario.cluster)
             .map_err(|error| broken(format!("cannot open the console: {error}")))?;
-        console.say(greeting);
+        frontend.say(greeting);
         if self.scope.attached {
-            console.say(&format!(
+            frontend.say(&format!(
                 "All faults end if you type nothing for {}.",
                 format_duration(IDLE_TIMEOUT)
             ));
         }
         tokio::select! {
-            never = keep_showing(engine, console) => match never {},
+            never = keep_showing(controls, frontend) => match never {},
             ended = self.follow_commands() => ended,
         }
     }
@@ -155,8 +129,8 @@ impl<'a> Session<'a> {
         while !self.is_over {
             let line = tokio::select! {
                 biased;
-                () = self.engine.cancel.cancelled() => return Err(Failure::Interrupted),
-                line = self.console.read() => line,
+                () = self.controls.cancel.cancelled() => return Err(Failure::Interrupted),
+                line = self.frontend.read() => line,
                 () = tokio::time::sleep(IDLE_TIMEOUT), if self.scope.attached => {
                     self.end_forgotten_faults().await;
                     continue;
@@ -166,7 +140,7 @@ impl<'a> Session<'a> {
             let followed = self.follow(&line).await;
             flush().await;
             if let Err(refusal) = followed {
-                self.console.say(refusal.trim_end());
+                self.frontend.say(refusal.trim_end());
                 self.note(broken(format!("the console has refused `{}`", line.trim())));
             }
         }
@@ -174,13 +148,13 @@ impl<'a> Session<'a> {
     }
 
     async fn follow(&mut self, line: &str) -> Result<(), Refusal> {
-        match Command::parse(line, self.engine.scenario.folder())? {
+        match Command::parse(line, self.controls.scenario.folder())? {
             Command::Nothing => {}
-            Command::Help => self.console.say(include_str!("help.txt").trim_end()),
+            Command::Help => self.frontend.say(include_str!("help.txt").trim_end()),
             Command::Quit => self.is_over = true,
             Command::Why => {
-                for (label, text) in self.engine.diagnose().await.lines() {
-                    self.console.say(&format!("{label:<12} {text}"));
+                for (label, text) in self.controls.diagnose().await.lines() {
+                    self.frontend.say(&format!("{label:<12} {text}"));
                 }
             }
             Command::Save(path) => self.save(&path)?,
@@ -198,7 +172,7 @@ impl<'a> Session<'a> {
     fn note(&mut self, failure: Failure) {
         let counts = match failure {
             Failure::Failed(_) | Failure::Violated(_) => true,
-            Failure::Broken(_) => !self.console.is_attended(),
+            Failure::Broken(_) => !self.frontend.is_attended(),
             Failure::Interrupted => false,
         };
         if counts && self.result.is_ok() {
@@ -208,88 +182,53 @@ impl<'a> Session<'a> {
 
     /// Takes a step, unless it cannot work. `origin` is added to its title.
     async fn take(&mut self, node: Node, origin: &str) -> Result<&mut Entry, Refusal> {
-        let engine = self.engine;
-        let step = self.read(&node).await?;
-        let heading = engine.plan_step(
-            format!("{step}{origin}"),
-            NO_LINE,
-            step.expects(),
-            // The session goes on after a failure, so a known one must not excuse it.
-            None,
-        );
-        let mut entry = Entry::begin(node, step.clone(), &self.scope, engine);
-        let work = engine.as_step(&heading, async |span| {
-            engine.step(heading.index, &step, span).await
-        });
-        let ended = self.until_stopped(&step, Box::pin(work)).await;
-        entry.end(heading.index, &ended, &engine.monitor.history());
+        let controls = self.controls;
+        let (step, warnings) = controls.parse(&node, &mut self.scope).map_err(shown)?;
+        if !warnings.is_empty() {
+            self.frontend.say(shown(warnings).trim_end());
+        }
+        controls.admit(&step).await.map_err(refused)?;
+        let mut entry = Entry::begin(node, step.clone(), &self.scope, controls);
+        let (index, ended) = self.run_step(&step, format!("{step}{origin}")).await;
+        entry.end(index, &ended, &controls.monitor.history());
         if let Err(failure) = ended {
             self.note(failure);
         }
         Ok(self.diary.add(entry))
     }
 
-    async fn read(&mut self, node: &Node) -> Result<Step, Refusal> {
-        let Engine {
-            scenario,
-            monitor,
-            world,
-            ..
-        } = self.engine;
-        let (step, warnings) =
-            next_step(node, &mut self.scope, &monitor.history()).map_err(shown)?;
-        if !warnings.is_empty() {
-            self.console.say(shown(warnings).trim_end());
-        }
-        plan::check_now(&scenario.cluster, &monitor.history(), &step)
-            .map_err(|problem| format!("error: {problem}"))?;
-        world
-            .admit(&step)
-            .await
-            .map_err(|failure| format!("error: {}", failure.reason()))?;
-        Ok(step)
-    }
-
-    /// Awaits the work of a step. One interruption stops a check or a command. A fault is never left
-    /// half done: it goes on, and a second interruption ends the run, which reverts it.
-    async fn until_stopped<T>(&self, step: &Step, work: impl Future<Output = T>) -> T {
-        let Engine { cancel, stop, .. } = self.engine;
-        stop.replace(cancel.child_token());
+    /// Runs a step. One interruption stops a check or a command. A fault is never left half done: it
+    /// continues, and a second interruption ends the run, which reverts it.
+    async fn run_step(&self, step: &Step, title: String) -> (usize, Result<Vec<MachineName>>) {
+        let cancel = self.controls.cancel;
+        let stop = cancel.child_token();
         let interruptions = pin!(async {
-            self.console.interruption().await;
+            self.frontend.interruption().await;
             if matches!(step.action, Action::Fault(_)) {
-                self.console.say(
+                self.frontend.say(
                     "This step cannot stop halfway. Press Ctrl-C again to revert it and quit.",
                 );
             } else {
-                stop.borrow().cancel();
+                stop.cancel();
             }
-            self.console.interruption().await;
+            self.frontend.interruption().await;
             cancel.cancel();
             std::future::pending::<Infallible>().await
         });
-        let done = tokio::select! {
-            done = work => done,
+        tokio::select! {
+            done = self.controls.run(step, title, &stop) => done,
             never = interruptions => match never {},
-        };
-        stop.replace((*cancel).clone());
-        done
+        }
     }
 
     async fn add_clients(&mut self, node: &Node) -> Result<(), Refusal> {
         let mut scope = self.scope.clone();
         let specs = added_clients(node, &mut scope).map_err(shown)?;
         tokio::select! {
-            added = self.engine.world.add_clients(&specs) => {
-                added.map_err(|failure| format!("error: {}", failure.reason()))?;
-            }
-            () = self.console.interruption() => return Ok(()),
+            added = self.controls.add_clients(&specs) => added.map_err(refused)?,
+            () = self.frontend.interruption() => return Ok(()),
         }
         self.scope = scope;
-        self.engine
-            .added
-            .borrow_mut()
-            .extend(specs.into_iter().map(|it| it.name));
         self.diary.clients_follow_command |= self
             .diary
             .entries
@@ -302,9 +241,9 @@ impl<'a> Session<'a> {
     }
 
     fn save(&mut self, path: &Path) -> Result<(), Refusal> {
-        let Engine {
+        let Controls {
             scenario, monitor, ..
-        } = self.engine;
+        } = self.controls;
         if scenario.steps_from != StepSource::Console {
             return Err(error(
                 "this run has a file already",
@@ -322,7 +261,7 @@ impl<'a> Session<'a> {
             ));
         }
         self.saved.push(path.clone());
-        self.console.say(&save::write(
+        self.frontend.say(&save::write(
             &path,
             scenario,
             &self.diary,
@@ -333,18 +272,18 @@ impl<'a> Session<'a> {
 
     /// The steps that the file has now, perhaps after a correction.
     fn steps_of_file(&self) -> Result<Vec<Node>, Refusal> {
-        if self.engine.scenario.steps_from == StepSource::Console {
+        if self.controls.scenario.steps_from == StepSource::Console {
             return Err(error(
                 "no run has stopped here",
                 "start one with `quorate run --console FILE`",
             ));
         }
-        self.engine.scenario.steps_on_disk().map_err(shown)
+        steps_on_disk(self.controls.scenario).map_err(shown)
     }
 
     async fn retry(&mut self, number: Option<usize>) -> Result<(), Refusal> {
         let steps = self.steps_of_file()?;
-        let number = number.unwrap_or(self.steps_begun().max(1));
+        let number = number.unwrap_or(self.steps_begun.max(1));
         if !(1..=steps.len()).contains(&number) {
             return Err(error(
                 &format!("the file has no step {number}"),
@@ -352,16 +291,16 @@ impl<'a> Session<'a> {
             ));
         }
         self.take_from_file(&steps, number - 1).await?;
-        self.console.say(&self.ways_on());
+        self.frontend.say(&self.ways_on());
         Ok(())
     }
 
     /// Takes the rest of the file's steps. The session ends if all of them pass.
     async fn go_on(&mut self) -> Result<(), Refusal> {
         let steps = self.steps_of_file()?;
-        for index in self.steps_begun()..steps.len() {
+        for index in self.steps_begun..steps.len() {
             if !self.take_from_file(&steps, index).await? {
-                self.console.say(&self.ways_on());
+                self.frontend.say(&self.ways_on());
                 return Ok(());
             }
         }
@@ -371,7 +310,7 @@ impl<'a> Session<'a> {
 
     /// Returns whether the step has passed.
     async fn take_from_file(&mut self, steps: &[Node], index: usize) -> Result<bool, Refusal> {
-        self.engine.position.set(Some(index));
+        self.steps_begun = index + 1;
         let origin = format!(", step {} of the file", index + 1);
         let has_passed = self
             .take(steps[index].clone(), &origin)
@@ -379,16 +318,11 @@ impl<'a> Session<'a> {
             .result
             .is_ok();
         flush().await;
-        Ok(has_passed && !self.engine.stop.borrow().is_cancelled())
-    }
-
-    /// How far the run has come in its file.
-    fn steps_begun(&self) -> usize {
-        self.engine.position.get().map_or(0, |index| index + 1)
+        Ok(has_passed && !self.controls.cancel.is_cancelled())
     }
 
     fn ways_on(&self) -> String {
-        let number = self.steps_begun().max(1);
+        let number = self.steps_begun.max(1);
         format!(
             "`retry` reads step {number} from the file again, `continue` takes the steps after it, and `quit` ends the run."
         )
@@ -396,22 +330,20 @@ impl<'a> Session<'a> {
 
     async fn end_forgotten_faults(&mut self) {
         if self.has_faults() {
-            self.engine.recorder.notice(format!(
+            self.controls.recorder.notice(format!(
                 "ending all faults, because nothing was typed for {}",
                 format_duration(IDLE_TIMEOUT)
             ));
         }
-        // Unlike `restore`, this also ends a fault whose step has failed halfway.
-        let machines = Vec::from_iter(self.engine.scenario.cluster.machines.keys().cloned());
-        for problem in self.engine.world.revert(&machines, &[]).await.failed {
-            self.engine
+        for problem in self.controls.revert_all().await {
+            self.controls
                 .recorder
                 .notice(format!("cannot revert {problem}"));
         }
     }
 
     fn has_faults(&self) -> bool {
-        self.engine
+        self.controls
             .monitor
             .history()
             .injected()
@@ -428,9 +360,9 @@ impl<'a> Session<'a> {
     }
 }
 
-async fn keep_showing(engine: &Engine<'_>, console: &dyn Console) -> Infallible {
+async fn keep_showing(controls: Controls<'_>, frontend: &dyn Frontend) -> Infallible {
     loop {
-        console.show(&engine.scenario.cluster, &engine.monitor.history());
+        frontend.show(&controls.scenario.cluster, &controls.monitor.history());
         tokio::time::sleep(REFRESH_INTERVAL).await;
     }
 }
@@ -443,4 +375,9 @@ async fn flush() {
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn shown(problems: Problems) -> Refusal {
     problems.render(Rendering::Fancy)
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn refused(failure: Failure) -> Refusal {
+    format!("error: {}", failure.reason())
 }

@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use quorate_engine::scenario::Scenario;
 use quorate_model::{MachineName, Target};
 use quorate_syntax::target::{CHOSEN, choice_in};
 use quorate_syntax::{Node, Problems, Value, flow, target};
 
 use super::Item;
-use crate::console::diary::{Diary, Entry};
-use crate::scenario::Scenario;
+use crate::diary::{Diary, Entry};
 
 /// Rewrites the targets of the steps. Returns a comment if choices had to become names.
 pub(super) fn align(

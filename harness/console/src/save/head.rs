@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_engine::scenario::Scenario;
 use quorate_builder::topology::Override;
 use quorate_syntax::{Node, Problems, Value, command, flow};
 
-use crate::console::diary::Diary;
-use crate::scenario::Scenario;
+use crate::diary::Diary;
 
 /// The lines for a scenario in `folder`.
 pub(super) fn text(scenario: &Scenario, diary: &Diary, folder: &Path) -> String {

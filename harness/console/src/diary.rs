@@ -1,26 +1,25 @@
 //! What a person has done in the console, and when.
 
 use jiff::Timestamp;
+use quorate_engine::Controls;
+use quorate_engine::failure::Result;
+use quorate_engine::scenario::{Action, Step};
 use quorate_model::event::Ready;
 use quorate_model::history::History;
 use quorate_model::{ChoiceRule, MachineName, Moment};
 use quorate_syntax::{MapEntry, Node, Scope};
 
-use crate::Engine;
-use crate::failure::Result;
-use crate::scenario::{Action, Step};
-
 #[derive(Debug, Default)]
-pub(super) struct Diary {
-    pub(super) entries: Vec<Entry>,
+pub(crate) struct Diary {
+    pub(crate) entries: Vec<Entry>,
     /// The entries of `clients` that were added.
-    pub(super) clients: Vec<MapEntry>,
+    pub(crate) clients: Vec<MapEntry>,
     /// Whether one of them was added after a `run` step.
-    pub(super) clients_follow_command: bool,
+    pub(crate) clients_follow_command: bool,
 }
 
 impl Diary {
-    pub(super) fn add(&mut self, entry: Entry) -> &mut Entry {
+    pub(crate) fn add(&mut self, entry: Entry) -> &mut Entry {
         let index = self.entries.len();
         self.entries.push(entry);
         &mut self.entries[index]
@@ -29,30 +28,30 @@ impl Diary {
 
 /// A step that was taken.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     /// As it was typed.
-    pub(super) node: Node,
-    pub(super) step: Step,
+    pub(crate) node: Node,
+    pub(crate) step: Step,
     /// What its words have meant.
-    pub(super) scope: Scope,
-    pub(super) began: Moment,
+    pub(crate) scope: Scope,
+    pub(crate) began: Moment,
     /// When it began, by the host's clock.
-    pub(super) wall: Timestamp,
-    pub(super) ended: Moment,
-    pub(super) result: Result<()>,
+    pub(crate) wall: Timestamp,
+    pub(crate) ended: Moment,
+    pub(crate) result: Result<()>,
     /// The machines of its fault.
-    pub(super) machines: Vec<MachineName>,
+    pub(crate) machines: Vec<MachineName>,
     /// The choices that it has made, in order.
-    pub(super) choices: Vec<(ChoiceRule, Vec<MachineName>)>,
+    pub(crate) choices: Vec<(ChoiceRule, Vec<MachineName>)>,
     /// Whether all nodes and etcd members were healthy when it began.
-    pub(super) was_healthy: bool,
+    pub(crate) was_healthy: bool,
     /// Whether it was only meant to start a client.
-    pub(super) adds_client: bool,
+    pub(crate) adds_client: bool,
 }
 
 impl Entry {
-    pub(super) fn begin(node: Node, step: Step, scope: &Scope, engine: &Engine<'_>) -> Self {
-        let history = engine.monitor.history();
+    pub(crate) fn begin(node: Node, step: Step, scope: &Scope, controls: Controls<'_>) -> Self {
+        let history = controls.monitor.history();
         Self {
             node,
             step,
@@ -61,7 +60,7 @@ impl Entry {
                 ..scope.clone()
             },
             began: history.now,
-            wall: engine.recorder.wall(),
+            wall: controls.recorder.wall(),
             ended: history.now,
             result: Ok(()),
             machines: Vec::new(),
@@ -73,7 +72,7 @@ impl Entry {
     }
 
     /// Notes how the step with this index has ended.
-    pub(super) fn end(
+    pub(crate) fn end(
         &mut self,
         index: usize,
         ended: &Result<Vec<MachineName>>,
@@ -88,7 +87,7 @@ impl Entry {
     }
 
     /// Whether it has changed the cluster.
-    pub(super) fn is_change(&self) -> bool {
+    pub(crate) fn is_change(&self) -> bool {
         self.result.is_ok() && matches!(self.step.action, Action::Fault(_) | Action::Run(_))
     }
 }

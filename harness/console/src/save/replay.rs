@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use quorate_engine::scenario::Action;
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Periods, Request, between};
 use quorate_model::text::{format_duration, time};
@@ -11,8 +12,7 @@ use quorate_syntax::flow;
 
 use super::Item;
 use super::targets::written;
-use crate::console::diary::{Diary, Entry};
-use crate::scenario::Action;
+use crate::diary::{Diary, Entry};
 
 /// A fault stays this long even if nothing happens, unless the person has ended it sooner.
 const SHORTEST_FAULT: Duration = Duration::from_secs(30);

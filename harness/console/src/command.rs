@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 use quorate_model::problem::Problem;
 use quorate_syntax::{Node, Rendering, flow};
 
-use crate::scenario::parse_line;
+use crate::load::parse_line;
 
 /// The words that are not steps.
-pub const COMMANDS: [&str; 6] = ["continue", "help", "quit", "retry", "save", "why"];
+pub(crate) const COMMANDS: [&str; 6] = ["continue", "help", "quit", "retry", "save", "why"];
 /// The keys that add a client which sends requests.
-pub const PROBES: [&str; 4] = ["api", "http", "lookup", "tcp"];
+pub(crate) const PROBES: [&str; 4] = ["api", "http", "lookup", "tcp"];
 
 #[derive(Debug)]
-pub(super) enum Command {
+pub(crate) enum Command {
     Nothing,
     Help,
     Quit,
@@ -33,7 +33,7 @@ pub(super) enum Command {
 
 impl Command {
     /// Reads a line. An error is ready to be shown.
-    pub(super) fn parse(line: &str, folder: &Path) -> Result<Self, String> {
+    pub(crate) fn parse(line: &str, folder: &Path) -> Result<Self, String> {
         let line = line.trim();
         let command = line.split(" #").next().unwrap_or(line);
         let (word, rest) = command.split_once(' ').unwrap_or((command, ""));
@@ -95,11 +95,11 @@ fn path(text: &str) -> PathBuf {
 }
 
 /// Reads one line of YAML.
-pub(super) fn yaml(line: &str, folder: &Path) -> Result<Node, String> {
+pub(crate) fn yaml(line: &str, folder: &Path) -> Result<Node, String> {
     parse_line(line, folder).map_err(|problems| problems.render(Rendering::Fancy))
 }
 
 /// A mistake as the console shows it.
-pub(super) fn error(what: &str, fix: &str) -> String {
+pub(crate) fn error(what: &str, fix: &str) -> String {
     format!("error: {}", Problem::new(what, fix))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_engine::scenario::{Action, Scenario};
 use quorate_model::history::{History, Outage, Periods, Request};
 use quorate_model::text::time;
 use quorate_model::{App, Destination, Probe};
@@ -10,8 +11,7 @@ use quorate_syntax::{Node, flow};
 
 use super::Item;
 use super::replay::rounded_up;
-use crate::console::diary::{Diary, Entry};
-use crate::scenario::{Action, Scenario};
+use crate::diary::{Diary, Entry};
 
 pub(super) const MARGIN: &str = "\
 # A proposed limit is twice the measured value, plus 5 s or 3 %, rounded up.

@@ -12,15 +12,16 @@ mod targets;
 use std::path::Path;
 
 use quorate_builder::topology::LoadOptions;
+use quorate_engine::plan;
+use quorate_engine::scenario::Scenario;
 use quorate_model::history::History;
 use quorate_model::secret;
 use quorate_syntax::{Node, Rendering, flow};
 use replay::Replay;
 
-use super::command::error;
-use super::diary::{Diary, Entry};
-use crate::plan;
-use crate::scenario::{Scenario, parse_line};
+use crate::command::error;
+use crate::diary::{Diary, Entry};
+use crate::load::parse_line;
 
 /// Comments begin in this column, unless the line is longer.
 const COMMENT_COLUMN: usize = 60;
@@ -56,7 +57,7 @@ impl Item<'_> {
 }
 
 /// Writes the file and checks it. Returns what to tell the person.
-pub(super) fn write(
+pub(crate) fn write(
     path: &Path,
     scenario: &Scenario,
     diary: &Diary,

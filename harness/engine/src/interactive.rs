@@ -1,0 +1,122 @@
+//! The interface between the engine and a console, in which the user types steps.
+
+use std::fmt::Debug;
+
+use async_trait::async_trait;
+use quorate_diagnosis::Diagnosis;
+use quorate_model::MachineName;
+use quorate_model::event::{EventKind, NO_LINE};
+use quorate_model::record::Recorder;
+use quorate_observers::client::ClientSpec;
+use quorate_syntax::{Node, Problems, Scope};
+use tokio_util::sync::CancellationToken;
+
+use crate::failure::{Failure, Result, broken};
+use crate::scenario::{Scenario, Step, next_step};
+use crate::{Engine, Monitor, plan};
+
+/// Lets the user control a run. The engine calls at most one of these methods, and only once.
+#[async_trait(?Send)]
+pub trait Console: Debug {
+    /// Runs typed steps instead of the scenario's steps, and returns the first failure.
+    async fn instead_of_steps(&self, controls: Controls<'_>) -> Result<()>;
+
+    /// Lets the user investigate a failure while its faults are active. The run stays failed.
+    async fn after_failure(&self, controls: Controls<'_>, failure: &Failure);
+}
+
+/// A console's access to the run.
+#[derive(Clone, Copy)]
+pub struct Controls<'a> {
+    /// The scenario that the run started with.
+    pub scenario: &'a Scenario,
+    /// The source of the current history.
+    pub monitor: &'a Monitor,
+    /// The event log.
+    pub recorder: &'a Recorder,
+    /// Cancels the whole run.
+    pub cancel: &'a CancellationToken,
+    engine: &'a Engine<'a>,
+}
+
+impl<'a> Controls<'a> {
+    /// Hands the run over to the user. From now on, a violated invariant does not stop the steps.
+    pub(crate) fn open(engine: &'a Engine<'a>) -> Self {
+        engine.is_by_hand.set(true);
+        engine.recorder.record(EventKind::ConsoleOpened);
+        Self {
+            scenario: engine.scenario,
+            monitor: engine.monitor,
+            recorder: engine.recorder,
+            cancel: engine.cancel,
+            engine,
+        }
+    }
+
+    /// The number of steps from the scenario file that had started when the console opened.
+    pub fn steps_begun(&self) -> usize {
+        self.engine.position.get().map_or(0, |index| index + 1)
+    }
+
+    /// Parses a step, and returns it with its warnings. Adds the step's named selectors to `scope`.
+    ///
+    /// # Errors
+    /// All errors and warnings about the step.
+    pub fn parse(&self, node: &Node, scope: &mut Scope) -> Result<(Step, Problems), Problems> {
+        next_step(node, scope, &self.monitor.history())
+    }
+
+    /// Checks that a step can run on the cluster in its current state.
+    ///
+    /// # Errors
+    /// The step conflicts with an active fault, or the cluster does not support it.
+    pub async fn admit(&self, step: &Step) -> Result<()> {
+        plan::check_now(&self.scenario.cluster, &self.monitor.history(), step).map_err(broken)?;
+        self.engine.world.admit(step).await
+    }
+
+    /// Runs an admitted step. Returns its index in the event log and its result, which for a fault
+    /// lists the affected machines.
+    ///
+    /// `stop` must be a child of [`Self::cancel`]. It aborts a check or a command, but not a fault.
+    pub async fn run(
+        &self,
+        step: &Step,
+        title: String,
+        stop: &CancellationToken,
+    ) -> (usize, Result<Vec<MachineName>>) {
+        let engine = self.engine;
+        // The session continues after a failure, so `known-failure` must not excuse one.
+        let heading = engine.plan_step(title, NO_LINE, step.expects(), None);
+        let outer_stop = engine.stop.replace(stop.clone());
+        let work = engine.as_step(&heading, async |span| {
+            engine.step(heading.index, step, span).await
+        });
+        let result = Box::pin(work).await;
+        engine.stop.replace(outer_stop);
+        (heading.index, result)
+    }
+
+    /// Starts more clients. The run fails at its end if one of their acknowledged writes is lost.
+    ///
+    /// # Errors
+    /// A client cannot start, or cannot complete its first write.
+    pub async fn add_clients(&self, specs: &[ClientSpec]) -> Result<()> {
+        self.engine.world.add_clients(specs).await?;
+        let names = specs.iter().map(|spec| spec.name.clone());
+        self.engine.added.borrow_mut().extend(names);
+        Ok(())
+    }
+
+    /// Diagnoses the current state of the cluster.
+    pub async fn diagnose(&self) -> Diagnosis {
+        self.engine.diagnose().await
+    }
+
+    /// Reverts all faults, and describes those that could not be reverted. Unlike a `restore` step,
+    /// this includes a fault whose injection failed halfway.
+    pub async fn revert_all(&self) -> Vec<String> {
+        let machines = Vec::from_iter(self.scenario.cluster.machines.keys().cloned());
+        self.engine.world.revert(&machines, &[]).await.failed
+    }
+}
