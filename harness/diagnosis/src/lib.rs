@@ -17,6 +17,7 @@ mod firewall;
 pub mod logs;
 mod machines;
 mod outages;
+pub mod predict;
 mod requests;
 mod services;
 mod stalls;

@@ -8,43 +8,34 @@ use k8s_openapi::api::admissionregistration::v1::{
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Endpoints, Node, PersistentVolume, Pod, Service};
 use kube::ResourceExt;
-use quorate_model::event::FileRole;
-use quorate_model::secret;
 use quorate_model::snapshot::{NodeConstraint, PodSnapshot, ServiceSnapshot, Snapshot};
 use quorate_observers::probe::{self, watch};
 use serde_json::{Map, Value, json};
 
-use crate::run::evidence::visible_namespaces;
-use crate::run::testbed::Testbed;
+use super::ApiServers;
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 
-/// Also saves the objects for people to read, in this file of the run's folder.
-pub(super) async fn read(testbed: &Testbed, file: &str) -> Snapshot {
+/// Also returns the objects for people to read.
+pub(crate) async fn read(api: &ApiServers, visible: &BTreeSet<&str>) -> (Snapshot, Value) {
     let (pods, services, volumes, endpoints, nodes, leases, mutating, validating, kube_proxy) = tokio::join!(
-        testbed.list::<Pod>("status.phase!=Succeeded,status.phase!=Failed"),
-        testbed.list::<Service>(""),
-        testbed.list::<PersistentVolume>(""),
-        testbed.list::<Endpoints>(""),
-        testbed.list::<Node>(""),
-        testbed.list::<Lease>(""),
-        testbed.list::<MutatingWebhookConfiguration>(""),
-        testbed.list::<ValidatingWebhookConfiguration>(""),
-        testbed.list::<ConfigMap>("metadata.namespace=kube-system,metadata.name=kube-proxy"),
+        api.list::<Pod>("status.phase!=Succeeded,status.phase!=Failed"),
+        api.list::<Service>(""),
+        api.list::<PersistentVolume>(""),
+        api.list::<Endpoints>(""),
+        api.list::<Node>(""),
+        api.list::<Lease>(""),
+        api.list::<MutatingWebhookConfiguration>(""),
+        api.list::<ValidatingWebhookConfiguration>(""),
+        api.list::<ConfigMap>("metadata.namespace=kube-system,metadata.name=kube-proxy"),
     );
     let pods = pods.unwrap_or_default();
     let services = services.unwrap_or_default();
     let endpoints = endpoints.unwrap_or_default();
-    let visible = visible_namespaces(testbed);
-    save(
-        testbed,
-        file,
-        &visible,
-        &json!([nodes, leases, pods, services, endpoints]),
-    );
+    let lists = json!([nodes.ok(), leases.ok(), pods, services, endpoints]);
 
-    let configurations = json!([mutating, validating]);
+    let configurations = json!([mutating.ok(), validating.ok()]);
     let webhooks = items(&configurations)
         .flat_map(items)
         .flat_map(|it| items(&it["webhooks"]));
@@ -57,9 +48,9 @@ pub(super) async fn read(testbed: &Testbed, file: &str) -> Snapshot {
                 format!("{}/{}", text(&service["namespace"]), text(&service["name"])),
             )
         });
-    let local_claims = local_claims(&json!(volumes));
-    let kubeconfig = text(&json!(kube_proxy)[0]["data"]["kubeconfig.conf"]);
-    Snapshot {
+    let local_claims = local_claims(&json!(volumes.ok()));
+    let kubeconfig = text(&json!(kube_proxy.ok())[0]["data"]["kubeconfig.conf"]);
+    let snapshot = Snapshot {
         kube_proxy_server: kubeconfig
             .lines()
             .find_map(|it| it.trim().strip_prefix("server: "))
@@ -71,34 +62,29 @@ pub(super) async fn read(testbed: &Testbed, file: &str) -> Snapshot {
                 ..pod(
                     it,
                     &services,
-                    is_visible(&visible, it.metadata.namespace.as_deref()),
+                    is_visible(visible, it.metadata.namespace.as_deref()),
                 )
             })
             .collect(),
         services: services.iter().map(|it| service(it, &endpoints)).collect(),
         webhooks: webhooks.collect(),
         ..Snapshot::default()
-    }
+    };
+    (snapshot, readable(visible, &lists))
 }
 
 fn is_visible(visible: &BTreeSet<&str>, namespace: Option<&str>) -> bool {
     namespace.is_none_or(|it| visible.contains("*") || visible.contains(it))
 }
 
-/// Writes lists of objects to a file, without other people's namespaces and without secrets.
-fn save(testbed: &Testbed, file: &str, visible: &BTreeSet<&str>, lists: &Value) {
+/// Joins lists of objects, without other people's namespaces and without secrets.
+fn readable(visible: &BTreeSet<&str>, lists: &Value) -> Value {
     let objects = items(lists)
         .flat_map(items)
         .filter(|it| is_visible(visible, it["metadata"]["namespace"].as_str()));
     let mut objects = Value::from_iter(objects.cloned());
     remove_free_text(&mut objects);
-    match std::fs::write(
-        testbed.folder.path().join(file),
-        secret::mask_output(&format!("{objects:#}\n")),
-    ) {
-        Ok(()) => testbed.recorder.log_file(file, FileRole::Log, None),
-        Err(error) => tracing::debug!(%error, "the objects were not saved"),
-    }
+    objects
 }
 
 /// These fields may have secrets under any name.

@@ -65,15 +65,22 @@ fn by_value(values: &[(&Machine, &String)]) -> Vec<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_builder::topology::LoadOptions;
-    use quorate_engine::plan::load;
+    use quorate_model::{MachineName, Role};
 
     use super::*;
 
     #[test]
     fn flags_differ_unless_they_are_equal_or_name_their_own_machine() {
-        let loaded = load("kill-master2".as_ref(), &LoadOptions::default()).unwrap();
-        let machines = Vec::from_iter(loaded.scenario.cluster.masters().map(|it| {
+        let masters = [1, 2, 3].map(|number| Machine {
+            name: MachineName(format!("master{number}")),
+            role: Role::Master,
+            ip: [192, 0, 2, number].into(),
+            memory: 0,
+            cpus: 0,
+            labels: Vec::new(),
+            taints: Vec::new(),
+        });
+        let machines = Vec::from_iter(masters.iter().map(|it| {
             let is_first = it.name.as_str() == "master1";
             let mut flags = BTreeMap::from([
                 ("--own".to_owned(), format!("https://{}/{}", it.ip, it.name)),

@@ -60,7 +60,7 @@ async fn read(
     });
     let machines = Machines {
         all: all.collect(),
-        layout: testbed.scenario.topology.layout,
+        layout: testbed.scenario.cluster.layout,
         activity,
         deadline,
         cancel: &testbed.cancel,

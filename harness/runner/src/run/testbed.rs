@@ -5,11 +5,11 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::select_ok;
-use kube::api::{Api, ListParams, Resource};
+use kube::api::Resource;
 use quorate_engine::Monitor;
 use quorate_engine::failure::{Failure, Result, end, stopped};
 use quorate_engine::scenario::Scenario;
+use quorate_inspect::ApiServers;
 use quorate_model::event::Phase;
 use quorate_model::record::Recorder;
 use quorate_model::{MachineName, Object};
@@ -20,7 +20,6 @@ use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::FaultTracker;
 use quorate_syntax::command::{quote, variable};
 use serde::de::DeserializeOwned;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::render::Workloads;
@@ -28,8 +27,6 @@ use super::store::{OwnedObjects, RunFolder};
 
 /// How long [`Testbed::list`] waits for an answer.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long it asks one API server alone, before it asks the next one too.
-const HEAD_START: Duration = Duration::from_millis(300);
 
 /// The shared state of a run that has a cluster. Stages store what the clean-up needs in cells,
 /// because a stage that fails or is interrupted returns nothing.
@@ -90,36 +87,23 @@ impl Testbed {
         }
     }
 
-    /// The objects of a kind that a field selector matches,
-    /// even if the balancer is down or etcd has no quorum. In that case they
-    /// come from the cache of an API server, and may be out of date.
+    /// Clients for every master, and then for the load balancer, which may be the only endpoint that
+    /// this host can reach.
+    pub(super) async fn api_servers(&self) -> ApiServers {
+        let mut clients = Vec::new();
+        for master in self.scenario.cluster.masters() {
+            clients.extend(self.access.directly(master.ip).await.ok());
+        }
+        clients.extend(self.access.through_balancer().await.ok());
+        ApiServers::new(clients, self.fleet.timeout(LIST_TIMEOUT))
+    }
+
+    /// Lists the objects that match a field selector. See [`ApiServers::list`].
     pub(super) async fn list<K>(&self, fields: &str) -> Option<Vec<K>>
     where
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
     {
-        let current = ListParams::default().fields(fields);
-        for parameters in [current.clone(), current.match_any()] {
-            // `None` stands for the balancer, which may be all that this host can reach.
-            let masters = self.scenario.cluster.masters().map(|it| Some(it.ip));
-            let each = (0..).zip(masters.chain([None])).map(|(index, master)| {
-                let parameters = &parameters;
-                Box::pin(async move {
-                    tokio::time::sleep(HEAD_START * index).await;
-                    let client = match master {
-                        Some(ip) => self.access.directly(ip).await,
-                        None => self.access.through_balancer().await,
-                    };
-                    let api = Api::<K>::all(client.map_err(drop)?);
-                    api.list(parameters).await.map_err(drop)
-                })
-            });
-            if let Ok(Ok((list, _))) =
-                timeout(self.fleet.timeout(LIST_TIMEOUT), select_ok(each)).await
-            {
-                return Some(list.items);
-            }
-        }
-        None
+        self.api_servers().await.list(fields).await.ok()
     }
 
     /// Gives etcd a database of the size that the scenario wants.
