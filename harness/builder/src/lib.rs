@@ -11,9 +11,7 @@
 )]
 
 pub mod balancer;
-pub mod foreign;
 pub mod kubeadm;
-mod network;
 pub mod provision;
 pub mod provisioner;
 pub mod registry;

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{CommandFactory, FromArgMatches, Parser};
 use ipnet::Ipv4Net;
-use quorate_builder::topology::{LoadOptions, Override};
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::Scenario;
 use quorate_model::problem::Problem;
 use quorate_runner::run::standing::Standing;
 use quorate_runner::run::{Ending, Options};
+use quorate_syntax::overrides::Override;
 
 use crate::print_problems;
 use crate::software::SoftwareArgs;

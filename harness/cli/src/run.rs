@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quorate_batch::{Goal, Plan, Task, Variants};
-use quorate_builder::topology::{LoadOptions, Override};
+use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
 use quorate_engine::scenario::{Scenario, ShippedScenario, StepSource};
 use quorate_model::event::Verdict;
@@ -19,6 +19,7 @@ use quorate_runner::results::Baselines;
 use quorate_runner::run::{Ending, Options, can_share_cluster};
 use quorate_runner::support::unsupported;
 use quorate_syntax::Problems;
+use quorate_syntax::overrides::Override;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::CLUSTER;

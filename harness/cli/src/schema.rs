@@ -1,12 +1,12 @@
 //! The JSON Schemas of the files that Quorate reads, and of its output for programs.
 
 use clap::ValueEnum;
-use quorate_builder::topology::attached::CLUSTER;
 use quorate_builder::topology::schema as topology_schema;
 use quorate_engine::scenario::SCENARIO;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use quorate_reports::report::json::Report;
+use quorate_syntax::cluster_file::CLUSTER;
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value as Json, json};

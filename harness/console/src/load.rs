@@ -3,13 +3,16 @@
 
 use std::path::Path;
 
-use quorate_builder::topology::{LoadOptions, attached};
-use quorate_builder::{foreign, topology};
-use quorate_engine::scenario::{LoadedScenario, SCENARIO, Scenario, ShippedScenario, StepSource, decode_scenario, read};
+use quorate_builder::topology::{self, LoadOptions};
+use quorate_engine::scenario::{
+    LoadedScenario, SCENARIO, Scenario, ShippedScenario, StepSource, decode_scenario, read,
+};
 use quorate_model::source::Source;
 use quorate_observers::client::ClientSpec;
 use quorate_steps::clients;
-use quorate_syntax::{Node, Problems, Scope, Value, finish, yaml};
+use quorate_syntax::{
+    Node, Problems, Scope, Value, cluster_file, finish, foreign, overrides, yaml,
+};
 
 /// The scenario around a topology. Its step stands for those that will be typed.
 const BARE: &str = "\
@@ -36,7 +39,7 @@ fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Opt
         || ShippedScenario::all().any(|it| it.name == name) && !topology::library::has(&name)
     {
         let node = foreign::parse(&read(subject, problems)?, problems)?;
-        if attached::is_cluster(&node) {
+        if cluster_file::is_cluster(&node) {
             problems
                 .file_error(subject, "this describes a cluster that exists already")
                 .fix(format!("run `quorate console --cluster {name}`"));
@@ -52,7 +55,7 @@ fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Opt
         .unwrap_or_default()
         .display()
         .to_string();
-    let source = topology::overrides::command_line(&file).in_folder(bare.folder());
+    let source = overrides::command_line(&file).in_folder(bare.folder());
     // Commands run in the current folder.
     let mut node = yaml::parse(&bare.in_folder(Path::new("")), problems)?;
     *node.get_mut("topology")? = Node {

@@ -23,6 +23,7 @@ pub mod slowness;
 pub mod snapshot;
 pub mod source;
 pub mod text;
+pub mod url;
 
 mod app;
 mod attachment;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use http::Uri;
 use minijinja::context;
-use quorate_builder::topology::manifest;
 use quorate_model::source::Place;
 use quorate_model::text::{format_duration, quoted};
 use quorate_model::{DEFAULT_NAMESPACE, ImageName, Object, WorkloadPart, WorkloadSource};
@@ -13,6 +12,7 @@ use quorate_observers::client::{Address, Client, ClientSpec, Endpoint, Factory, 
 use quorate_providers::template::render;
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::table::{Fields, TableUnion};
+use quorate_syntax::workload::manifest;
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, at_most, command, did_you_mean, duration, name, number,
     number_schema, target, text, text_schema,

@@ -3,8 +3,7 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use quorate_builder::topology::kubernetes;
-use quorate_syntax::{Field, Node, Problems, Scope, Table, target};
+use quorate_syntax::{Field, Node, Problems, Scope, Table, target, version};
 use serde_json::{Value as Json, json};
 
 use crate::constructors;
@@ -26,7 +25,7 @@ pub static UPGRADE: Table = Table {
         Field::optional(
             "to: 1.34",
             "New version, the same in all steps. Default: `kubernetes.version` of the topology, or else Quorate's default",
-            kubernetes::version_schema,
+            version::schema,
         ),
         AT_ONCE,
         FAILS_WITH,
@@ -45,7 +44,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
         None => (node, None, Procedure::default()),
         Some(_) => {
             let fields = UPGRADE.open(node, problems)?;
-            let to = fields.read("to", problems, kubernetes::decode_version);
+            let to = fields.read("to", problems, version::decode);
             (
                 fields.get("on")?,
                 to,

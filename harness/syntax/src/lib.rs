@@ -1,4 +1,5 @@
-//! The tools for reading scenario and topology files.
+//! The tools for reading YAML files, and the syntax that the builder and the tester share: workloads,
+//! machines, networks and cluster files.
 //!
 //! Text becomes a tree in which every value has a position ([`yaml`]). Decoders read the tree with
 //! the help of tables ([`table`]), which also produce the JSON Schemas and the reference. Errors
@@ -12,13 +13,19 @@
 )]
 
 pub mod beside;
+pub mod catalog;
+pub mod cluster_file;
 pub mod command;
 pub mod diagnostic;
 pub mod duration;
 pub mod file;
 pub mod flow;
+pub mod foreign;
 pub mod known_failure;
+pub mod machine;
 pub mod name;
+pub mod network;
+pub mod overrides;
 pub mod rate;
 mod scope;
 pub mod selector;
@@ -26,6 +33,8 @@ pub mod share;
 pub mod size;
 pub mod table;
 pub mod target;
+pub mod version;
+pub mod workload;
 pub mod yaml;
 
 pub use diagnostic::{Diagnostic, Problems, Rendering, did_you_mean, finish, listed};

@@ -3,16 +3,13 @@
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
-use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{Kubernetes, KubernetesVersion, NetworkPlugin};
-use quorate_syntax::{Field, Node, Problems, Table};
-use serde_json::{Value as Json, json};
+use quorate_model::{Kubernetes, NetworkPlugin};
+use quorate_syntax::{Field, Node, Problems, Table, network, version};
 
 use super::network_plugin;
 use super::options::LoadOptions;
 use crate::kubeadm::patch;
-use crate::network;
 
 pub(super) static KUBERNETES: Table = Table {
     what: "`kubernetes`",
@@ -21,7 +18,7 @@ pub(super) static KUBERNETES: Table = Table {
             "version: 1.34.3",
             "Kubernetes version: `1.34.3`, or `1.34` for any patch release. Default: `kubernetesVersion` of `kubeadm`. \
              Otherwise 1.37, or 1.34 if it cannot be downloaded",
-            version_schema,
+            version::schema,
         ),
         Field::optional(
             "pod-subnet: 10.244.0.0/16",
@@ -52,7 +49,7 @@ pub(super) fn decode(
     let fields = KUBERNETES.open(node, problems)?;
     let version = match &options.kubernetes_version {
         Some(version) => Some(version.clone()),
-        None => fields.read("version", problems, decode_version),
+        None => fields.read("version", problems, version::decode),
     };
     let default = Ipv4Net::new_assert(Ipv4Addr::new(10, 244, 0, 0), 16);
     let pod_subnet = fields.read("pod-subnet", problems, |n, p| network::decode(n, 24, p));
@@ -98,17 +95,4 @@ fn check_patches(
             .error(place, "the network plugin of the topology needs kube-proxy")
             .fix("keep kube-proxy, or install a plugin that replaces it with `network-plugin: workload`");
     }
-}
-
-/// Without quotes, 1.30 is a number in YAML.
-pub fn version_schema() -> Json {
-    json!({ "type": ["string", "number"] })
-}
-
-/// Reads a version of Kubernetes.
-pub fn decode_version(node: &Node, problems: &mut Problems) -> Option<KubernetesVersion> {
-    let version = node.scalar().unwrap_or_default().parse();
-    version
-        .map_err(|Problem { what, fix }| _ = problems.error(&node.place, what).fix(fix))
-        .ok()
 }

@@ -7,11 +7,37 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 use quorate_model::relocate;
-use quorate_model::source::Source;
-use quorate_syntax::{MapEntry, Node, Problems, Value};
+use quorate_model::source::{MAX_BYTES, Source};
+use quorate_syntax::catalog::Catalog;
+use quorate_syntax::{MapEntry, Node, Problems, Value, foreign};
 
-use super::kind::TOPOLOGIES;
-use crate::foreign;
+/// The name and the text of a file in `scenarios/topologies/`. This crate links to that directory,
+/// so the files are part of its package.
+macro_rules! shipped {
+    ($name:literal) => {
+        (
+            $name,
+            include_str!(concat!("../../topologies/", $name, ".yaml")),
+        )
+    };
+}
+
+static TOPOLOGIES: Catalog = Catalog {
+    what: "topology",
+    folder: "topologies",
+    most_bytes: MAX_BYTES,
+    shipped: &[
+        shipped!("external-etcd"),
+        shipped!("single"),
+        shipped!("stacked-3"),
+        shipped!("stacked-3-readyz"),
+        shipped!("stacked-3-local-balancers"),
+        shipped!("stacked-3-vip"),
+        shipped!("stacked-3-vip-on-masters"),
+        shipped!("stacked-3-workers"),
+        shipped!("stacked-5"),
+    ],
+};
 
 const DEFAULT: &str = "stacked-3";
 

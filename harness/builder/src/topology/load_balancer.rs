@@ -10,11 +10,11 @@ use quorate_model::text::quoted;
 use quorate_model::{Cluster, KeepalivedFile, LoadBalancer, Role, Service};
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, Value, Words, at_most, duration, file, number,
-    number_schema, text, text_schema,
+    number_schema, overrides, text, text_schema,
 };
 use serde_json::{Value as Json, json};
 
-use super::{kube_vip, overrides};
+use super::kube_vip;
 use crate::balancer::{self, TemplateError};
 
 /// The most files of keepalived.

@@ -1,31 +1,24 @@
 //! Topologies: the machines of a cluster and what runs on them.
 
-pub mod attached;
-mod folder;
 pub mod images;
-pub mod kind;
 mod kube_vip;
-pub mod kubernetes;
-mod label;
+mod kubernetes;
 pub mod library;
 mod load_balancer;
-mod machine;
-pub mod manifest;
 mod network_plugin;
-pub(crate) mod options;
-pub mod overrides;
-pub mod workload;
+mod options;
+mod roles;
 
 use ipnet::Ipv4Net;
 use library::MergedTopology;
 pub use options::LoadOptions;
-pub use overrides::Override;
+use quorate_model::fence::Destination;
 use quorate_model::source::Place;
 use quorate_model::{Cluster, DEFAULT_NETWORK, Layout, Origin, Recipe, WorkloadPart};
-use quorate_syntax::{Field, Node, Problems, Scope, Table, Value, name, text_schema};
+use quorate_syntax::{
+    Field, Node, Problems, Scope, Table, Value, list, machine, name, network, text_schema, workload,
+};
 use serde_json::{Value as Json, json};
-
-use crate::network;
 
 static TOPOLOGY: Table = Table {
     what: "a topology",
@@ -124,7 +117,7 @@ pub fn decode(
     let machines = fields.read("machines", problems, |node, problems| {
         let shared = virtual_address.map(|(address, _)| address);
         let machines = machine::decode(node, network, shared, complete, scope, problems);
-        machine::check_roles(
+        roles::check(
             node,
             scope,
             machines.as_ref(),
@@ -149,7 +142,7 @@ pub fn decode(
         scope,
         problems,
     );
-    let allowed_egress = fields.read("allow-egress", problems, network::decode_destinations);
+    let allowed_egress = fields.read("allow-egress", problems, decode_destinations);
     let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
     let workload = match fields.get("workload") {
         Some(node) => workload::decode(node, problems),
@@ -208,6 +201,21 @@ pub fn decode(
     let balancer = fields.get("load-balancer").unwrap_or(defaults);
     load_balancer::validate(balancer, &cluster, problems);
     Some(cluster)
+}
+
+/// Reads `allow-egress`.
+fn decode_destinations(node: &Node, problems: &mut Problems) -> Option<Vec<Destination>> {
+    let fix = "write it as `192.0.2.7`, `192.0.2.7:5432` or `192.0.2.0/24`. The cluster cannot look up outside names";
+    let items = list(node, problems)?.iter();
+    let decode = |item: &Node| {
+        item.parse(
+            "an IPv4 address or network",
+            fix,
+            problems,
+            Destination::parse,
+        )
+    };
+    Some(items.filter_map(decode).collect())
 }
 
 /// Moves all machines to the network from the command line.

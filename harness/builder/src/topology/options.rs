@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use ipnet::Ipv4Net;
 use quorate_model::KubernetesVersion;
-
-use super::overrides::Override;
+use quorate_syntax::overrides::Override;
 
 /// What the command line overrides.
 #[derive(Debug, Clone, Default)]

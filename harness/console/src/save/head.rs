@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_engine::scenario::Scenario;
-use quorate_builder::topology::Override;
+use quorate_syntax::overrides::Override;
 use quorate_syntax::{Node, Problems, Value, command, flow};
 
 use crate::diary::Diary;

@@ -5,8 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_builder::topology::{LoadOptions, attached, images, library, overrides, workload};
-use quorate_builder::{foreign, topology};
+use quorate_builder::topology::{self, LoadOptions, images, library};
 use quorate_model::source::{Place, Source};
 use quorate_model::{Cluster, DEFAULT_NETWORK, Machine, Origin, Role, relocate};
 use quorate_steps::check::{Invariant, invariant};
@@ -14,8 +13,8 @@ use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
 use quorate_syntax::table::Words;
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, Value, at_most, file, finish, name, target, text,
-    text_schema, yaml,
+    Field, Node, Problems, Scope, Table, Value, at_most, cluster_file, file, finish, foreign, name,
+    overrides, target, text, text_schema, workload, yaml,
 };
 
 use super::{Action, Scenario, StepSource, shipped, step, versions};
@@ -175,10 +174,10 @@ fn decode(
             .error(&node.place, "this is a Kubernetes manifest, not a scenario")
             .fix("use it as the `workload` of a topology; `quorate scenarios kill-one-master` prints a scenario");
         None
-    } else if attached::is_cluster(&node) {
+    } else if cluster_file::is_cluster(&node) {
         Some((
             None,
-            attached::decode(&node, &mut Scope::default(), problems)?,
+            cluster_file::decode(&node, &mut Scope::default(), problems)?,
         ))
     } else if topology::is_topology(&node) {
         Some((
@@ -316,7 +315,7 @@ fn replacement(
     problems: &mut Problems,
 ) -> Option<Cluster> {
     if let Some(cluster) = &options.cluster {
-        return attached::decode_file(cluster, scope, problems).map(attached::resolve_api);
+        return cluster_file::decode_file(cluster, scope, problems).map(cluster_file::resolve_api);
     }
     let path = options.topology.as_ref()?;
     let written = path.display().to_string();

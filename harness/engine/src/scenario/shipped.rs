@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_builder::topology::kind::shipped_path;
 use quorate_model::source::Source;
 use quorate_model::text::quoted;
+use quorate_syntax::catalog::shipped_path;
 use quorate_syntax::{Diagnostic, Problems, did_you_mean};
 
 /// A scenario that ships with Quorate.

@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use quorate_builder::topology::workload;
 use quorate_steps::check::registry as check;
 use quorate_steps::fault;
 use quorate_steps::fault::{Changes, FaultActionExt};
+use quorate_syntax::workload;
 use quorate_syntax::{duration, name, share, size, target};
 use serde_json::Value as Json;
 
@@ -32,7 +32,7 @@ const END: &str = "<!-- end -->";
 fn mappings(table: &str) -> Vec<Json> {
     let scenario = super::SCENARIO.schema();
     let mut topology = quorate_builder::topology::schema();
-    let cluster = quorate_builder::topology::attached::CLUSTER.schema();
+    let cluster = quorate_syntax::cluster_file::CLUSTER.schema();
     // The required keys of a topology without `extends`.
     topology["required"] = topology["else"]["required"].clone();
     let steps = scenario["properties"]["steps"]["items"]["oneOf"]

@@ -5,16 +5,14 @@ mod request;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, Write};
-use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
 use request::{Attempt, get, refused, unanswered, with_retries};
 use tokio_util::sync::CancellationToken;
+use ureq::http::StatusCode;
 use ureq::http::header::{CONTENT_RANGE, RANGE};
-use ureq::http::uri::Scheme;
-use ureq::http::{StatusCode, Uri};
 
 use super::context::Context;
 use super::error::{ArtifactError, Result};
@@ -91,21 +89,6 @@ async fn checksum(file: &Path, cancel: &CancellationToken) -> Result<String> {
         .into_values()
         .next()
         .unwrap_or_default())
-}
-
-/// Whether nobody can tamper with downloads from a site: it uses https or is on this host.
-pub fn is_safe(url: &str) -> bool {
-    let Ok(url) = url.parse::<Uri>() else {
-        return false;
-    };
-    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-    let is_here = || {
-        host == "localhost"
-            || host
-                .parse::<IpAddr>()
-                .is_ok_and(|address| address.is_loopback())
-    };
-    url.scheme() == Some(&Scheme::HTTPS) || is_here()
 }
 
 /// Downloads a small text file.
@@ -281,25 +264,6 @@ mod tests {
                 "all of it",
                 "{ignores_ranges}"
             );
-        }
-    }
-
-    #[test]
-    fn only_https_and_this_host_are_safe() {
-        for (url, safe) in [
-            ("https://mirror.example/k8s", true),
-            ("http://127.0.0.1:8099", true),
-            ("http://127.8.9.1/k8s", true),
-            ("http://localhost:8099/", true),
-            ("http://[::1]:8099/", true),
-            ("http://mirror.example/k8s", false),
-            ("http://10.0.0.1/", false),
-            ("http://localhost.example/", false),
-            ("http://127.0.0.1@mirror.example/", false),
-            ("http://127.0.0.1.mirror.example/", false),
-            ("", false),
-        ] {
-            assert_eq!(is_safe(url), safe, "{url}");
         }
     }
 }

@@ -37,7 +37,6 @@ use self::cache::Cache;
 pub use self::calico::{Calico, CalicoImage};
 use self::context::Context;
 pub(crate) use self::default::DefaultKubernetes;
-pub use self::download::is_safe;
 pub use self::error::ArtifactError;
 use self::error::Result;
 pub use self::kubernetes::Kubernetes;

@@ -22,9 +22,9 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use quorate_model::problem::Problem;
+use quorate_model::url::is_safe;
 
 use super::context::Context;
-use super::download;
 use super::error::{ArtifactError, Result};
 
 /// A source of Kubernetes, or of other software of a cluster.
@@ -57,7 +57,7 @@ impl FromStr for SoftwareSource {
             Some(("mirror", url)) if url.starts_with("http://") || url.starts_with("https://") => {
                 let url = url.trim_end_matches('/').to_owned();
                 // An attacker on the network could replace the programs and their checksums.
-                if !download::is_safe(&url) {
+                if !is_safe(&url) {
                     let fix = "use https://, or download the release yourself and use folder:PATH";
                     return Err(Problem::new(
                         "plain HTTP is not safe: programs from this site run on this host",

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 use ipnet::Ipv4Net;
 use minijinja::context;
-use quorate_builder::topology::attached::MASTERS;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Layout, Login, Role};
 use quorate_providers::template::render;
+use quorate_syntax::cluster_file::MASTERS;
 use quorate_syntax::name::is_label;
 
 /// What is known about a cluster.

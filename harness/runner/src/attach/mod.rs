@@ -19,7 +19,6 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 pub(crate) use lacks::{Needs, lacks};
-use quorate_builder::topology::attached::only_address;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::record::Recorder;
 use quorate_model::{
@@ -30,6 +29,7 @@ use quorate_providers::access::Access;
 use quorate_providers::machine::attached::AttachedMachines;
 use quorate_providers::machine::capability::Capability;
 use quorate_providers::machine::{Fleet, vagrant};
+use quorate_syntax::cluster_file::only_address;
 
 /// Describes the cluster whose Vagrantfile is in a folder, or whose machines have these
 /// destinations for `ssh`.

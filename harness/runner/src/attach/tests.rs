@@ -115,7 +115,7 @@ fn a_cluster_file_can_be_read_back() {
     insta::assert_snapshot!("found", found.to_string());
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     std::fs::write(file.path(), text).unwrap();
-    let cluster = quorate_builder::topology::attached::load(
+    let cluster = quorate_syntax::cluster_file::load(
         file.path(),
         &std::fs::read_to_string(file.path()).unwrap(),
     )

@@ -12,7 +12,6 @@ use futures::FutureExt;
 use futures::future::join_all;
 use jiff::Timestamp;
 use kube::Client;
-use quorate_builder::topology::attached;
 use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
@@ -22,6 +21,7 @@ use quorate_providers::machine::attached::AttachedMachines;
 use quorate_providers::machine::{Fleet, vagrant};
 use quorate_steps::fault::{FaultContext, RevertedFaults, inverse};
 use quorate_syntax::Rendering;
+use quorate_syntax::cluster_file;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -83,8 +83,8 @@ impl<'a> Restoration<'a> {
                 copy.display()
             )
         })?;
-        let cluster =
-            attached::load(file, &text).map_err(|problems| problems.render(Rendering::Plain))?;
+        let cluster = cluster_file::load(file, &text)
+            .map_err(|problems| problems.render(Rendering::Plain))?;
         let ledger = folder.ledger()?;
         let attachment = cluster.attachment().filter(|it| !is_gone(it, &ledger));
         let Some(attachment) = attachment.cloned() else {

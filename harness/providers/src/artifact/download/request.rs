@@ -5,13 +5,13 @@ use std::io::ErrorKind;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use quorate_model::url::is_safe;
 use tokio_util::sync::CancellationToken;
 use ureq::http::StatusCode;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::typestate::WithoutBody;
 use ureq::{Agent, Error, Proxy, RequestBuilder, Timeout};
 
-use super::is_safe;
 use crate::artifact::error::{ArtifactError, Result};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

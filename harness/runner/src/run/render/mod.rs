@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_builder::topology::manifest;
 use quorate_engine::scenario::Scenario;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::source::{Placed, Source};
 use quorate_model::{Chart, ImageName, Manifest, Object, Workload, WorkloadPart, WorkloadSource};
 use quorate_providers::artifact::Programs;
 use quorate_providers::process::{Command, ProcessError};
+use quorate_syntax::workload::manifest;
 use quorate_syntax::{Problems, yaml};
 use serde_json::json;
 use sha2::{Digest, Sha256};

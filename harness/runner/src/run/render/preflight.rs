@@ -129,9 +129,9 @@ pub(super) fn images(
 mod tests {
     use std::path::Path;
 
-    use quorate_builder::topology::manifest;
     use quorate_model::WorkloadPart;
     use quorate_model::source::Source;
+    use quorate_syntax::workload::manifest;
 
     use super::*;
 

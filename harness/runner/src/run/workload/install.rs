@@ -7,7 +7,6 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
-use quorate_builder::topology::manifest;
 use quorate_engine::failure::{Failure, Result, broken, end, stopped, within};
 use quorate_engine::scenario::StepSource;
 use quorate_model::event::{FileRole, Phase};
@@ -15,6 +14,7 @@ use quorate_model::record::Span;
 use quorate_model::{Chart, Machine, Manifest, WorkloadPart, WorkloadSource};
 use quorate_providers::process::{Command, ProcessError};
 use quorate_providers::proxy;
+use quorate_syntax::workload::manifest;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ready::Pods;

@@ -7,11 +7,11 @@ use futures::{FutureExt, StreamExt, stream};
 use jiff::Timestamp;
 use kube::api::{DeleteParams, DynamicObject, ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
-use quorate_builder::topology::manifest;
 use quorate_engine::failure::{Result, broken};
 use quorate_model::problem::Problem;
 use quorate_model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadSource};
 use quorate_observers::probe::{ANSWER_TIMEOUT, within};
+use quorate_syntax::workload::manifest;
 
 use super::foreign::{Footprint, stays};
 use super::install::{Installer, missing_namespaces};

@@ -23,7 +23,7 @@ machines:
 ";
     std::fs::write(&file, cluster).unwrap();
     let cluster =
-        quorate_builder::topology::attached::load(&file, &std::fs::read_to_string(&file).unwrap())
+        quorate_syntax::cluster_file::load(&file, &std::fs::read_to_string(&file).unwrap())
             .unwrap();
     let attached = AttachedMachines::new(cluster.attachment().unwrap()).unwrap();
     let recorder = Recorder::unwritten();

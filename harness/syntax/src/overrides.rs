@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use quorate_model::source::{Place, Source};
 use quorate_model::text::quoted;
-use quorate_syntax::{MapEntry, Node, Problems, Value};
+
+use crate::{MapEntry, Node, Problems, Value};
 
 /// A value, and the keys that lead to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +46,7 @@ impl fmt::Display for Override {
 const COMMAND_LINE: &str = "<command line>";
 
 /// Whether the command line has set this value.
-pub(super) fn is_overridden(node: &Node) -> bool {
+pub fn is_overridden(node: &Node) -> bool {
     node.place.source.path == Path::new(COMMAND_LINE)
 }
 

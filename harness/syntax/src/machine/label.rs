@@ -2,8 +2,9 @@
 
 use quorate_model::text::quoted;
 use quorate_model::{Machine, Role};
-use quorate_syntax::{Node, Problems, list, name, text_schema};
 use serde_json::{Value as Json, json};
+
+use crate::{Node, Problems, list, name, text_schema};
 
 const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
 

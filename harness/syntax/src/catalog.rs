@@ -4,68 +4,27 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_model::source::{MAX_BYTES, MAX_MANIFEST_BYTES, Place, Source};
+use quorate_model::source::{Place, Source};
 use quorate_model::text::quoted;
-use quorate_syntax::{Problems, did_you_mean, listed};
 
-/// The name and the text of a file in a folder of `scenarios/`. This crate links to those folders,
-/// so the files are part of its package.
-macro_rules! shipped {
-    ($folder:literal, $name:literal) => {
-        (
-            $name,
-            include_str!(concat!("../../", $folder, "/", $name, ".yaml")),
-        )
-    };
-}
-
-pub(super) static TOPOLOGIES: FileKind = FileKind {
-    what: "topology",
-    folder: "topologies",
-    most_bytes: MAX_BYTES,
-    shipped: &[
-        shipped!("topologies", "external-etcd"),
-        shipped!("topologies", "single"),
-        shipped!("topologies", "stacked-3"),
-        shipped!("topologies", "stacked-3-readyz"),
-        shipped!("topologies", "stacked-3-local-balancers"),
-        shipped!("topologies", "stacked-3-vip"),
-        shipped!("topologies", "stacked-3-vip-on-masters"),
-        shipped!("topologies", "stacked-3-workers"),
-        shipped!("topologies", "stacked-5"),
-    ],
-};
-
-pub(super) static WORKLOADS: FileKind = FileKind {
-    what: "manifest",
-    folder: "workloads",
-    most_bytes: MAX_MANIFEST_BYTES,
-    shipped: &[
-        shipped!("workloads", "sh-cgi"),
-        shipped!("workloads", "web"),
-    ],
-};
+use crate::{Problems, did_you_mean, file, listed};
 
 /// A kind of file that others refer to by name or path.
-pub(super) struct FileKind {
+#[derive(Debug)]
+pub struct Catalog {
     /// What it is called in messages.
-    pub(super) what: &'static str,
+    pub what: &'static str,
     /// The folder with these files, next to the file that refers to them.
-    pub(super) folder: &'static str,
+    pub folder: &'static str,
     /// The size of the largest one that is read, in bytes.
-    pub(super) most_bytes: u64,
+    pub most_bytes: u64,
     /// The names and texts of those that ship with Quorate.
-    pub(super) shipped: &'static [(&'static str, &'static str)],
+    pub shipped: &'static [(&'static str, &'static str)],
 }
 
-impl FileKind {
+impl Catalog {
     /// Reads the file with this name or path, which `by` refers to.
-    pub(super) fn find(
-        &self,
-        name: &str,
-        by: &Place,
-        problems: &mut Problems,
-    ) -> Option<Arc<Source>> {
+    pub fn find(&self, name: &str, by: &Place, problems: &mut Problems) -> Option<Arc<Source>> {
         let folder = by.source.folder();
         let own = self.own(folder);
         let is_path = name.contains('/')
@@ -78,13 +37,7 @@ impl FileKind {
             own.get(name).cloned()
         };
         if let Some(path) = path {
-            return quorate_syntax::file::read_up_to(
-                &path,
-                by,
-                self.what,
-                self.most_bytes,
-                problems,
-            );
+            return file::read_up_to(&path, by, self.what, self.most_bytes, problems);
         }
         let found = self.shipped(name);
         if found.is_none() {
@@ -107,7 +60,8 @@ impl FileKind {
         found
     }
 
-    pub(super) fn shipped(&self, name: &str) -> Option<Arc<Source>> {
+    /// The shipped file with this name, if there is one.
+    pub fn shipped(&self, name: &str) -> Option<Arc<Source>> {
         let (name, text) = self.shipped.iter().find(|(known, _)| *known == name)?;
         Some(Source::new(&shipped_path(self.folder, name), text))
     }

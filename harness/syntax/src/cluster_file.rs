@@ -9,14 +9,12 @@ use quorate_model::{
     API_PORT, Attachment, Cluster, Layout, Login, MachineAccess, MachineName, Origin,
     PowerCommands, Role,
 };
-use quorate_syntax::{
-    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed, name,
-    number, number_schema, text, text_schema,
-};
 use serde_json::json;
 
-use super::machine;
-use crate::{foreign, network};
+use crate::{
+    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, foreign,
+    listed, machine, name, network, number, number_schema, text, text_schema,
+};
 
 /// The value of `api` for clusters without a balancer.
 pub const MASTERS: &str = "masters";
@@ -94,7 +92,7 @@ pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> O
             .fix("check the path, or create the file with `quorate attach`");
         return None;
     }
-    let node = foreign::parse(&quorate_syntax::file::read(path, problems)?, problems)?;
+    let node = foreign::parse(&crate::file::read(path, problems)?, problems)?;
     if !is_cluster(&node) {
         problems
             .file_error(path, "this is not a cluster file")

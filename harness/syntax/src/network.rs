@@ -3,14 +3,13 @@
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
-use quorate_model::fence::Destination;
 use quorate_model::source::Place;
-use quorate_syntax::table::list;
-use quorate_syntax::{Node, Problems};
 use serde_json::{Value as Json, json};
 
+use crate::{Node, Problems};
+
 /// Reads a network with a prefix length from 8 to `longest`.
-pub(super) fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Option<Ipv4Net> {
+pub fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Option<Ipv4Net> {
     let fix = "write an address and a prefix length, such as `172.27.11.0/24`";
     let net: Ipv4Net = node.parse("an IPv4 network", fix, problems, |text| text.parse().ok())?;
     let (problem, fix) = if net.trunc() != net {
@@ -35,7 +34,8 @@ pub(super) fn decode(node: &Node, longest: u8, problems: &mut Problems) -> Optio
     None
 }
 
-pub(super) fn decode_address(node: &Node, problems: &mut Problems) -> Option<Ipv4Addr> {
+/// Reads an IPv4 address.
+pub fn decode_address(node: &Node, problems: &mut Problems) -> Option<Ipv4Addr> {
     node.parse(
         "an IPv4 address",
         "write an address such as `172.27.11.10`",
@@ -44,27 +44,9 @@ pub(super) fn decode_address(node: &Node, problems: &mut Problems) -> Option<Ipv
     )
 }
 
-/// Reads `allow-egress`.
-pub(super) fn decode_destinations(
-    node: &Node,
-    problems: &mut Problems,
-) -> Option<Vec<Destination>> {
-    let fix = "write it as `192.0.2.7`, `192.0.2.7:5432` or `192.0.2.0/24`. The cluster cannot look up outside names";
-    let items = list(node, problems)?.iter();
-    let decode = |item: &Node| {
-        item.parse(
-            "an IPv4 address or network",
-            fix,
-            problems,
-            Destination::parse,
-        )
-    };
-    Some(items.filter_map(decode).collect())
-}
-
 /// Reports an address that a machine on the network cannot have. `with_host`: this host is on the
 /// network, too.
-pub(super) fn check_address(
+pub fn check_address(
     ip: Ipv4Addr,
     net: Ipv4Net,
     with_host: bool,
@@ -87,7 +69,7 @@ pub(super) fn check_address(
 }
 
 /// The address with this number in a network, or the second address if the network is too small.
-pub(super) fn address(net: Ipv4Net, number: usize) -> Ipv4Addr {
+pub fn address(net: Ipv4Net, number: usize) -> Ipv4Addr {
     net.hosts()
         .nth(number - 1)
         .or_else(|| net.hosts().nth(1))
@@ -95,15 +77,17 @@ pub(super) fn address(net: Ipv4Net, number: usize) -> Ipv4Addr {
 }
 
 /// Whether networks share addresses.
-pub(super) fn overlap(a: Ipv4Net, b: Ipv4Net) -> bool {
+pub fn overlap(a: Ipv4Net, b: Ipv4Net) -> bool {
     a.contains(&b) || b.contains(&a)
 }
 
-pub(super) fn schema() -> Json {
+/// The JSON Schema of a network.
+pub fn schema() -> Json {
     json!({ "type": "string", "pattern": "^[0-9]+(\\.[0-9]+){3}/[0-9]+$" })
 }
 
-pub(super) fn address_schema() -> Json {
+/// The JSON Schema of an address.
+pub fn address_schema() -> Json {
     json!({ "type": "string", "format": "ipv4" })
 }
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use quorate_model::source::{Placed, Source};
 use quorate_model::text::quoted;
 use quorate_model::{Manifest, Object};
-use quorate_syntax::{Node, Problems, did_you_mean, yaml};
+
+use crate::{Node, Problems, did_you_mean, yaml};
 
 /// The kinds that Kubernetes has without any extension. Each line begins with their API version.
 const KINDS: &str = include_str!("kinds.txt");

@@ -1,23 +1,37 @@
 //! `workload` in a topology or a scenario. Reading it installs and renders nothing.
 
+mod folder;
+pub mod manifest;
+
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use folder::FolderKind;
 use quorate_model::source::{MAX_MANIFEST_BYTES, Place, Source};
+use quorate_model::url::is_safe;
 use quorate_model::{Chart, DEFAULT_WORKLOAD, Manifest, Workload, WorkloadPart, WorkloadSource};
-use quorate_syntax::command::CommandLocation;
-use quorate_syntax::file::existing;
-use quorate_syntax::table::Fields;
-use quorate_syntax::{
+use serde_json::{Value as Json, json};
+
+use crate::catalog::Catalog;
+use crate::command::CommandLocation;
+use crate::file::{existing, read_up_to};
+use crate::table::Fields;
+use crate::{
     Field, Node, Problems, Scope, Table, TableUnion, at_most, command, duration, name, text,
     text_schema,
 };
-use serde_json::{Value as Json, json};
 
-use super::folder::FolderKind;
-use super::kind::WORKLOADS;
-use super::{folder, manifest};
+/// This crate links to `scenarios/workloads/`, so the files are part of its package.
+static WORKLOADS: Catalog = Catalog {
+    what: "manifest",
+    folder: "workloads",
+    most_bytes: MAX_MANIFEST_BYTES,
+    shipped: &[
+        ("sh-cgi", include_str!("../../workloads/sh-cgi.yaml")),
+        ("web", include_str!("../../workloads/web.yaml")),
+    ],
+};
 
 /// The time limit of a part that has no `within`.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(300);
@@ -118,7 +132,7 @@ fn one_or_list(item: &Json) -> Json {
 }
 
 /// The workload of a topology that names none.
-pub(super) fn default(problems: &mut Problems) -> Option<Workload> {
+pub fn default(problems: &mut Problems) -> Option<Workload> {
     let source = WORKLOADS.shipped(DEFAULT_WORKLOAD)?;
     let manifest = manifest::decode(&source, None, None, problems)?;
     let part = WorkloadPart {
@@ -132,7 +146,7 @@ pub(super) fn default(problems: &mut Problems) -> Option<Workload> {
 }
 
 /// Reads the workload of a topology.
-pub(super) fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
+pub fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
     decode_after(node, Some(Vec::new()), problems)
 }
 
@@ -333,8 +347,7 @@ fn read_manifests(
     let mut size = 0;
     let mut files = Vec::new();
     for path in paths {
-        let file =
-            quorate_syntax::file::read_up_to(&path, by, "manifest", MAX_MANIFEST_BYTES, problems)?;
+        let file = read_up_to(&path, by, "manifest", MAX_MANIFEST_BYTES, problems)?;
         size += file.text.len();
         files.push(file);
         if size > MOST_TEXT {
@@ -345,13 +358,13 @@ fn read_manifests(
 }
 
 fn check_url(url: &str, place: &Place, problems: &mut Problems) -> bool {
-    let is_safe = quorate_providers::artifact::is_safe(url) && url.starts_with("http");
-    if !is_safe {
+    let is_allowed = is_safe(url) && url.starts_with("http");
+    if !is_allowed {
         problems
             .error(place, "a manifest can only be downloaded with `https`")
             .fix("write an `https://` address; for a Helm chart, write `{ chart: ADDRESS }`");
     }
-    is_safe
+    is_allowed
 }
 
 fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
@@ -394,7 +407,7 @@ fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
 
 fn refuse_plain_http(node: &Node, problems: &mut Problems) {
     let address = node.scalar().unwrap_or_default().to_ascii_lowercase();
-    if address.starts_with("http:") && !quorate_providers::artifact::is_safe(&address) {
+    if address.starts_with("http:") && !is_safe(&address) {
         problems
             .error(&node.place, "a chart can only be downloaded with `https`")
             .fix("write an `https://` address, or download the chart with `helm pull` and name its archive");

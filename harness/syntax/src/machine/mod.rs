@@ -1,4 +1,6 @@
-//! The machines of a topology.
+//! `machines` in a topology or a cluster file.
+
+mod label;
 
 use std::net::Ipv4Addr;
 
@@ -6,14 +8,12 @@ use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 use quorate_model::text::{format_size, quoted};
 use quorate_model::{Machine, MachineName, Role};
-use quorate_syntax::{
-    Field, MapEntry, Node, Problems, Scope, Table, Words, at_most, name, number, number_schema,
-    size, target, text_schema,
-};
 use serde_json::{Value as Json, json};
 
-use super::label;
-use crate::network;
+use crate::{
+    Field, MapEntry, Node, Problems, Scope, Table, Words, at_most, name, network, number,
+    number_schema, size, target, text_schema,
+};
 
 const MOST_MACHINES: usize = 250;
 
@@ -34,7 +34,7 @@ const ROLE_KEY: Field = Field::required(
     || ROLE.schema(),
 );
 
-pub(super) static MACHINE: Table = Table {
+static MACHINE: Table = Table {
     what: "a machine",
     fields: &[
         ROLE_KEY,
@@ -67,7 +67,7 @@ pub(super) static MACHINE: Table = Table {
 };
 
 /// A machine in a cluster file.
-pub(super) static ATTACHED: Table = Table {
+pub(crate) static ATTACHED: Table = Table {
     what: "a machine",
     fields: &[
         ROLE_KEY,
@@ -99,7 +99,7 @@ pub(super) static ATTACHED: Table = Table {
     ],
 };
 
-pub(super) static POWER: Table = Table {
+pub(crate) static POWER: Table = Table {
     what: "`power`",
     fields: &[
         Field::required(
@@ -118,7 +118,7 @@ pub(super) static POWER: Table = Table {
 
 /// The JSON Schema of `machines`. In a topology that extends another, no key of a machine is
 /// required.
-pub(super) fn schema(extending: bool) -> Json {
+pub fn schema(extending: bool) -> Json {
     let mut machine = MACHINE.schema();
     if extending {
         machine["required"] = json!([]);
@@ -127,7 +127,7 @@ pub(super) fn schema(extending: bool) -> Json {
 }
 
 /// Reads `machines`. Adds all of them to the scope, even those with errors.
-pub(super) fn decode(
+pub fn decode(
     node: &Node,
     net: Option<Ipv4Net>,
     virtual_address: Option<Ipv4Addr>,
@@ -277,73 +277,4 @@ fn decode_one(
         labels,
         taints: taints.unwrap_or_default(),
     })
-}
-
-/// Reports missing or extra machines, an even number of etcd members, and a virtual address that
-/// cannot move.
-pub(super) fn check_roles(
-    node: &Node,
-    scope: &Scope,
-    machines: Option<&IndexMap<MachineName, Machine>>,
-    virtual_address: Option<(Ipv4Addr, &Node)>,
-    net: Ipv4Net,
-    problems: &mut Problems,
-) {
-    let balancers = scope.of(&[Role::Balancer]);
-    if let Some((address, own)) = virtual_address {
-        network::check_address(address, net, true, &own.place, problems);
-        if let Some(machine) = machines
-            .into_iter()
-            .flat_map(IndexMap::values)
-            .find(|machine| machine.ip == address)
-        {
-            let problem = format!("{} already has the address {address}", machine.name);
-            problems
-                .error(&own.place, problem)
-                .fix("use a free address");
-        }
-        let role = scope.roles().balancer;
-        if scope.knows_roles() && scope.of(&[role]).len() < 2 {
-            let problem = format!(
-                "the virtual address cannot move: there are fewer than two {}",
-                role.plural()
-            );
-            problems
-                .error(&own.place, problem)
-                .fix("extend `stacked-3-vip` or `stacked-3-vip-on-masters`");
-        }
-    } else if let [first, second, ..] = &balancers[..] {
-        let place = node
-            .get(second.as_str())
-            .map_or(&node.place, |second| &second.place);
-        let address = network::address(net, 200);
-        problems
-            .error(place, format!("there is already a balancer: {first}"))
-            .fix(format!(
-                "keep one of them, or add `virtual-address: {address}`, which moves between them"
-            ));
-    }
-    for role in [Role::Balancer, Role::Master] {
-        // With a virtual address, the masters can be their own balancers. So can the workers.
-        let is_needed =
-            role == Role::Master || virtual_address.is_none() && !scope.balancers_on_workers;
-        if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
-            let problem = format!("the topology has no {role}");
-            problems
-                .error(&node.place, problem)
-                .fix(format!("add `{role}1: {{ role: {role} }}`"));
-        }
-    }
-    if let Some(members) = scope
-        .members()
-        .filter(|members| *members > 0 && members.is_multiple_of(2))
-    {
-        let problem = format!(
-            "{members} etcd members tolerate no more failures than {}",
-            members - 1
-        );
-        problems
-            .warning(&node.place, problem)
-            .fix("use an odd number of members");
-    }
 }

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use quorate_model::source::Source;
-use quorate_syntax::{Node, Problems, yaml};
+
+use crate::{Node, Problems, yaml};
 
 /// An installer whose files Quorate cannot read.
 struct Installer {
@@ -85,7 +86,7 @@ pub fn parse(source: &Arc<Source>, problems: &mut Problems) -> Option<Node> {
 }
 
 /// Reports a file of another installer.
-pub(super) fn refuse(source: &Arc<Source>, problems: &mut Problems) -> Option<()> {
+pub fn refuse(source: &Arc<Source>, problems: &mut Problems) -> Option<()> {
     // The files of kind have a `name` too.
     if find(&source.text, &OWN_SIGNS).is_some() && find(&source.text, &[KIND]).is_none() {
         return Some(());

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use quorate_model::Manifest;
 use quorate_model::source::may_read;
-use quorate_syntax::{Node, Problems};
+
+use crate::{Node, Problems};
 
 const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// The most files and folders below a folder.

@@ -1,0 +1,77 @@
+//! Checks that the machines of a topology can form a cluster.
+
+use std::net::Ipv4Addr;
+
+use indexmap::IndexMap;
+use ipnet::Ipv4Net;
+use quorate_model::{Machine, MachineName, Role};
+use quorate_syntax::{Node, Problems, Scope, network};
+
+/// Reports missing or extra machines, an even number of etcd members, and a virtual address that
+/// cannot move.
+pub(super) fn check(
+    node: &Node,
+    scope: &Scope,
+    machines: Option<&IndexMap<MachineName, Machine>>,
+    virtual_address: Option<(Ipv4Addr, &Node)>,
+    net: Ipv4Net,
+    problems: &mut Problems,
+) {
+    let balancers = scope.of(&[Role::Balancer]);
+    if let Some((address, own)) = virtual_address {
+        network::check_address(address, net, true, &own.place, problems);
+        if let Some(machine) = machines
+            .into_iter()
+            .flat_map(IndexMap::values)
+            .find(|machine| machine.ip == address)
+        {
+            let problem = format!("{} already has the address {address}", machine.name);
+            problems
+                .error(&own.place, problem)
+                .fix("use a free address");
+        }
+        let role = scope.roles().balancer;
+        if scope.knows_roles() && scope.of(&[role]).len() < 2 {
+            let problem = format!(
+                "the virtual address cannot move: there are fewer than two {}",
+                role.plural()
+            );
+            problems
+                .error(&own.place, problem)
+                .fix("extend `stacked-3-vip` or `stacked-3-vip-on-masters`");
+        }
+    } else if let [first, second, ..] = &balancers[..] {
+        let place = node
+            .get(second.as_str())
+            .map_or(&node.place, |second| &second.place);
+        let address = network::address(net, 200);
+        problems
+            .error(place, format!("there is already a balancer: {first}"))
+            .fix(format!(
+                "keep one of them, or add `virtual-address: {address}`, which moves between them"
+            ));
+    }
+    for role in [Role::Balancer, Role::Master] {
+        // With a virtual address, the masters can be their own balancers. So can the workers.
+        let is_needed =
+            role == Role::Master || virtual_address.is_none() && !scope.balancers_on_workers;
+        if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
+            let problem = format!("the topology has no {role}");
+            problems
+                .error(&node.place, problem)
+                .fix(format!("add `{role}1: {{ role: {role} }}`"));
+        }
+    }
+    if let Some(members) = scope
+        .members()
+        .filter(|members| *members > 0 && members.is_multiple_of(2))
+    {
+        let problem = format!(
+            "{members} etcd members tolerate no more failures than {}",
+            members - 1
+        );
+        problems
+            .warning(&node.place, problem)
+            .fix("use an odd number of members");
+    }
+}

@@ -1,0 +1,20 @@
+//! Versions of Kubernetes, such as `1.34` and `1.34.3`.
+
+use quorate_model::KubernetesVersion;
+use quorate_model::problem::Problem;
+use serde_json::{Value as Json, json};
+
+use crate::{Node, Problems};
+
+/// The JSON Schema of a version. Without quotes, 1.30 is a number in YAML.
+pub fn schema() -> Json {
+    json!({ "type": ["string", "number"] })
+}
+
+/// Reads a version of Kubernetes.
+pub fn decode(node: &Node, problems: &mut Problems) -> Option<KubernetesVersion> {
+    let version = node.scalar().unwrap_or_default().parse();
+    version
+        .map_err(|Problem { what, fix }| _ = problems.error(&node.place, what).fix(fix))
+        .ok()
+}
