@@ -110,15 +110,15 @@ pub enum FaultAction {
     },
     /// Runs commands of the user's.
     #[serde(rename = "fault")]
-    Own(OwnFault),
+    Custom(CustomFault),
     /// As a step, ends any fault. As an event, it has ended one that no other verb reverts.
     Restore,
 }
 
-/// A fault of the user's. Its commands may be secret, so events and ledgers have only its name. Its machine
+/// A custom fault. Its commands may be secret, so events and ledgers have only its name. Its machine
 /// knows how to revert it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwnFault {
+pub struct CustomFault {
     /// Its name in reports.
     pub name: String,
     /// Bash that injects it.
@@ -135,7 +135,7 @@ pub struct OwnFault {
     pub files: BTreeMap<PathBuf, String>,
 }
 
-impl OwnFault {
+impl CustomFault {
     /// Its commands and the texts of its files.
     pub fn texts(&self) -> impl Iterator<Item = &String> {
         [&self.inject, &self.verify, &self.revert]

@@ -312,7 +312,7 @@ fn an_api_server_without_memory_is_named(bench: Bench) {
         "server-without-memory.yaml",
         &["step 5", "the API server on master1"],
     );
-    run.assert_cause("eat-memory master1 leaving 64MiB (step 3");
+    run.assert_cause("stress-memory master1 leaving 64MiB (step 3");
 }
 
 fn a_missing_etcd_alarm_is_reported(bench: Bench) {

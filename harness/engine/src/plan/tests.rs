@@ -24,7 +24,7 @@ stop-service: { service: kubelet, on: master1 }; kill: master1; start: master1; 
 stop-service: { service: etcd, on: master1 }; fill-disk: { on: master1 }; restore: master1
 slow-disk: { on: master1, rate: 1MiB }; restart-service: { service: kubelet, on: master1 }
 fill-etcd: master1; kill-service: { service: etcd, on: master1 }; restore: master1
-eat-memory: { on: master1, leave: 1GiB }; restart-service: { service: etcd, on: master1 }; fill-etcd: master2; restore: masters
+stress-memory: { on: master1, leave: 1GiB }; restart-service: { service: etcd, on: master1 }; fill-etcd: master2; restore: masters
 kill: one-master; kill: one-master; kill: one-master; start: chosen
 external-etcd | kill-service: { service: etcd, on: etcd-leader }; kill: chosen
 external-etcd | kill: one-master; expect: { node: chosen, is: not-ready, within: 1m }
@@ -83,10 +83,10 @@ wipe: master1; slow-disk: { on: master1, rate: 1MiB } => 1: cannot `slow-disk ma
 wipe: master1; kill-service: { service: etcd, on: master1 } => 1: cannot `kill-service etcd on master1` while `wipe` is active => write
 slow-disk: { on: master1, rate: 1MiB }; restart-service: { service: etcd, on: master1 } => 1: cannot `restart-service etcd on master1` while `slow-disk` is active => write
 isolate: master1; wipe: master1 => 1: cannot `wipe master1` while `isolate` is active => write
-eat-memory: { on: master1, leave: 64MiB }; kill: master1 => 1: cannot `kill master1` while `eat-memory` is active => write `- restore: master1`
-eat-memory: { on: master1, leave: 64MiB }; fill-etcd: master1 => 1: cannot `fill-etcd master1` while `eat-memory` is active => write
-eat-memory: { on: master1, leave: 64MiB }; expire: { on: master1, certificate: apiserver } => 1: cannot `expire apiserver on master1` while `eat-memory` is active => write
-slow-disk: { on: master1, rate: 1MiB }; eat-memory: { on: master1, leave: 64MiB } => 1: cannot `eat-memory master1 leaving 64MiB` while `slow-disk` is active => write
+stress-memory: { on: master1, leave: 64MiB }; kill: master1 => 1: cannot `kill master1` while `stress-memory` is active => write `- restore: master1`
+stress-memory: { on: master1, leave: 64MiB }; fill-etcd: master1 => 1: cannot `fill-etcd master1` while `stress-memory` is active => write
+stress-memory: { on: master1, leave: 64MiB }; expire: { on: master1, certificate: apiserver } => 1: cannot `expire apiserver on master1` while `stress-memory` is active => write
+slow-disk: { on: master1, rate: 1MiB }; stress-memory: { on: master1, leave: 64MiB } => 1: cannot `stress-memory master1 leaving 64MiB` while `slow-disk` is active => write
 stop-service: { service: kubelet, on: master1 }; reboot: master1; restore: master1 => 2: there is no fault on master1 => remove
 kill: masters; kill: one-master => 1: cannot choose `one-master`: 3 of 3 masters => revert
 kill: majority; kill: majority => 1: cannot choose `majority`: 2 of 3 masters => revert
@@ -296,8 +296,8 @@ fn titles_include_the_parameters_of_a_fault() {
             "slow-disk master1 to 64KiB/s",
         ),
         (
-            "eat-memory: { on: balancer, leave: 100MiB }",
-            "eat-memory balancer leaving 100MiB",
+            "stress-memory: { on: balancer, leave: 100MiB }",
+            "stress-memory balancer leaving 100MiB",
         ),
         (
             "skew-clock: { on: balancer, by: -5m }",

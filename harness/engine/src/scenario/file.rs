@@ -367,7 +367,7 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
         .collect();
     let mut scripts = BTreeSet::new();
     for step in scenario.steps.iter().chain(&scenario.finally) {
-        if let Some(fault) = step.own_fault() {
+        if let Some(fault) = step.custom_fault() {
             addresses.extend(fault.texts().flat_map(|text| addresses_in(text)));
         }
         let Action::Run(Procedure { command, .. }) = &step.action else {

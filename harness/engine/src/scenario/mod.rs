@@ -17,12 +17,14 @@ use std::time::Duration;
 
 pub(crate) use code::place;
 pub use code::{TestDeclaration, Written, WrittenClients};
-pub use file::{LoadedScenario, SCENARIO, decode_scenario, load, load_text, load_topology, validate};
+pub use file::{
+    LoadedScenario, SCENARIO, decode_scenario, load, load_text, load_topology, validate,
+};
 use quorate_builder::topology::LoadOptions;
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, ChoiceRule, Cluster, FaultAction, Origin, OwnFault, Target, Workload};
+use quorate_model::{App, ChoiceRule, Cluster, CustomFault, FaultAction, Origin, Target, Workload};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
 use quorate_providers::machine::capability::Capability;
@@ -256,7 +258,7 @@ impl Scenario {
             || self
                 .steps
                 .iter()
-                .any(|step| matches!(step.action, Action::Run(_)) || step.own_fault().is_some())
+                .any(|step| matches!(step.action, Action::Run(_)) || step.custom_fault().is_some())
     }
 
     /// What the observers must look at.
@@ -328,10 +330,10 @@ impl Step {
         }
     }
 
-    /// The fault of the user's that it injects.
-    fn own_fault(&self) -> Option<OwnFault> {
+    /// The custom fault that it injects.
+    fn custom_fault(&self) -> Option<CustomFault> {
         match &self.fault()?.verb {
-            FaultAction::Own(fault) => Some(fault.clone()),
+            FaultAction::Custom(fault) => Some(fault.clone()),
             _ => None,
         }
     }

@@ -23,6 +23,6 @@ steps:
   - expire: { on: master1, certificate: kubelet }
   - run: { command: "true", within: 1m, while: { reboot: master1 } }
   - run: { command: "true", within: 1m, while: master1 }
-  - eat-memory: { on: master1, leave: 32MiB }
+  - stress-memory: { on: master1, leave: 32MiB }
   - fill-disk: { on: node-of app=redis }
   - slow-disk: { rate: 1MiB }

@@ -80,6 +80,6 @@ steps:
   - expect: { node: victim, is: not-ready, within: 90s }
   - expect: { api: { is: unreachable, on: victim }, within: 30s }
   - start: victim
-  - eat-memory: { on: [balancer, master2], leave: 100MiB }
+  - stress-memory: { on: [balancer, master2], leave: 100MiB }
   - expect: { certificates: valid, valid-for: 300d, within: 1m }
   - hold: { certificates: valid, for: 30s }

@@ -187,7 +187,7 @@ impl Describer {
             } => {
                 let kind = if verb.reverts() { "revert" } else { "fault" };
                 let title = title(verb, machine, reverted);
-                // The title of a fault of the user's begins with the same word.
+                // The title of a custom fault begins with the same word.
                 format!("{kind}: {}", title.strip_prefix("fault ").unwrap_or(&title))
             }
             EventKind::Choice {

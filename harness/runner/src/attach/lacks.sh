@@ -20,7 +20,7 @@ for need in "$@"; do
       ;;
     own-kernel) if is_container; then echo "$need it is a container"; fi ;;
     memory-limit)
-      # The same check as in eat-memory.sh.
+      # The same check as in stress-memory.sh.
       limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2> /dev/null)
       total=$(awk '$1 == "MemTotal:" { printf "%.0f", $2 * 1024 }' /proc/meminfo)
       if is_container && { [ "${limit:-max}" = max ] || [ "$limit" -ge "$total" ]; }; then

@@ -165,7 +165,7 @@ impl FaultContext<'_> {
                 pods,
             });
         }
-        if matches!(verb, FaultAction::Own(_)) {
+        if matches!(verb, FaultAction::Custom(_)) {
             self.check_runtime(machine).await;
         }
         problem

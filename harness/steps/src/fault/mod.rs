@@ -10,10 +10,10 @@
 pub mod active;
 mod api;
 mod change_address;
+mod custom;
 mod definition;
 mod disk;
 mod drain;
-mod eat_memory;
 mod error;
 pub mod etcd;
 mod expire;
@@ -24,7 +24,6 @@ mod isolate;
 mod key;
 mod lease;
 mod network;
-mod own;
 mod pod;
 mod power;
 mod registry;
@@ -34,6 +33,7 @@ mod service;
 mod skew_clock;
 mod slow;
 mod step;
+mod stress_memory;
 mod tools;
 mod wipe;
 

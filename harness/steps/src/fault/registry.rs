@@ -27,12 +27,12 @@ pub static KEYS: &[&Key] = &[
     &super::slow::KEY,
     &super::disk::FILL,
     &super::disk::SLOW,
-    &super::eat_memory::KEY,
+    &super::stress_memory::KEY,
     &super::fill_etcd::KEY,
     &super::wipe::KEY,
     &super::expire::KEY,
     &super::skew_clock::KEY,
-    &super::own::KEY,
+    &super::custom::KEY,
     &super::restore::KEY,
 ];
 

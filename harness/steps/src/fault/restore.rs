@@ -19,7 +19,7 @@ pub(super) static KEY: Key = Key {
         ON,
         Field::optional(
             "only: pause",
-            "End only this fault: the name of its step, of the stopped service, or of your own fault",
+            "End only this fault: the name of its step, of the stopped service, or of a custom fault",
             text_schema,
         ),
     ],
@@ -41,7 +41,7 @@ impl constructors::Fault {
     }
 
     /// Ends one fault on these machines. `fault` is the name of its step, of the stopped service,
-    /// or of your own fault.
+    /// or of a custom fault.
     ///
     /// YAML: `restore: { on: master2, only: pause }`
     pub fn restore_only(on: impl Into<constructors::Target>, fault: &str) -> Self {

@@ -8,7 +8,7 @@ use quorate_model::{FaultAction, Layout, Service, Supervisor};
 use super::definition::FaultSpec;
 use super::registry::FaultActionExt;
 
-/// What `restore` calls a fault: the stopped service, the name of the user's own fault, or else its
+/// What `restore` calls a fault: the stopped service, the name of a custom fault, or else its
 /// step.
 pub fn short_name(fault: &FaultAction) -> String {
     let is_named = ["stop-service", "fault"].contains(&fault.as_str());

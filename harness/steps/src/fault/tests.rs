@@ -4,7 +4,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load;
-use quorate_model::{Direction, FaultAction, OwnFault, Peers};
+use quorate_model::{CustomFault, Direction, FaultAction, Peers};
 use serde_json::json;
 
 use super::*;
@@ -76,10 +76,10 @@ fn verbs_are_written_to_events_and_read_back() {
             text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())),
             "{text}"
         );
-        if let FaultAction::Own(fault) = &mut verb {
-            *fault = OwnFault {
+        if let FaultAction::Custom(fault) = &mut verb {
+            *fault = CustomFault {
                 name: fault.name.clone(),
-                ..OwnFault::default()
+                ..CustomFault::default()
             };
         }
         assert_eq!(

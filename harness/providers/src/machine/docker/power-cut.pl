@@ -55,7 +55,7 @@ my %disks = map { $_ => open_disk($_) } grep { -l } glob '/disks/*';
 my @folders = sort map { readlink } keys %disks;
 # The other interface only carries Quorate's own logins.
 my @interfaces = uniq map { (split)[1] } `ip -oneline -4 address show to $ARGV[0]`;
-# A fault of the user's may have taken the address away.
+# A custom fault may have taken the address away.
 @interfaces = map { s|.*/||r } glob '/sys/class/net/eth*' unless @interfaces;
 
 $| = 1;

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Uses up the machine's memory until only LEAVE bytes are available, or frees it again, and prints the proof:
-# eat-memory.sh eat LEAVE | free
+# stress-memory.sh fill LEAVE | free
 # A file in a ramfs holds the memory. The kernel cannot kill it like a process, nor swap it out like a tmpfs.
 verb=$1 leave=${2:-0}
 root=${FAKE_ROOT-} # only tests set this
@@ -50,13 +50,13 @@ give_up() {
 }
 
 case $verb in
-eat)
+fill)
   looking
   if [ "$limited" = no ]; then
     refuse "refusing to use up the host's memory: this container has no memory limit of its own"
   fi
   if [ -e "$place" ]; then refuse "$place already exists"; fi
-  before=$(available) now=$before eaten=0
+  before=$(available) now=$before filled=0
   if [ "$before" -le "$((leave + tolerance))" ]; then
     refuse "only $(mib "$before") are available, so there is nothing to use up"
   fi
@@ -69,11 +69,11 @@ eat)
       give_up "refusing to use up the host's memory: it has only $(mib "$(meminfo MemAvailable)") left, and this needs $(mib "$size")"
     fi
     if [ "$size" -gt "$step" ]; then size=$step; fi
-    if [ "$((eaten + size))" -gt "$total" ]; then
-      give_up "$(mib "$now") are still available after $(mib "$eaten") were used up"
+    if [ "$((filled + size))" -gt "$total" ]; then
+      give_up "$(mib "$now") are still available after $(mib "$filled") were used up"
     fi
-    head -c "$size" /dev/zero >> "$file" || give_up "cannot use up more than $(mib "$eaten")"
-    eaten=$((eaten + size))
+    head -c "$size" /dev/zero >> "$file" || give_up "cannot use up more than $(mib "$filled")"
+    filled=$((filled + size))
     now=$(available)
   done
   echo "available memory went from $(mib "$before") to $(mib "$now") of $(mib "$total")"

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::{FaultAction, OwnFault};
+use quorate_model::{CustomFault, FaultAction};
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::{Field, Problems, command, name, target, text_schema};
 use serde_json::json;
@@ -20,12 +20,12 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// How long after them `verify` may still give the old answer.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-const SCRIPT: &str = include_str!("own.sh");
+const SCRIPT: &str = include_str!("custom.sh");
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
         "fault: { name: flag, on: master2, inject: touch /x, verify: test -e /x, revert: rm /x }",
-        "Inject a fault of your own, with commands that inject, verify and revert it",
+        "Inject a custom fault, with commands that inject, verify and revert it",
         || KEY.schema(),
     ),
     what: "`fault`",
@@ -58,13 +58,13 @@ pub(super) static KEY: Key = Key {
     ],
     value: Shape::Mapping(decode),
     spec: |verb| match verb {
-        FaultAction::Own(fault) => Some(spec(fault.clone())),
+        FaultAction::Custom(fault) => Some(spec(fault.clone())),
         _ => None,
     },
 };
 
-/// Bash that sets what `own.sh` needs to inject the fault.
-fn input(fault: &OwnFault, exports: &str) -> String {
+/// Bash that sets what `custom.sh` needs to inject the fault.
+fn input(fault: &CustomFault, exports: &str) -> String {
     let commands = [
         ("inject", command::strict(&fault.inject)),
         ("verify", command::strict(&fault.verify)),
@@ -93,17 +93,17 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         }
         Some(text)
     });
-    let fault = OwnFault {
+    let fault = CustomFault {
         name: name?,
         inject: inject?,
         verify: verify?,
         revert: revert?,
         files,
     };
-    Some(FaultAction::Own(fault))
+    Some(FaultAction::Custom(fault))
 }
 
-fn spec(fault: OwnFault) -> FaultSpec {
+fn spec(fault: CustomFault) -> FaultSpec {
     let name = fault.name.clone();
     FaultSpec {
         subject: Some(name.clone()),
@@ -127,11 +127,11 @@ fn spec(fault: OwnFault) -> FaultSpec {
 }
 
 impl constructors::Fault {
-    /// A fault of your own. The Bash commands run as root on the machines. `verify` exits with 0 if
+    /// A custom fault. The Bash commands run as root on the machines. `verify` exits with 0 if
     /// the fault is active, and with 1 if it is not. [`restore`](Self::restore) reverts it.
     ///
     /// YAML: `fault: { name: x, on: master2, inject: touch x, verify: test -e x, revert: rm x }`
-    pub fn own(
+    pub fn custom(
         name: &str,
         on: impl Into<constructors::Target>,
         inject: &str,
@@ -186,7 +186,7 @@ mod tests {
 
         fn inject(&self, [inject, verify, revert]: [&str; 3]) -> (i32, String) {
             let script = "#!/bin/sh\ntouch \"$FLAG\"\n".to_owned();
-            let fault = OwnFault {
+            let fault = CustomFault {
                 name: "x".to_owned(),
                 inject: inject.to_owned(),
                 verify: verify.to_owned(),
@@ -305,7 +305,13 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        let values = [Fault::own("x", "master2", "touch x", "test -e x", "rm x")];
-        assert_documented(include_str!("own.rs"), &values);
+        let values = [Fault::custom(
+            "x",
+            "master2",
+            "touch x",
+            "test -e x",
+            "rm x",
+        )];
+        assert_documented(include_str!("custom.rs"), &values);
     }
 }

@@ -1,4 +1,4 @@
-name: bad-own-faults
+name: bad-custom-faults
 topology: stacked-3
 steps:
   - fault: { name: Flag, on: master1, inject: touch /x, revert: rm /x }

@@ -1,4 +1,4 @@
-//! `eat-memory`: the machine has hardly any memory left.
+//! `stress-memory`: the machine has hardly any memory left.
 
 use quorate_model::FaultAction;
 use quorate_model::text::format_size;
@@ -15,11 +15,11 @@ const LEAST: u64 = 64 << 20;
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
-        "eat-memory: { on: master2, leave: 100MiB }",
+        "stress-memory: { on: master2, leave: 100MiB }",
         "Use up the memory of machines",
         || KEY.schema(),
     ),
-    what: "`eat-memory`",
+    what: "`stress-memory`",
     fields: &[
         ON,
         Field::required(
@@ -57,8 +57,8 @@ fn spec(leave: u64) -> FaultSpec {
         risks_etcd: true,
         programs: &["memory-limit"],
         script: Some(Box::new(move |_, _| Script {
-            text: include_str!("eat-memory.sh"),
-            inject: args(&[&"eat", &leave]),
+            text: include_str!("stress-memory.sh"),
+            inject: args(&[&"fill", &leave]),
             undo: args(&[&"free"]),
         })),
         ..FaultSpec::on_machine(
@@ -72,9 +72,9 @@ impl constructors::Fault {
     /// Uses up the memory of machines until only `leave` is available. That must be at least
     /// 64 MiB. [`restore`](Self::restore) reverts it.
     ///
-    /// YAML: `eat-memory: { on: master2, leave: 100MiB }`
-    pub fn eat_memory(on: impl Into<constructors::Target>, leave: constructors::Size) -> Self {
-        Self(json!({ "eat-memory": { "on": on.into(), "leave": leave } }))
+    /// YAML: `stress-memory: { on: master2, leave: 100MiB }`
+    pub fn stress_memory(on: impl Into<constructors::Target>, leave: constructors::Size) -> Self {
+        Self(json!({ "stress-memory": { "on": on.into(), "leave": leave } }))
     }
 }
 
@@ -139,7 +139,7 @@ mod tests {
         let script = [
             include_str!("common.sh"),
             include_str!("fake-memory.sh"),
-            include_str!("eat-memory.sh"),
+            include_str!("stress-memory.sh"),
         ]
         .concat();
         let command = Command::new("bash")
@@ -166,9 +166,9 @@ mod tests {
     fn memory_is_used_up_and_freed_once_on_every_kind_of_machine() {
         for files in [VIRTUAL, CGROUP_V1, CGROUP_V2] {
             let machine = machine(files);
-            let eaten = "available memory went from 600 MiB to 100 MiB of 1000 MiB".to_owned();
-            assert_eq!(run(&machine, &["eat", "104857600"]), (Some(0), eaten));
-            let (code, again) = run(&machine, &["eat", "104857600"]);
+            let filled = "available memory went from 600 MiB to 100 MiB of 1000 MiB".to_owned();
+            assert_eq!(run(&machine, &["fill", "104857600"]), (Some(0), filled));
+            let (code, again) = run(&machine, &["fill", "104857600"]);
             assert!(
                 code == Some(4) && again.ends_with("already exists"),
                 "{again}"
@@ -218,7 +218,7 @@ mod tests {
         ] {
             let machine = machine(files);
             fs::write(machine.path().join(name), text).unwrap();
-            let (code, refused) = run(&machine, &["eat", "104857600"]);
+            let (code, refused) = run(&machine, &["fill", "104857600"]);
             assert!(
                 code == Some(4) && refused.starts_with(expected),
                 "{code:?}: {refused}"
@@ -232,7 +232,7 @@ mod tests {
         use crate::constructors::tests::assert_documented;
         use crate::constructors::{Fault, Size};
 
-        let values = [Fault::eat_memory("master2", Size::mib(100))];
-        assert_documented(include_str!("eat_memory.rs"), &values);
+        let values = [Fault::stress_memory("master2", Size::mib(100))];
+        assert_documented(include_str!("stress_memory.rs"), &values);
     }
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Injects or reverts a fault of the user's, and prints the proof: own.sh inject|revert NAME LIMIT PATIENCE
+# Injects or reverts a custom fault, and prints the proof: custom.sh inject|revert NAME LIMIT PATIENCE
 # A command may take LIMIT seconds, and its effect may show PATIENCE seconds later.
 # To inject, Quorate sets `exports`, and `files` with pairs of a path and a text. They stay on the machine until the fault is reverted.
 # shellcheck disable=SC2154 # these two variables
