@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use quorate_providers::machine::providers;
-use quorate_providers::process::is_on_path;
+use quorate_remote::process::is_on_path;
 
 use crate::{block_on, host, trials};
 

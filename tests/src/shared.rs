@@ -58,7 +58,10 @@ impl Cluster {
             Self::Company => &[
                 ("DEPLOY_TOKEN", "Planted-variable"),
                 ("HTTPS_PROXY", "http://ada:Planted-proxy@127.0.0.1:1"),
-                ("QUORATE_LOG", "quorate_providers=debug"),
+                (
+                    "QUORATE_LOG",
+                    "quorate_remote=debug,quorate_providers=debug",
+                ),
             ],
             _ => &[],
         }

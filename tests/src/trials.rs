@@ -7,7 +7,7 @@ use quorate_providers::machine::finding::Finding;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::providers;
-use quorate_providers::process::is_on_path;
+use quorate_remote::process::is_on_path;
 
 use crate::needs::Need;
 

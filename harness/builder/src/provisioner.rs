@@ -13,10 +13,10 @@ use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::{API_PORT, Cluster, Machine, Recipe, Release, paths, secret};
-use quorate_providers::access::Access;
 use quorate_providers::artifact::NodeImage;
-use quorate_providers::machine::Fleet;
-use quorate_providers::process::Command;
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use crate::balancer::Balancer;
@@ -32,6 +32,8 @@ pub struct Provisioner {
     pub balancer: Balancer,
     /// Its machines.
     pub fleet: Arc<Fleet>,
+    /// Whether the machines are containers, which share the kernel of this host.
+    pub in_containers: bool,
     /// The software for the machines.
     pub image: NodeImage,
     /// The folder for the credentials of the cluster.

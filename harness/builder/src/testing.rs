@@ -7,10 +7,11 @@ use std::sync::Arc;
 use quorate_engine::scenario::load_topology;
 use quorate_model::record::Recorder;
 use quorate_model::{API_PORT, Cluster};
-use quorate_providers::access::Access;
 use quorate_providers::artifact::{Kubernetes, NodeImage, Programs, Software};
+use quorate_providers::machine::built::BuiltMachines;
+use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
-use quorate_providers::machine::{Fleet, providers};
+use quorate_remote::access::Access;
 use tokio_util::sync::CancellationToken;
 
 use crate::balancer::Balancer;
@@ -45,13 +46,8 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         vm_box: VmBox::default(),
     };
     let docker = providers::by_name("docker").expect("docker is a provider");
-    let fleet = Fleet::built(
-        docker,
-        site,
-        &cluster,
-        "/the-sockets".into(),
-        recorder.clone(),
-    );
+    let machines = BuiltMachines::new(docker, site);
+    let fleet = machines.fleet(&cluster, "/the-sockets".into(), recorder.clone());
     let programs = |version: &str| Programs {
         version: version.parse().expect("the test names a version"),
         source: "a test".into(),
@@ -76,6 +72,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         recipe,
         cluster,
         fleet: Arc::new(fleet),
+        in_containers: true,
         image: NodeImage {
             reference: String::new(),
             vm_box: None,

@@ -13,7 +13,7 @@ use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_model::record::Recorder;
-use quorate_providers::process::Signals;
+use quorate_remote::process::Signals;
 use quorate_reports::report::terminal::Mode;
 use quorate_runner::run::retention::Retention;
 use quorate_runner::run::{Options, Session, clean_up_killed_consoles};

@@ -16,8 +16,9 @@ use ipnet::Ipv4Net;
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_providers::artifact::ArtifactError;
+use quorate_providers::machine::providers;
 use quorate_providers::machine::setup::enter_new_groups;
-use quorate_providers::machine::{MachineError, providers};
+use quorate_remote::error::MachineError;
 use quorate_syntax::{Problems, Rendering};
 use tracing_subscriber::EnvFilter;
 

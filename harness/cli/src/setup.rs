@@ -12,7 +12,7 @@ use quorate_providers::machine::doctor::examine;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::setup;
 use quorate_providers::machine::setup::{Plan, SetupProvider, User};
-use quorate_providers::process::Command;
+use quorate_remote::process::Command;
 
 use crate::{Exit, fetch, generate};
 

@@ -1,7 +1,7 @@
 //! `quorate ssh`: opens a shell on a machine of a run.
 
 use quorate_model::problem::Problem;
-use quorate_providers::process::Command;
+use quorate_remote::process::Command;
 use quorate_runner::run::store::{Owner, RunFolder};
 
 use crate::Exit;

@@ -1,7 +1,7 @@
 //! Machines and their software. It knows nothing about scenarios, or how a cluster is formed.
 //!
-//! [`artifact`] gets the software, and [`machine`] starts, stops and reaches the machines. All
-//! programs on this host run through [`process`].
+//! [`artifact`] downloads and builds the software. [`machine`] creates and destroys machines, and
+//! implements [`quorate_remote::power::Power`] for them.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -10,10 +10,7 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
-pub mod access;
 pub mod artifact;
 pub mod machine;
-pub mod process;
-pub mod proxy;
-pub mod template;
+pub mod root;
 pub mod unused;

@@ -10,13 +10,14 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use crate::artifact::cache::{Cache, IMAGES, NODE, RELEASES, USED};
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::node;
 use crate::machine::providers;
-use crate::process::Command;
+use crate::root;
 
 /// The extension of a folder that is being removed, so that it is not mistaken for a complete one.
 const REMOVED: &str = "removed";
@@ -167,7 +168,7 @@ async fn remove_files(name: &str, paths: &[PathBuf], cancel: &CancellationToken)
             Ok(()) => {}
             // The working directory of an interrupted build belongs to root.
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                let remove = Command::as_root("rm")
+                let remove = root::command("rm")
                     .args(["-r", "--one-file-system", "--"])
                     .arg(&aside);
                 let removed = remove.deadline(DEADLINE).run_async(cancel).await;

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use quorate_model::event::Verdict;
-use quorate_providers::process::Signals;
+use quorate_remote::process::Signals;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;

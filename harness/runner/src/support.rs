@@ -5,8 +5,9 @@ use quorate_engine::scenario::{Scenario, Step};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Direction, FaultAction, MachineName, Service};
 use quorate_providers::machine::attached::AttachedMachines;
-use quorate_providers::machine::capability::Capability;
 use quorate_providers::machine::provider::Provider;
+use quorate_remote::capability::Capability;
+use quorate_remote::power::Power;
 use quorate_steps::check::Check;
 use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_syntax::Problems;
@@ -41,7 +42,7 @@ pub async fn unsupported(
     let attached = scenario
         .cluster
         .attachment()
-        .map(AttachedMachines::new)
+        .map(|attachment| AttachedMachines::new(attachment, scenario.cluster.network))
         .transpose()?;
     let mut problems = Problems::default();
     let mut reported = Vec::new();
@@ -79,11 +80,11 @@ pub async fn unsupported(
             (Some(attached), _, Some(capability)) => {
                 // Without power from outside, a machine restarts itself.
                 if capability == Capability::Restart
-                    && attached.lack(Capability::Power, &machines).await.is_some()
+                    && attached.lacks(&machines, Capability::Power).await.is_some()
                 {
                     needed.push("restart");
                 }
-                ("this cluster", attached.lack(capability, &machines).await)
+                ("this cluster", attached.lacks(&machines, capability).await)
             }
         };
         // `start` lacks the same as `kill`.

@@ -9,7 +9,7 @@ use quorate_model::source::Place;
 use quorate_model::text::{format_duration, quoted};
 use quorate_model::{DEFAULT_NAMESPACE, ImageName, Object, WorkloadPart, WorkloadSource};
 use quorate_observers::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::table::{Fields, TableUnion};
 use quorate_syntax::workload::manifest;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use jiff::SignedDuration;
 use quorate_model::record::Recorder;
 use quorate_model::{FaultAction, Layout};
-use quorate_providers::access::Access;
-use quorate_providers::machine::capability::Capability;
-use quorate_providers::machine::clock::Clock;
+use quorate_remote::access::Access;
+use quorate_remote::capability::Capability;
+use quorate_remote::clock::Clock;
 use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::FaultTracker;
 

@@ -10,15 +10,16 @@ use ipnet::Ipv4Net;
 use quorate_model::problem::Problem;
 use quorate_model::{Cluster, Machine, State};
 use quorate_providers::artifact::ImageFormat;
-use quorate_providers::machine::MachineError;
-use quorate_providers::machine::capability::Capability;
+use quorate_providers::machine::driver::{PowerDriver, Switch};
 use quorate_providers::machine::finding::Finding;
 use quorate_providers::machine::host::Host;
-use quorate_providers::machine::power::{Link, Power, PowerCutBarrier, PowerReport, Switch};
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::site::MachineSite;
 use quorate_providers::machine::vagrant::Vagrant;
-use quorate_providers::process::Command;
+use quorate_remote::capability::Capability;
+use quorate_remote::error::MachineError;
+use quorate_remote::power::{Link, PowerCutBarrier, PowerReport};
+use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use super::findings::{Findings, Point};
@@ -113,7 +114,7 @@ pub async fn check_lies(cancel: &CancellationToken) -> Result<String, String> {
     let current: Lies = Arc::default();
     let mut report = Report::default();
     let rig = Rig::create(CONTAINERS, Some(Arc::clone(&current)), cancel).await?;
-    let ended = match rig.fleet.up(cancel).await {
+    let ended = match rig.up().await {
         Ok(()) => test_running_lies(&rig, &current, &mut report).await,
         Err(error) => Err(message(error)),
     };
@@ -253,7 +254,7 @@ async fn docker(args: &[&str]) -> Result<(), MachineError> {
 }
 
 #[async_trait]
-impl Power for Liar {
+impl PowerDriver for Liar {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
         let is_ignored = match to {
             Switch::On | Switch::Off => false,

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_model::State;
-use quorate_providers::machine::power::PowerCutBarrier;
+use quorate_remote::power::PowerCutBarrier;
 
 use super::findings::{Finding, Findings, Point};
 use super::peer;
@@ -131,7 +131,7 @@ fn files(intact: &str, expected: &str) -> Result<String, String> {
 
 /// Tries to kill a container that has another file system where one of its disks should be.
 pub(super) async fn check_foreign_disks(rig: &Rig, findings: &mut Findings) {
-    if !rig.fleet.in_containers() {
+    if !rig.machines.in_containers() {
         let reason = "virtual machines cannot reach the file systems of the host";
         return findings.record(
             Point::KillSparesHost,

@@ -85,7 +85,7 @@ pub(super) async fn check_half_created(rig: &Rig, findings: &mut Findings) {
 
 async fn half_created(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let resources = Resources::of(rig.real_provider.name(), &rig.site.prefix());
-    let (up, killed) = tokio::join!(rig.fleet.up(&rig.cancel), kill_vagrant(rig, &resources));
+    let (up, killed) = tokio::join!(rig.up(), kill_vagrant(rig, &resources));
     let existing = killed?;
     if up.is_ok() {
         return Err("Vagrant finished before it could be killed".to_owned());

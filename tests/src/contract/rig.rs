@@ -11,14 +11,16 @@ use quorate_model::event::REMOVAL_LOG;
 use quorate_model::record::Recorder;
 use quorate_model::{Cluster, MachineName, State};
 use quorate_providers::artifact::{SoftwareRequest, node_image};
+use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::network::{Reservation, reserve as reserve_network};
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::site::{MachineSite, VmBox};
-use quorate_providers::machine::ssh::Ssh;
 use quorate_providers::machine::vagrant::{Vagrant, render as render_vagrantfile};
-use quorate_providers::machine::{Fleet, MachineError};
-use quorate_providers::process::{Command, ProcessError};
+use quorate_remote::error::MachineError;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::process::{Command, ProcessError};
+use quorate_remote::ssh::Ssh;
 use quorate_runner::run::store::{Entry, RunFolder, RunLock};
 use quorate_syntax::Rendering;
 use tempfile::TempDir;
@@ -33,9 +35,11 @@ const POLL: Duration = Duration::from_millis(50);
 const TICKS: &str = include_str!("ticks.sh");
 const REACH: &str = include_str!("reach.sh");
 
-/// Two machines. They do not exist until `fleet.up` creates them.
+/// Two machines. They do not exist until [`Rig::up`] creates them.
 pub(super) struct Rig {
-    /// The machines.
+    /// Creates the machines with the provider under test.
+    pub(super) machines: BuiltMachines,
+    /// Reaches and controls them.
     pub(super) fleet: Fleet,
     /// The real provider.
     pub(super) real_provider: Box<dyn Provider>,
@@ -92,18 +96,14 @@ impl Rig {
             Some(lies) => Box::new(Liar::new(named(provider), lies)),
             None => named(provider),
         };
-        let fleet = Fleet::built(
-            tested,
-            site.clone(),
-            &cluster,
-            sockets.path().to_owned(),
-            recorder,
-        );
+        let machines = BuiltMachines::new(tested, site.clone());
+        let fleet = machines.fleet(&cluster, sockets.path().to_owned(), recorder);
         let cancel = cancel.clone();
         let _alive = alive;
         let _reservation = reservation;
         let _sockets = sockets;
         Ok(Self {
+            machines,
             fleet,
             real_provider,
             site,
@@ -116,9 +116,17 @@ impl Rig {
         })
     }
 
+    /// Creates the machines and connects to them.
+    pub(super) async fn up(&self) -> Result<(), MachineError> {
+        let recorder = Recorder::unwritten();
+        self.machines
+            .create(&self.fleet, &recorder, &self.cancel)
+            .await
+    }
+
     /// The provider under test.
     pub(super) fn provider(&self) -> &dyn Provider {
-        self.fleet.as_built().unwrap().provider.as_ref()
+        self.machines.provider.as_ref()
     }
 
     /// The machine under test.

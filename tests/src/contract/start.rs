@@ -12,7 +12,7 @@ const SPECIAL_CHARACTERS: &str = r#"it's "two" words; $HOME `id` \ *"#;
 
 /// Starts both machines and tests them. Returns whether they started.
 pub(super) async fn check(rig: &Rig, findings: &mut Findings) -> bool {
-    if let Err(error) = rig.fleet.up(&rig.cancel).await {
+    if let Err(error) = rig.up().await {
         findings.fail(
             Point::ComesUp,
             format!("{error}\nlast output of Vagrant:\n{}", rig.vagrant_output()),

@@ -13,8 +13,8 @@ crate::tests! {
 }
 
 const SCRIPT: &str = concat!(
-    include_str!("../../../harness/providers/src/process/root-image.sh"),
-    include_str!("../../../harness/providers/src/process/as-root.sh")
+    include_str!("../../../harness/providers/src/root/root-image.sh"),
+    include_str!("../../../harness/providers/src/root/as-root.sh")
 );
 
 /// Runs Bash commands as root, for a user who has no other privilege than that group.

@@ -13,7 +13,7 @@ use minijinja::{Environment, ErrorKind, Value, filters, tests};
 use quorate_model::problem::Problem;
 use quorate_model::source::{MAX_BYTES, Place, Source};
 use quorate_model::text::{format_size, quoted};
-use quorate_providers::template::render_in;
+use quorate_remote::template::render_in;
 
 use super::TemplateError;
 

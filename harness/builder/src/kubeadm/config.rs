@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use minijinja::{Value, context};
 use quorate_model::{Machine, Role};
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 use serde_json::Value as Json;
 
 use super::documents;
@@ -17,7 +17,7 @@ pub(super) fn ignored(provisioner: &Provisioner) -> String {
     let mut ignored = vec!["ExternalEtcdVersion", "ImagePull", "NumCPU"];
     // These are about the host's kernel. Containers cannot read its configuration, and it may have
     // cgroup v1, swap, or no br_netfilter.
-    if provisioner.fleet.in_containers() {
+    if provisioner.in_containers {
         ignored.extend([
             "SystemVerification",
             "Swap",
@@ -47,7 +47,7 @@ pub(super) fn skipped(provisioner: &Provisioner) -> &'static str {
 fn complete(provisioner: &Provisioner, own: &str, role: Role) -> Result<String> {
     let user = &provisioner.recipe.kubernetes.kubeadm;
     let mut documents = documents::patched(own, user, role, PATCHES)?;
-    if provisioner.fleet.in_containers() {
+    if provisioner.in_containers {
         let needed: Json = serde_saphyr::from_str(include_str!("in-container.yaml"))?;
         for document in &mut documents {
             let kind = document["kind"].as_str().unwrap_or_default();
@@ -107,7 +107,7 @@ fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
         cgroup_driver => driver,
         // With cgroup v2, systemd is the driver.
         tolerate_cgroup_v1 => driver == "cgroupfs" && provisioner.release().refuses_cgroup_v1,
-        container => provisioner.fleet.in_containers(),
+        container => provisioner.in_containers,
     }
 }
 

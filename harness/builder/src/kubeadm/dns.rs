@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use minijinja::context;
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 
 use crate::provisioner::{Provisioner, Result};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use minijinja::context;
 use quorate_model::{Machine, Role};
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 
 use super::config;
 use super::init::fetch_etcd_credentials;

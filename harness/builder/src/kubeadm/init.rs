@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_model::Machine;
 use quorate_model::event::EventKind;
-use quorate_providers::access::Recipient;
-use quorate_providers::access::only_certificates;
+use quorate_remote::access::Recipient;
+use quorate_remote::access::only_certificates;
 
 use super::config;
 use crate::provisioner::{Provisioner, Result, save};

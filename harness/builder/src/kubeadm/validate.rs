@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::Role;
 use quorate_model::event::CHECK_SETTINGS;
 use quorate_model::problem::{Error, Problem};
-use quorate_providers::process::ProcessError;
+use quorate_remote::process::ProcessError;
 
 use super::config;
 use crate::provisioner::{Provisioner, Result};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::{select_ok, try_join_all};
 use minijinja::context;
 use quorate_model::{API_PORT, Machine, Service};
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 
 use crate::balancer::{ConfigFile, INTERFACE};
 use crate::provisioner::{Provisioner, Result};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use minijinja::{Value, context};
 use quorate_providers::artifact::{Calico, CalicoImage};
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 
 use crate::provisioner::{Provisioner, Result};
 

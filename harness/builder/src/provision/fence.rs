@@ -9,7 +9,7 @@ use ipnet::Ipv4Net;
 use minijinja::context;
 use minijinja::value::Serde;
 use quorate_model::fence::Destination;
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 
 use crate::provisioner::{Provisioner, Result};
 

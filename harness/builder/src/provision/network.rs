@@ -14,7 +14,7 @@ use kube::{Api, ResourceExt};
 use minijinja::context;
 use quorate_model::Machine;
 use quorate_model::record::Span;
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 
 use super::calico;
 use crate::provisioner::{Provisioner, Result};

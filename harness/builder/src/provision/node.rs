@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use minijinja::context;
 use quorate_model::slowness::slowness;
 use quorate_model::{Machine, Role};
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 
 use crate::kubeadm::config::PATCHES;
 use crate::provisioner::{Provisioner, Result};

@@ -17,7 +17,7 @@ use quorate_model::ImageName;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_providers::artifact::images::Images;
-use quorate_providers::machine::ssh::Ssh;
+use quorate_remote::ssh::Ssh;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;

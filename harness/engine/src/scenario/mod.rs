@@ -27,7 +27,7 @@ use quorate_model::source::Place;
 use quorate_model::{App, ChoiceRule, Cluster, CustomFault, FaultAction, Origin, Target, Workload};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use quorate_steps::check::{Always, Check, Invariant, Requirement};
 use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_steps::load::Load;

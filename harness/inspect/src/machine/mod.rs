@@ -13,7 +13,7 @@ use quorate_model::snapshot::{
     LoggedError, MachineSnapshot, ProgramFile, Snapshot, UnansweredConnection, UnitSnapshot,
 };
 use quorate_model::{Layout, Machine};
-use quorate_providers::machine::ssh::Ssh;
+use quorate_remote::ssh::Ssh;
 use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;

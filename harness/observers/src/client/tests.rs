@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_model::event::{EventKind, Phase, WritesAudit};
 use quorate_model::record::Recorder;
 use quorate_model::{Doubt, MachineName};
-use quorate_providers::process::Command;
+use quorate_remote::process::Command;
 use tempfile::TempDir;
 use tokio::time::sleep;
 

@@ -8,8 +8,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_connector::{Connector, ReusedConnection};
 use quorate_model::{App, Cluster, Destination, Probe};
-use quorate_providers::access::AccessError;
-use quorate_providers::machine::Fleet;
+use quorate_remote::access::AccessError;
+use quorate_remote::fleet::Fleet;
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 

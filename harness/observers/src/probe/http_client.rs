@@ -4,8 +4,8 @@ use http::{HeaderMap, Uri};
 use quorate_connector::{Connector, HttpConnection, RequestError};
 use quorate_model::Probe;
 use quorate_model::slowness::slowness;
-use quorate_providers::access;
-use quorate_providers::access::AccessError;
+use quorate_remote::access;
+use quorate_remote::access::AccessError;
 
 use super::ANSWER_TIMEOUT;
 use crate::Relay;

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use quorate_connector::{Connector, RequestError, ReusedConnection};
 use quorate_model::slowness::slowness;
 use quorate_model::{Destination, Doubt, Probe};
-use quorate_providers::access::AccessError;
+use quorate_remote::access::AccessError;
 use tokio::net::{TcpStream, lookup_host};
 
 use super::answer::{NoAnswer, within};

@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_model::event::EventKind;
 use quorate_model::{Layout, MachineName, Service, Supervisor};
-use quorate_providers::machine::Fleet;
+use quorate_remote::fleet::Fleet;
 
 use super::ObserverContext;
 

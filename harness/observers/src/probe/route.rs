@@ -11,7 +11,7 @@ use quorate_connector::{Connector, RequestError, Stream};
 use quorate_model::MachineName;
 use quorate_model::event::Silence;
 use quorate_model::slowness::slowness;
-use quorate_providers::machine::Fleet;
+use quorate_remote::fleet::Fleet;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
 use crate::Relay;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_model::MachineName;
 use quorate_model::event::EventKind;
-use quorate_providers::machine::Fleet;
+use quorate_remote::fleet::Fleet;
 
 use super::ObserverContext;
 

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use quorate_connector::{Connector, Stream};
 use quorate_model::{Doubt, MachineName, Obstacle};
-use quorate_providers::machine::Fleet;
-use quorate_providers::process::Command;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::process::Command;
 use tokio::io::AsyncReadExt;
 
 use self::health::{Health, lock};

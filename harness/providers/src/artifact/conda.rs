@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_remote::process::{Command, is_on_path};
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
 use super::cache::keep;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use crate::process::{Command, is_on_path};
 
 /// The channel, and the name of its releases in the cache.
 pub(super) const CHANNEL: &str = "conda-forge";

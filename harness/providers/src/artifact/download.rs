@@ -9,6 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
+use quorate_remote::process::Command;
 use request::{Attempt, get, refused, unanswered, with_retries};
 use tokio_util::sync::CancellationToken;
 use ureq::http::StatusCode;
@@ -16,7 +17,6 @@ use ureq::http::header::{CONTENT_RANGE, RANGE};
 
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use crate::process::Command;
 
 const CHUNK: usize = 256 << 10;
 /// The maximum size of a text file.

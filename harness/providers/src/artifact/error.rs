@@ -5,8 +5,7 @@ use std::path::Path;
 
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-
-use crate::process::ProcessError;
+use quorate_remote::process::ProcessError;
 
 pub(crate) type Result<T, E = ArtifactError> = std::result::Result<T, E>;
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use quorate_remote::process::Command;
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +18,6 @@ use super::source::{
     upstream_url, user_folder,
 };
 use super::{cache, conda, download, or_default, parse_version};
-use crate::process::Command;
 
 /// The space that a release needs while it is unpacked, rounded up.
 const SPACE: u64 = 1 << 28;

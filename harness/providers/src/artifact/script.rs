@@ -4,11 +4,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_remote::process::{Command, ProcessError};
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use crate::process::{Command, ProcessError};
+use crate::root;
 
 /// The time limit for a script, even on a slow machine.
 const DEADLINE: Duration = Duration::from_secs(60 * 60);
@@ -59,7 +60,7 @@ pub(super) async fn as_root(
 ) -> Result<Command> {
     let apt = format!("APT_CONFIG={}", apt.display());
     check_root(cancel).await?;
-    Ok(Command::as_root("unshare")
+    Ok(root::command("unshare")
         .args(NAMESPACE)
         .args(["env", &apt, "bash"])
         .arg(script)
@@ -72,7 +73,7 @@ pub(super) async fn as_root(
 ///
 /// Returns [`ArtifactError::NeedsRoot`] if they cannot.
 pub async fn check_root(cancel: &CancellationToken) -> Result<()> {
-    let result = Command::as_root("true").run_async(cancel).await;
+    let result = root::command("true").run_async(cancel).await;
     result.map(drop).map_err(|error| match error.tail().last() {
         Some(reason) => ArtifactError::NeedsRoot(reason.clone()),
         None => ArtifactError::command("become root")(error),

@@ -3,8 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_remote::process::is_on_path;
+
 use super::error::{ArtifactError, Result};
-use crate::process::is_on_path;
 
 /// A program or a file that Quorate needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,11 +4,12 @@ use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use quorate_model::problem::Problem;
 use quorate_model::{PowerCommands, State};
+use quorate_remote::capability::Capability;
+use quorate_remote::error::MachineError;
+use quorate_remote::power::{Link, PowerReport};
+use quorate_remote::process::Command;
 
-use super::MachineError;
-use super::capability::Capability;
-use super::power::{Link, Power, PowerReport, Switch};
-use crate::process::Command;
+use super::driver::{PowerDriver, Switch};
 
 /// Commands that switch a machine. Without them, the machine cannot be switched.
 #[derive(Debug)]
@@ -36,7 +37,7 @@ impl Commands {
 }
 
 #[async_trait]
-impl Power for Commands {
+impl PowerDriver for Commands {
     async fn lacks(&self, capability: Capability) -> Option<Problem> {
         match capability {
             Capability::Power if self.0.is_none() => Some(no_power()),

@@ -1,8 +1,8 @@
 //! The disks of machines that Quorate has built: file systems of a fixed size, which are mounted
 //! again when the machine boots. The program `quorate-disk` on each machine manages them.
 
-use super::ssh::Ssh;
-use crate::process::Command;
+use quorate_remote::process::Command;
+use quorate_remote::ssh::Ssh;
 
 const PROGRAM: &str = "/usr/local/sbin/quorate-disk";
 /// The smallest disk, in bytes. A smaller file system would have no room for its journal.

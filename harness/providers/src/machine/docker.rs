@@ -18,18 +18,19 @@ use ipnet::Ipv4Net;
 use network::Network;
 use quorate_model::problem::Problem;
 use quorate_model::{Cluster, Machine, State};
+use quorate_remote::capability::Capability;
+use quorate_remote::error::{MachineError, cannot};
+use quorate_remote::power::{Link, PowerCutBarrier, PowerReport};
+use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
-use super::capability::Capability;
+use super::driver::{PowerDriver, Switch};
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Link, Power, PowerCutBarrier, PowerReport, Switch};
 use super::provider::{Provider, ResourceKind};
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
-use super::{MachineError, cannot};
 use crate::artifact::ImageFormat;
-use crate::process::Command;
 
 /// The label of all containers (see containers.rb.tmpl) and networks of a run. Its value is the run's
 /// prefix.
@@ -40,7 +41,7 @@ const LABEL: &str = "quorate.run";
 pub(super) struct Docker;
 
 #[async_trait]
-impl Power for Docker {
+impl PowerDriver for Docker {
     async fn lacks(&self, capability: Capability) -> Option<Problem> {
         kernel::lacks(capability, &Host::here()).await
     }

@@ -4,11 +4,12 @@
 use std::fmt;
 
 use quorate_model::Cluster;
+use quorate_remote::error::MachineError;
 
 use super::finding::{Finding, Status};
 use super::host::Host;
 use super::provider::Provider;
-use super::{MachineError, network, providers, tools};
+use super::{network, providers, tools};
 use crate::artifact::DefaultKubernetes;
 
 /// What was found on a host.

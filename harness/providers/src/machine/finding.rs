@@ -5,6 +5,7 @@
 use std::fmt;
 
 use quorate_model::problem::Problem;
+use quorate_remote::error::MachineError;
 
 use crate::artifact::ArtifactError;
 
@@ -99,5 +100,19 @@ impl fmt::Display for Finding {
             Some(fix) => Problem::new(&self.found, fix).fmt(f),
             None => f.write_str(&self.found),
         }
+    }
+}
+
+/// Fails if one of the findings blocks a run.
+pub(super) fn refuse_blocking(findings: &[Finding]) -> Result<(), MachineError> {
+    let blocking: Vec<String> = findings
+        .iter()
+        .filter(|finding| finding.blocks())
+        .map(ToString::to_string)
+        .collect();
+    if blocking.is_empty() {
+        Ok(())
+    } else {
+        Err(MachineError(blocking.join("\n")))
     }
 }

@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_remote::process::{Command, Output, ProcessError};
 use semver::Version;
 
 use crate::artifact::tools::Tool;
-use crate::process::{Command, Output, ProcessError};
 
 /// How long a tool may take to answer. Vagrant needs a second, and several on a busy host.
 const TIMEOUT: Duration = Duration::from_secs(20);

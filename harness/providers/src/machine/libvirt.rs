@@ -5,13 +5,14 @@ pub(super) mod findings;
 
 use async_trait::async_trait;
 use quorate_model::Cluster;
+use quorate_remote::power::PowerReport;
+use quorate_remote::process::Command;
 
+use super::driver::Switch;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{PowerReport, Switch};
 use super::provider::ResourceKind;
 use super::vm::{Hypervisor, observed, value};
-use crate::process::Command;
 
 /// The address of libvirt. Vagrant uses the same one.
 pub const URI: &str = "qemu:///system";

@@ -7,12 +7,12 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 use ipnet::Ipv4Net;
 use quorate_model::problem::Error;
 use quorate_model::{Cluster, DEFAULT_NETWORK};
+use quorate_remote::error::{MachineError, cannot};
 use serde::Deserialize;
 
-use super::finding::{Finding, Status};
+use super::finding::{Finding, Status, refuse_blocking};
 use super::host::Host;
 use super::provider::Provider;
-use super::{MachineError, cannot};
 
 #[derive(Debug, Deserialize)]
 struct HostRoute {
@@ -97,7 +97,7 @@ fn candidates() -> impl Iterator<Item = Ipv4Net> {
 
 /// Fails if machines cannot use the network.
 pub(super) async fn check(network: Ipv4Net) -> Result<(), MachineError> {
-    MachineError::check(&[finding(&Host::here(), network).await])
+    refuse_blocking(&[finding(&Host::here(), network).await])
 }
 
 /// Checks whether machines can use the network.

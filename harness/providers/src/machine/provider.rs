@@ -5,16 +5,17 @@ use std::path::PathBuf;
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use quorate_model::{Cluster, Machine};
+use quorate_remote::error::MachineError;
+use quorate_remote::power::PowerCutBarrier;
+use quorate_remote::process::{Command, ProcessError, is_on_path};
 use tokio_util::sync::CancellationToken;
 
-use super::MachineError;
+use super::driver::{PowerDriver, Switch};
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Power, PowerCutBarrier, Switch};
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
 use crate::artifact::ImageFormat;
-use crate::process::{Command, ProcessError, is_on_path};
 
 /// Creates and removes machines. Vagrant does most of the work; a provider does what Vagrant has no
 /// command for.
@@ -22,7 +23,7 @@ use crate::process::{Command, ProcessError, is_on_path};
 /// In all methods, `id` is the id that Vagrant recorded for a machine, and `prefix` is the run's
 /// [`MachineSite::prefix`].
 #[async_trait]
-pub trait Provider: Power {
+pub trait Provider: PowerDriver {
     /// Its name, which is also Vagrant's name for it.
     fn name(&self) -> &'static str;
 

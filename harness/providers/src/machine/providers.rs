@@ -1,13 +1,14 @@
 //! Lists all providers, and chooses one for a run.
 
 use quorate_model::Cluster;
+use quorate_remote::error::MachineError;
 use tokio_util::sync::CancellationToken;
 
-use super::finding::{Finding, Status};
+use super::finding::{Finding, Status, refuse_blocking};
 use super::host::Host;
 use super::provider::Provider;
 use super::vm::Vms;
-use super::{MachineError, docker, libvirt, network, site, tools, vagrant, virtualbox};
+use super::{docker, libvirt, network, site, tools, vagrant, virtualbox};
 use crate::artifact::{BOX, ImageFormat};
 
 /// All providers, the preferred ones first.
@@ -68,11 +69,11 @@ pub async fn usable_hypervisor(
     requested: Option<&str>,
     cluster: &Cluster,
 ) -> Option<Box<dyn Provider>> {
-    MachineError::check(&tools::findings(host)).ok()?;
+    refuse_blocking(&tools::findings(host)).ok()?;
     for provider in all() {
         if provider.form(false) != ImageFormat::Image
             && requested.is_none_or(|name| name == provider.name())
-            && MachineError::check(&findings(provider.as_ref(), host, cluster).await).is_ok()
+            && refuse_blocking(&findings(provider.as_ref(), host, cluster).await).is_ok()
         {
             return Some(provider);
         }
@@ -98,10 +99,10 @@ pub async fn choose(
     requested: Option<&str>,
     cluster: &Cluster,
 ) -> Result<ChosenProvider, MachineError> {
-    MachineError::check(&tools::findings(host))?;
+    refuse_blocking(&tools::findings(host))?;
     if let Some(name) = requested {
         let provider = by_name(name)?;
-        MachineError::check(&findings(provider.as_ref(), host, cluster).await)?;
+        refuse_blocking(&findings(provider.as_ref(), host, cluster).await)?;
         return Ok(ChosenProvider {
             provider,
             reason: "as requested",

@@ -8,12 +8,12 @@ use std::time::Duration;
 use minijinja::{Environment, UndefinedBehavior, context};
 use quorate_model::slowness::slowness;
 use quorate_model::{Cluster, Machine, MachineName, paths};
+use quorate_remote::error::MachineError;
+use quorate_remote::process::{Command, ProcessError};
 use tokio_util::sync::CancellationToken;
 
-use super::MachineError;
 use super::site::{MachineSite, VmBox};
 use crate::artifact::cache;
-use crate::process::{Command, ProcessError};
 
 const TEMPLATE: &str = include_str!("../../Vagrantfile.tmpl");
 /// The part of the Vagrantfile that defines machines as containers.
@@ -26,7 +26,7 @@ const CUSTOM_BOX_MEMORY: u64 = 768 << 20;
 /// How long `vagrant up` may take. Containers take a few seconds.
 const UP_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a machine may take to shut down.
-pub(super) const HALT_TIMEOUT: Duration = Duration::from_secs(150);
+const HALT_TIMEOUT: Duration = Duration::from_secs(150);
 /// How long `vagrant destroy` may take.
 const DESTROY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the download of a box may take.
@@ -122,17 +122,10 @@ impl Vagrant {
             .map(drop)
     }
 
-    /// Shuts a machine down cleanly.
-    pub async fn halt(
-        &self,
-        machine: &MachineName,
-        cancel: &CancellationToken,
-    ) -> Result<(), ProcessError> {
+    /// Returns the command that shuts a machine down cleanly.
+    pub(super) fn halt(&self, machine: &MachineName) -> Command {
         let halt = self.command("halt").arg(machine.as_str());
         halt.deadline(HALT_TIMEOUT * slowness())
-            .run_async(cancel)
-            .await
-            .map(drop)
     }
 
     /// Removes all machines.

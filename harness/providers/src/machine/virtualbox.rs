@@ -6,13 +6,14 @@ mod networks;
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use quorate_model::Cluster;
+use quorate_remote::power::PowerReport;
+use quorate_remote::process::Command;
 
+use super::driver::Switch;
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{PowerReport, Switch};
 use super::provider::ResourceKind;
 use super::vm::{Hypervisor, observed, value};
-use crate::process::Command;
 
 /// The tool VBoxManage.
 #[derive(Debug)]

@@ -9,18 +9,20 @@ use async_trait::async_trait;
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
 use quorate_model::{Cluster, Machine, State};
+use quorate_remote::error::MachineError;
+use quorate_remote::power::{Link, PowerReport};
+use quorate_remote::process::{Command, Output, ProcessError};
 use tokio_util::sync::CancellationToken;
 
+use super::driver::{PowerDriver, Switch};
 use super::finding::Finding;
 use super::host::Host;
-use super::power::{Link, Power, PowerReport, Switch};
 use super::provider::{Provider, ResourceKind};
 use super::site::{MachineSite, VmBox};
 use super::vagrant::Vagrant;
-use super::{MachineError, network, tools, vagrant};
+use super::{network, tools, vagrant};
 use crate::artifact::ImageFormat;
 use crate::artifact::tools::BOX;
-use crate::process::{Command, Output, ProcessError};
 
 /// The command lines of a hypervisor's tool, and how to parse their output.
 #[async_trait]
@@ -105,7 +107,7 @@ pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) ->
 pub(super) struct Vms<H>(pub(super) H);
 
 #[async_trait]
-impl<H: Hypervisor> Power for Vms<H> {
+impl<H: Hypervisor> PowerDriver for Vms<H> {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
         self.run(&self.0.switch(id, to)).await?;
         Ok(())

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use quorate_model::problem::Error;
 use quorate_model::{Attachment, Cluster, Layout, MachineName};
-use quorate_providers::access::{Access, only_certificates};
-use quorate_providers::machine::Fleet;
+use quorate_remote::access::{Access, only_certificates};
+use quorate_remote::fleet::Fleet;
 
 use super::balancer;
 

@@ -7,7 +7,7 @@ use indexmap::IndexMap;
 use ipnet::Ipv4Net;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Layout, MachineName};
-use quorate_providers::machine::Fleet;
+use quorate_remote::fleet::Fleet;
 use tokio_util::sync::CancellationToken;
 
 /// The address of the first network card of every VirtualBox machine.

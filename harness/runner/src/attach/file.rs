@@ -8,7 +8,7 @@ use ipnet::Ipv4Net;
 use minijinja::context;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Layout, Login, Role};
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 use quorate_syntax::cluster_file::MASTERS;
 use quorate_syntax::name::is_label;
 

@@ -6,8 +6,8 @@ use kube::Api;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use quorate_model::problem::Error;
 use quorate_model::{Cluster, MachineName};
-use quorate_providers::access::Access;
 use quorate_providers::machine::attached::AttachedMachines;
+use quorate_remote::access::Access;
 use tokio_util::sync::CancellationToken;
 
 use super::access::credentials;
@@ -41,7 +41,11 @@ pub(crate) async fn lacks(
         return Ok(lacks);
     };
     let temp = tempfile::tempdir()?;
-    let fleet = visited(AttachedMachines::new(attachment)?, cluster, temp.path())?;
+    let fleet = visited(
+        AttachedMachines::new(attachment, cluster.network)?,
+        cluster,
+        temp.path(),
+    )?;
     let look = async {
         for (machine, needs) in &needs.machines {
             let args: Vec<&str> = [cluster.layout.manifests]

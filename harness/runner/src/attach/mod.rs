@@ -25,10 +25,11 @@ use quorate_model::{
     API_PORT, Attachment, Cluster, Layout, Login, Machine, MachineAccess, MachineName, Origin, Role,
 };
 use quorate_observers::probe;
-use quorate_providers::access::Access;
 use quorate_providers::machine::attached::AttachedMachines;
-use quorate_providers::machine::capability::Capability;
-use quorate_providers::machine::{Fleet, vagrant};
+use quorate_providers::machine::vagrant;
+use quorate_remote::access::Access;
+use quorate_remote::capability::Capability;
+use quorate_remote::fleet::Fleet;
 use quorate_syntax::cluster_file::only_address;
 
 /// Describes the cluster whose Vagrantfile is in a folder, or whose machines have these
@@ -162,7 +163,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         vagrant,
         handles,
     };
-    let attached = AttachedMachines::new(&attachment)?;
+    let attached = AttachedMachines::new(&attachment, Ipv4Net::default())?;
     let cluster = Cluster {
         name: String::new(),
         network: Ipv4Net::default(),
@@ -179,7 +180,7 @@ fn visited(attached: AttachedMachines, cluster: &Cluster, temp: &Path) -> std::i
     for folder in [&sockets, &temp.join("ssh")] {
         std::fs::create_dir(folder)?;
     }
-    Ok(Fleet::attached(
+    Ok(Fleet::new(
         attached,
         cluster,
         temp,
@@ -346,7 +347,13 @@ async fn describe(
         .addresses()
         .map(|address| address.addr())
         .find(|ip| network.contains(ip) && Some(*ip) != virtual_address)?;
-    let login = fleet.login(machine)?;
+    let login = fleet
+        .cluster()
+        .attachment()?
+        .handles
+        .get(machine)?
+        .login
+        .clone();
     let has_power = fleet.can([machine], Capability::Power).await;
     Some(FoundMachine {
         name,

@@ -57,7 +57,7 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
         on: candidates(testbed, &fault.on),
         ..fault.clone()
     });
-    let provider = fleet.as_built().ok().map(|built| built.provider.as_ref());
+    let provider = testbed.built.as_ref().map(|built| built.provider.as_ref());
     let problems = unsupported(&alone, provider, cancel).await;
     let problems = problems.map_err(|error| stopped(&error, cancel))?;
     refuse_or_note(&problems, &testbed.recorder)

@@ -9,10 +9,11 @@ use std::time::Duration;
 use quorate_engine::failure::{Result, broken, end, stopped, within};
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Phase;
-use quorate_model::problem::Error;
-use quorate_model::{Attachment, FaultAction, Machine, MachineName};
+use quorate_model::problem::{Error, Problem};
+use quorate_model::{Attachment, FaultAction, Machine, MachineName, State};
 use quorate_observers::probe::NAMESPACE;
-use quorate_providers::machine::{Fleet, vagrant};
+use quorate_providers::machine::vagrant;
+use quorate_remote::fleet::Fleet;
 use quorate_steps::fault::active::FaultTracker;
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +27,19 @@ use crate::attach::credentials;
 
 /// The time limit for connecting to the cluster, and for deleting what the observers created in it.
 pub(super) const LIMIT: Duration = Duration::from_secs(120);
+
+/// Fails if a machine is off, because logging in to it would only time out.
+pub(super) async fn require_running(fleet: &Fleet, cancel: &CancellationToken) -> Result<()> {
+    for Machine { name, .. } in fleet.machines() {
+        let report = fleet.state(name, cancel).await;
+        let state = report.map_err(|error| stopped(&error, cancel))?.state;
+        if state != State::Running {
+            let fix = "start it, or remove it from the cluster file";
+            return Err(broken(Problem::new(format!("{name} is {state}"), fix)));
+        }
+    }
+    Ok(())
+}
 
 /// Connects to all machines, and locks them for the run in `folder`.
 pub(super) async fn lock(

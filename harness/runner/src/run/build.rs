@@ -8,7 +8,8 @@ use quorate_engine::failure::{Result, broken, end, stopped};
 use quorate_model::Recipe;
 use quorate_model::event::Phase;
 use quorate_providers::artifact::NodeImage;
-use quorate_providers::machine::{BuiltMachines, disk, vagrant};
+use quorate_providers::machine::built::BuiltMachines;
+use quorate_providers::machine::{disk, vagrant};
 use tokio_util::sync::CancellationToken;
 
 use super::store::Entry;
@@ -25,6 +26,7 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
         balancer,
         recipe,
         fleet: Arc::clone(&testbed.fleet),
+        in_containers: testbed.built()?.in_containers(),
         image,
         access: testbed.access.clone(),
         secrets: Secrets::random(),
@@ -43,12 +45,9 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
 fn prepare(testbed: &Testbed) -> Result<()> {
     let Testbed {
-        folder,
-        fleet,
-        recorder,
-        ..
+        folder, recorder, ..
     } = testbed;
-    let BuiltMachines { provider, site, .. } = fleet.as_built().map_err(broken)?;
+    let BuiltMachines { provider, site, .. } = testbed.built()?;
     let cluster = &testbed.scenario.cluster;
     folder.create_sockets().map_err(broken)?;
     let machines = Entry::Machines {
@@ -64,7 +63,10 @@ fn prepare(testbed: &Testbed) -> Result<()> {
 
 async fn start(testbed: &Testbed) -> Result<()> {
     let span = testbed.recorder.span(Phase::BringUp, "start the machines");
-    let started = testbed.fleet.up(&testbed.cancel).await;
+    let started = testbed
+        .built()?
+        .create(&testbed.fleet, &testbed.recorder, &testbed.cancel)
+        .await;
     if started.is_err() {
         // The state of each machine helps to find out why.
         testbed.fleet.record_states(&CancellationToken::new()).await;

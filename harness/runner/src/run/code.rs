@@ -12,7 +12,7 @@ use quorate_engine::scenario::StepSource;
 use quorate_engine::{Engine, StepServer, TestRequest};
 use quorate_model::Cluster;
 use quorate_model::event::Phase;
-use quorate_providers::access::Recipient;
+use quorate_remote::access::Recipient;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 

@@ -16,7 +16,7 @@ use quorate_model::Moment;
 use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, State, secret};
-use quorate_providers::process::Command;
+use quorate_remote::process::Command;
 use tempfile::NamedTempFile;
 use tokio_util::sync::CancellationToken;
 

@@ -12,9 +12,9 @@ use quorate_engine::failure::{Failure, Result, broken};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::{Cluster, Machine, MachineName, Service, Supervisor};
-use quorate_providers::machine::Fleet;
-use quorate_providers::machine::clock::Clock;
-use quorate_providers::process::ProcessError;
+use quorate_remote::clock::Clock;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::process::ProcessError;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Machine, State};
-use quorate_providers::machine::Fleet;
-use quorate_providers::machine::ssh::Ssh;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::ssh::Ssh;
 use quorate_steps::fault::LEASE;
 use tokio_util::sync::CancellationToken;
 
@@ -139,7 +139,7 @@ impl Lock {
 mod tests {
     use std::fs;
 
-    use quorate_providers::process::Command;
+    use quorate_remote::process::Command;
     use tempfile::TempDir;
 
     use super::*;

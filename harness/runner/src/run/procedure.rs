@@ -9,8 +9,8 @@ use quorate_engine::failure::{Failure, Result, broken};
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::Problem;
 use quorate_model::{MachineName, output};
-use quorate_providers::access::Recipient;
-use quorate_providers::process::{Command, ProcessError};
+use quorate_remote::access::Recipient;
+use quorate_remote::process::{Command, ProcessError};
 use quorate_steps::procedure::Procedure;
 use quorate_syntax::command;
 use tokio_util::sync::CancellationToken;
@@ -245,7 +245,7 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
     ];
     variables.extend(HELM_OVERRIDES.map(|name| (name.to_owned(), String::new())));
     variables.extend(testbed.variables());
-    variables.extend(quorate_providers::proxy::bypass(&testbed.scenario.cluster));
+    variables.extend(quorate_remote::proxy::bypass(&testbed.scenario.cluster));
     Ok(variables)
 }
 

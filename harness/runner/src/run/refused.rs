@@ -45,13 +45,15 @@ pub(super) async fn report(testbed: &Testbed) {
     let note = |message| testbed.recorder.record(EventKind::Caveat { message });
     let machines = fleet.machines().filter(|_| fleet.is_built());
     let each = machines.map(async |it| Some((&it.name, ask(testbed, &it.name).await?)));
+    let built = testbed.built.as_ref();
+    let in_containers = built.is_some_and(|built| built.in_containers());
     let mut refused = Vec::new();
     let mut lookups = Vec::new();
     for (machine, report) in join_all(each).await.into_iter().flatten() {
         lookups.extend(report.lookups);
         match report.connections {
             Some(connections) => refused.extend(connections.into_iter().map(|it| (machine, it))),
-            None if fleet.in_containers() => note(format!(
+            None if in_containers => note(format!(
                 "something removed the fence inside {machine}. The fence on this host does not list what it refuses"
             )),
             None => note(format!(

@@ -16,9 +16,10 @@ use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::{Attachment, Cluster, FaultAction, Login, MachineName, State};
-use quorate_providers::access::Access;
 use quorate_providers::machine::attached::AttachedMachines;
-use quorate_providers::machine::{Fleet, vagrant};
+use quorate_providers::machine::vagrant;
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
 use quorate_steps::fault::{FaultContext, RevertedFaults, inverse};
 use quorate_syntax::Rendering;
 use quorate_syntax::cluster_file;
@@ -91,8 +92,8 @@ impl<'a> Restoration<'a> {
             return Ok(None);
         };
         folder.restore_sockets()?;
-        let fleet = Fleet::attached(
-            AttachedMachines::new(&attachment)?,
+        let fleet = Fleet::new(
+            AttachedMachines::new(&attachment, cluster.network)?,
             &cluster,
             folder.path(),
             folder.sockets(),

@@ -48,9 +48,12 @@ pub(super) async fn reuse(testbed: &Testbed) -> Result<()> {
     let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
     let work = async {
         let fleet = &testbed.fleet;
-        try_join(fleet.restore_fence(), fleet.connect(&testbed.cancel))
-            .await
-            .map_err(broken)?;
+        try_join(
+            testbed.built()?.restore_fence(),
+            fleet.connect(&testbed.cancel),
+        )
+        .await
+        .map_err(broken)?;
         forget_restarts(testbed).await?;
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         clear_until_done(client, ClearScope::Writes, |error| span.progress(error))

@@ -14,7 +14,7 @@ use kube::Api;
 use kube::runtime::{WatchStreamExt, watcher};
 use quorate_model::secret;
 use quorate_observers::probe::NAMESPACE;
-use quorate_providers::access::Access;
+use quorate_remote::access::Access;
 use tokio::time::sleep;
 
 use super::testbed::Testbed;

@@ -6,7 +6,7 @@ use quorate_inspect::{Activity, Inspection, Machines};
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::snapshot::Snapshot;
 use quorate_model::{Moment, secret};
-use quorate_providers::access::Access;
+use quorate_remote::access::Access;
 use tokio::time::Instant;
 
 use super::evidence::visible_namespaces;

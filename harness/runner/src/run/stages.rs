@@ -12,16 +12,18 @@ use quorate_model::event::{EventKind, FileRole, Phase, REMOVE_MACHINES};
 use quorate_model::problem::Problem;
 use quorate_model::{Attachment, Kubernetes, Origin, Recipe, event};
 use quorate_observers::probe::Observers;
-use quorate_providers::access::Access;
 use quorate_providers::artifact;
 use quorate_providers::artifact::{NodeImage, Programs};
 use quorate_providers::machine::approval::Approval;
 use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::providers::ChosenProvider;
 use quorate_providers::machine::site::{MachineSite, VmBox};
-use quorate_providers::machine::{Fleet, network, providers};
+use quorate_providers::machine::{network, providers};
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
 use quorate_steps::fault::active::FaultTracker;
 
 use super::clients::Applications;
@@ -60,7 +62,7 @@ impl Session {
         self.render(None).await?;
         let span = self.recorder.span(Phase::Prepare, "check the machines");
         let (fleet, lock) = end(&span, self.check(&attachment).await)?;
-        let attempt = self.run_on(fleet, ClusterSource::Attached(&attachment));
+        let attempt = self.run_on((fleet, None), ClusterSource::Attached(&attachment));
         lock.keep_during(attempt)
             .await
             .map_err(broken)?
@@ -70,10 +72,10 @@ impl Session {
     /// Checks the machines of a cluster that somebody else built, and locks them for this run.
     async fn check(&self, attachment: &Attachment) -> Result<(Fleet, Lock)> {
         let folder = &self.own.folder;
-        let attached = AttachedMachines::new(attachment).map_err(broken)?;
-        let all_run = attached.all_run(&self.cancel).await;
+        let attached =
+            AttachedMachines::new(attachment, self.scenario.cluster.network).map_err(broken)?;
         folder.create_sockets().map_err(broken)?;
-        let fleet = Fleet::attached(
+        let fleet = Fleet::new(
             attached,
             &self.scenario.cluster,
             folder.path(),
@@ -88,7 +90,7 @@ impl Session {
                 .await
                 .map_err(broken)?;
             self.refuse_unsupported(None).await?;
-            all_run.map_err(|error| stopped(&error, &self.cancel))?;
+            attach::require_running(&fleet, &self.cancel).await?;
             attach::lock(folder, &fleet, attachment, &self.cancel).await
         };
         let locked = locked.await;
@@ -365,7 +367,12 @@ impl Session {
     }
 
     /// The machines that the run in `folder` creates or has created.
-    fn fleet(&self, provider: &str, folder: &RunFolder, vm_box: VmBox) -> Result<Fleet> {
+    fn fleet(
+        &self,
+        provider: &str,
+        folder: &RunFolder,
+        vm_box: VmBox,
+    ) -> Result<(Fleet, Option<BuiltMachines>)> {
         let cluster = &self.scenario.cluster;
         let recorder = self.recorder.clone();
         recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
@@ -376,17 +383,19 @@ impl Session {
             network: cluster.network,
             vm_box,
         };
-        Ok(Fleet::built(
-            providers::by_name(provider).map_err(broken)?,
-            site,
-            cluster,
-            folder.sockets(),
-            recorder,
+        let built = BuiltMachines::new(providers::by_name(provider).map_err(broken)?, site);
+        Ok((
+            built.fleet(cluster, folder.sockets(), recorder),
+            Some(built),
         ))
     }
 
     /// The state of this run on a cluster.
-    fn testbed(&self, fleet: Fleet, source: ClusterSource<'_>) -> Testbed {
+    fn testbed(
+        &self,
+        (fleet, built): (Fleet, Option<BuiltMachines>),
+        source: ClusterSource<'_>,
+    ) -> Testbed {
         let Self {
             scenario, recorder, ..
         } = self;
@@ -407,6 +416,7 @@ impl Session {
             access: Access::new(folder.credentials(), cluster.api_port()),
             active,
             fleet: Arc::new(fleet),
+            built,
             recorder: recorder.clone(),
             monitor: Monitor::new(recorder, cluster),
             cancel: self.cancel.clone(),
@@ -420,7 +430,11 @@ impl Session {
 
     /// Gets a cluster, runs the scenario on it, and gives it back. Reverts faults and collects logs even
     /// if the scenario failed.
-    async fn run_on(&self, fleet: Fleet, source: ClusterSource<'_>) -> Attempt {
+    async fn run_on(
+        &self,
+        fleet: (Fleet, Option<BuiltMachines>),
+        source: ClusterSource<'_>,
+    ) -> Attempt {
         let scenario = &self.scenario;
         let mut settings = settings::of(scenario);
         settings.extend(self.workloads.settings());

@@ -17,7 +17,8 @@ use quorate_model::named::named;
 use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_model::{FaultAction, MachineName, Object, paths};
-use quorate_providers::machine::{MachineError, providers, site};
+use quorate_providers::machine::{providers, site};
+use quorate_remote::error::MachineError;
 use quorate_steps::fault;
 use serde::{Deserialize, Serialize};
 

@@ -13,8 +13,9 @@ use quorate_inspect::ApiServers;
 use quorate_model::event::Phase;
 use quorate_model::record::Recorder;
 use quorate_model::{MachineName, Object};
-use quorate_providers::access::Access;
-use quorate_providers::machine::Fleet;
+use quorate_providers::machine::built::BuiltMachines;
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
 use quorate_steps::fault;
 use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::FaultTracker;
@@ -38,6 +39,7 @@ pub(super) struct Testbed {
     pub(super) standing: Option<StandingCluster>,
     pub(super) access: Access,
     pub(super) fleet: Arc<Fleet>,
+    pub(super) built: Option<BuiltMachines>,
     pub(super) recorder: Recorder,
     pub(super) monitor: Monitor,
     pub(super) cancel: CancellationToken,
@@ -74,6 +76,11 @@ pub(super) struct StandingCluster {
 }
 
 impl Testbed {
+    pub(super) fn built(&self) -> Result<&BuiltMachines> {
+        let missing = || Failure::Broken("bug: Quorate did not build the machines".to_owned());
+        self.built.as_ref().ok_or_else(missing)
+    }
+
     /// Whether the cluster has passed the health check before the first step.
     pub(super) fn was_healthy(&self) -> bool {
         self.condition.get() != ClusterCondition::Unchecked

@@ -18,11 +18,11 @@ use minijinja::value::Serde;
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
 use quorate_observers::probe;
-use quorate_providers::access::Access;
 use quorate_providers::machine::disk::Disk;
-use quorate_providers::machine::ssh::Ssh;
-use quorate_providers::process::{Command, ProcessError};
-use quorate_providers::template::render;
+use quorate_remote::access::Access;
+use quorate_remote::process::{Command, ProcessError};
+use quorate_remote::ssh::Ssh;
+use quorate_remote::template::render;
 use tokio::time::{sleep, timeout};
 
 use super::store::RunFolder;

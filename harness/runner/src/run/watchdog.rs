@@ -62,7 +62,7 @@ pub(super) async fn guard(testbed: &Testbed, work: impl Future<Output = Result<(
 /// Waits until the host runs out of space. Machines then get I/O errors although their own disks
 /// are not full.
 async fn full_host(testbed: &Testbed) -> String {
-    if let Ok(built) = testbed.fleet.as_built()
+    if let Some(built) = &testbed.built
         && let Some(folder) = built.provider.storage().await
     {
         loop {

@@ -15,7 +15,7 @@ use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use quorate_steps::check::{Check, TestContext, Tested};
 use quorate_steps::fault::{FaultError, RevertedFaults};
 use quorate_steps::procedure::{Procedure, Snapshot};

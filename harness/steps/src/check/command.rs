@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::{Judgement, MachineName, Obstacle, Role, Target};
-use quorate_providers::process::ProcessError;
+use quorate_remote::process::ProcessError;
 use quorate_syntax::command::{CommandLocation, HOST};
 use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, command, target};
@@ -161,7 +161,7 @@ impl constructors::Check {
 
 #[cfg(test)]
 mod tests {
-    use quorate_providers::process::Command;
+    use quorate_remote::process::Command;
     use tokio_util::sync::CancellationToken;
 
     use super::*;

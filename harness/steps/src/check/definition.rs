@@ -10,9 +10,9 @@ use quorate_model::history::History;
 use quorate_model::{App, Cluster, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Target};
 use quorate_observers::client::Application;
 use quorate_observers::probe::Observers;
-use quorate_providers::access::Access;
-use quorate_providers::machine::Fleet;
-use quorate_providers::process::Command;
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::process::Command;
 use serde_json::Value as Json;
 use tokio_util::sync::CancellationToken;
 

@@ -2,7 +2,7 @@
 //! with DHCP.
 
 use quorate_model::FaultAction;
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};

@@ -148,8 +148,8 @@ impl constructors::Fault {
 mod tests {
     use std::path::PathBuf;
 
-    use quorate_providers::machine::ssh::with_functions;
-    use quorate_providers::process::{Command, ProcessError};
+    use quorate_remote::process::{Command, ProcessError};
+    use quorate_remote::ssh::with_functions;
     use tempfile::TempDir;
     use tokio_util::sync::CancellationToken;
 

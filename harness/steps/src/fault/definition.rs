@@ -5,7 +5,7 @@ use std::fmt::Display;
 use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
 use quorate_model::{FaultAction, MachineName, Selector, Service};
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 
 use super::error::Result;
 use super::tools::FaultTools;

@@ -7,7 +7,7 @@ use quorate_model::text::format_size;
 use quorate_model::{
     ChoiceArgument, ETCD_DISK, FaultAction, MachineName, Selector, Service, Target,
 };
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, size, text_schema};
 use serde_json::json;

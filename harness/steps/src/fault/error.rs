@@ -1,7 +1,7 @@
 //! Why work on a fault failed.
 
 use jiff::Timestamp;
-use quorate_providers::machine::MachineError;
+use quorate_remote::error::MachineError;
 
 /// Why a fault could not be injected or reverted. All but [`Self::Blocked`] break a run: nothing is
 /// known about the cluster.

@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use quorate_model::{FaultAction, MachineName, Peers, Selector, Service};
 use quorate_observers::probe::locate;
 use quorate_observers::probe::locate::RunningPod;
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use quorate_syntax::{Field, Problems, target, text_schema};
 use sha2::{Digest, Sha256};
 

@@ -13,10 +13,10 @@ use quorate_model::record::Recorder;
 use quorate_model::text::format_duration;
 use quorate_model::{FaultAction, Layout, MachineName};
 use quorate_observers::probe::watch;
-use quorate_providers::access::Access;
-use quorate_providers::machine::Fleet;
-use quorate_providers::machine::power::PowerCutBarrier;
-use quorate_providers::process::ProcessError;
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::power::PowerCutBarrier;
+use quorate_remote::process::ProcessError;
 use tokio_util::sync::CancellationToken;
 
 use super::active::FaultTracker;

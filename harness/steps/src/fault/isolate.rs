@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use quorate_model::{FaultAction, MachineName};
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use quorate_syntax::Field;
 use serde_json::json;
 

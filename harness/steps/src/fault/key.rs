@@ -4,7 +4,7 @@ use quorate_model::source::Place;
 use quorate_model::{
     ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Role, Selector, Service, Target,
 };
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table};
 use quorate_syntax::yaml::Node;

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use futures::FutureExt;
 use quorate_model::{Direction, FaultAction, MachineName, Peers, Role, Target};
-use quorate_providers::machine::Fleet;
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
+use quorate_remote::fleet::Fleet;
 use quorate_syntax::table::{Field, Words, list, number, number_schema};
 use quorate_syntax::{Problems, target};
 use serde_json::json;

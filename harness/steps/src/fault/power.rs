@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use quorate_model::{FaultAction, MachineName, State};
-use quorate_providers::machine::MachineError;
-use quorate_providers::machine::capability::Capability;
-use quorate_providers::machine::power::PowerReport;
-use quorate_providers::process::ProcessError;
+use quorate_remote::capability::Capability;
+use quorate_remote::error::MachineError;
+use quorate_remote::power::PowerReport;
+use quorate_remote::process::ProcessError;
 use quorate_syntax::Field;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use quorate_model::FaultAction;
 use quorate_model::text::format_duration;
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use quorate_syntax::duration;
 use quorate_syntax::table::Field;
 use serde_json::json;

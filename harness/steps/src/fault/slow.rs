@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::FaultAction;
 use quorate_model::text::format_duration;
-use quorate_providers::machine::capability::Capability;
+use quorate_remote::capability::Capability;
 use quorate_syntax::rate::format_rate;
 use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, duration, rate, share};

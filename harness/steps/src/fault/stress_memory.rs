@@ -82,7 +82,7 @@ impl constructors::Fault {
 mod tests {
     use std::fs;
 
-    use quorate_providers::process::{Command, ProcessError};
+    use quorate_remote::process::{Command, ProcessError};
     use tempfile::TempDir;
     use tokio_util::sync::CancellationToken;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use quorate_model::{FaultAction, Layout, MachineName};
-use quorate_providers::access::Access;
-use quorate_providers::machine::Fleet;
-use quorate_providers::machine::power::PowerCutBarrier;
-use quorate_providers::process::ProcessError;
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::power::PowerCutBarrier;
+use quorate_remote::process::ProcessError;
 use tokio_util::sync::CancellationToken;
 
 use super::error::{FaultError, Result};

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub use files::{Files, files, on_machine};
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
-use quorate_providers::process::{Command, ProcessError};
+use quorate_remote::process::{Command, ProcessError};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Node, Problems, text};

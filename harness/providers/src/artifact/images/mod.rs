@@ -16,6 +16,7 @@ use quorate_model::event::{Artifact, EventKind};
 use quorate_model::record::Recorder;
 use quorate_model::source::{Place, Placed};
 use quorate_model::{ImageName, LocalImage, digits_of};
+use quorate_remote::process::Command;
 use skopeo::Origin;
 use store::Store;
 use tokio_util::sync::CancellationToken;
@@ -23,7 +24,6 @@ use tokio_util::sync::CancellationToken;
 use super::cache::Cache;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use crate::process::Command;
 
 /// How long a registry may take to say whether a tag in the cache has moved.
 const RECHECK: Duration = Duration::from_secs(5);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_model::problem::Problem;
 use quorate_model::{ImageName, digits_of};
+use quorate_remote::process::{Command, ProcessError};
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
@@ -14,7 +15,6 @@ use super::archive::Position;
 use super::store::Entry;
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::tools;
-use crate::process::{Command, ProcessError};
 
 /// The variable with the address of a registry that takes the place of all others.
 pub(super) const MIRROR: &str = "QUORATE_REGISTRY_MIRROR";

@@ -5,6 +5,7 @@ pub(super) mod release;
 use std::path::{Path, PathBuf};
 
 use quorate_model::{KubernetesVersion, Release};
+use quorate_remote::process::Command;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -15,7 +16,6 @@ use super::error::{ArtifactError, Result};
 use super::release::Programs;
 use super::source::{Component, SoftwareSource, require_files, upstream_url, user_folder};
 use super::{cache, conda, parse_version};
-use crate::process::Command;
 
 /// <https://kubernetes.io/releases/download/#binaries>
 pub(super) const UPSTREAM: &str = "https://dl.k8s.io";

@@ -9,6 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_remote::process::{Command, ProcessError};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -19,7 +20,6 @@ use super::context::Context;
 use super::error::ArtifactError;
 use super::script::as_root;
 use super::{Software, apt, script, tools};
-use crate::process::{Command, ProcessError};
 
 /// The space that the Debian tree, its packages and its archive need, rounded up.
 const TREE_SPACE: u64 = 2 << 30;

@@ -2,6 +2,7 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use quorate_remote::process::Command;
 use sha2::{Digest, Sha256};
 
 use super::*;
@@ -9,7 +10,6 @@ use crate::artifact::cache::{Cache, create_folder};
 use crate::artifact::download::testing::{Site, archive};
 use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{context, obtain_from, refusal};
-use crate::process::Command;
 
 fn needed_by(kubernetes_version: &str, tag: &str) -> RequiredVersion {
     RequiredVersion::etcd(&kubernetes(

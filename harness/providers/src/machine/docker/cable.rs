@@ -5,12 +5,13 @@
 //! routes.
 
 use ipnet::Ipv4Net;
+use quorate_remote::error::MachineError;
+use quorate_remote::power::Link;
+use quorate_remote::process::Command;
 use serde::Deserialize;
 
 use super::docker;
-use crate::machine::MachineError;
-use crate::machine::power::Link;
-use crate::process::Command;
+use crate::root;
 
 // The states of a bridge's port, see bridge(8).
 const PORT_DISABLED: &str = "0";
@@ -52,7 +53,7 @@ impl Interface {
     /// Plugs in or pulls the cable.
     pub(super) async fn set(&self, up: bool) -> Result<(), MachineError> {
         let state = if up { "up" } else { "down" };
-        Command::as_root("ip")
+        root::command("ip")
             .args(["link", "set", "dev", &self.ifname, state])
             .output()
             .await?;
@@ -72,7 +73,7 @@ impl Interface {
             PORT_DISABLED
         };
         // After `ip link set`, the kernel would enable the port again at once.
-        Command::as_root("bridge")
+        root::command("bridge")
             .args(["link", "set", "dev", &self.ifname, "state", state])
             .output()
             .await?;

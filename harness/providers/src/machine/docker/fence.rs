@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use minijinja::context;
 use minijinja::value::Serde;
 use quorate_model::fence::Destination;
+use quorate_remote::error::{MachineError, cannot};
+use quorate_remote::template::render;
 
 use super::network::Network;
 use crate::machine::site::MachineSite;
-use crate::machine::{MachineError, cannot};
-use crate::process::Command;
-use crate::template::render;
+use crate::root;
 
 /// Saves and loads the rules. The networks need not exist yet.
 pub(in crate::machine) async fn raise(
@@ -34,11 +34,7 @@ pub(in crate::machine) async fn raise(
 /// Loads the saved rules, for example after the host has reloaded its firewall.
 pub(in crate::machine) async fn load(site: &MachineSite) -> Result<(), MachineError> {
     let rules = std::fs::read_to_string(file(&site.folder)).map_err(cannot("read the fence"))?;
-    let loaded = Command::as_root("nft")
-        .arg(rules)
-        .label("nft")
-        .output()
-        .await;
+    let loaded = root::command("nft").arg(rules).label("nft").output().await;
     loaded.map(drop).map_err(|error| {
         MachineError::new(
             format!("cannot fence the machines in: {error}"),
@@ -52,7 +48,7 @@ pub(in crate::machine) async fn remove(folder: &Path, table: &str) -> Result<(),
     if !file(folder).exists() {
         return Ok(());
     }
-    match Command::as_root("nft")
+    match root::command("nft")
         .args(["delete", "table", "inet", table])
         .output()
         .await

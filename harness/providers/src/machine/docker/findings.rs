@@ -2,15 +2,15 @@
 //! containers do not support.
 
 use quorate_model::Cluster;
+use quorate_remote::capability::Capability;
 use semver::Version;
 
 use super::kernel;
 use crate::artifact::tools::{DOCKER, NFT};
-use crate::machine::capability::Capability;
 use crate::machine::finding::{Finding, Status};
 use crate::machine::host::{Host, parse_version};
 use crate::machine::{memory, tools};
-use crate::process::ROOT_IMAGE;
+use crate::root::ROOT_IMAGE;
 
 /// The first Docker with `--cgroupns`.
 const OLDEST: Version = Version::new(20, 10, 0);

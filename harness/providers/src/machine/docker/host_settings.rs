@@ -10,6 +10,8 @@ use std::path::PathBuf;
 
 use quorate_model::paths;
 use quorate_model::problem::Error;
+use quorate_remote::error::MachineError;
+use quorate_remote::process::Command;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -17,8 +19,8 @@ use super::kernel::BRIDGE_FILTER;
 use super::objects;
 use crate::artifact::{ArtifactError, cache};
 use crate::machine::host::Host;
-use crate::machine::{MachineError, site};
-use crate::process::Command;
+use crate::machine::site;
+use crate::root;
 
 /// The number of inotify instances that a user can have. All machines share this limit. Each needs
 /// about twelve instances, and kubelet does not start without them. The kernel's default is 128.
@@ -142,7 +144,7 @@ pub(super) async fn apply() -> Result<Option<String>, MachineError> {
         ));
     }
     let setting = format!("{INOTIFY}={INOTIFY_LIMIT}");
-    let raise = Command::as_root("sysctl").args(["-qw", &setting]);
+    let raise = root::command("sysctl").args(["-qw", &setting]);
     if let Some(limit) = low_limit
         && raise.output().await.is_err()
     {
@@ -161,7 +163,7 @@ fn load_bridge_filter() -> Command {
 
 /// A shell script that runs as root and may load and unload kernel modules.
 fn with_modules(script: &str) -> Command {
-    Command::as_root("bash")
+    root::command("bash")
         .args(["-c", script])
         .env("QUORATE_CAPABILITY", "SYS_MODULE")
 }

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use quorate_model::problem::Problem;
+use quorate_remote::capability::Capability;
 
-use crate::machine::capability::Capability;
 use crate::machine::host::Host;
 
 /// Exists once br_netfilter is loaded.

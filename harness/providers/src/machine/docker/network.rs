@@ -1,10 +1,10 @@
 //! The two Docker networks of a run.
 
 use ipnet::Ipv4Net;
+use quorate_remote::error::MachineError;
 use sha2::{Digest, Sha256};
 
 use super::{LABEL, docker};
-use crate::machine::MachineError;
 use crate::machine::site::MachineSite;
 
 /// A network that all machines of a run are on, and no other container.

@@ -2,12 +2,13 @@
 //! container's connections, and saves all that it has not synced. See docs/decisions/0046.
 
 use ipnet::Ipv4Net;
+use quorate_remote::error::{MachineError, cannot};
+use quorate_remote::power::PowerCutBarrier;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Docker, docker};
-use crate::machine::power::{Power, PowerCutBarrier, Switch};
-use crate::machine::{MachineError, cannot};
+use crate::machine::driver::{PowerDriver, Switch};
 
 const SCRIPT: &str = include_str!("power-cut.pl");
 

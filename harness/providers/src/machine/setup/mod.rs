@@ -25,7 +25,7 @@ use super::tools::VAGRANT_SITE;
 use super::virtualbox::findings::{required_vagrant, vagrant_version, virtualbox_version};
 use crate::artifact::tools::Tool;
 use crate::artifact::{tools, vagrant};
-use crate::process::SudoSession;
+use crate::root::SudoSession;
 
 /// Exists as long as a Docker daemon runs that `quorate setup` has started.
 const STARTED_DOCKER: &str = "/run/quorate-docker";
@@ -346,7 +346,7 @@ fn as_root(program: &str) -> Result<Command, Problem> {
         ));
     }
     let mut sudo = Command::new("sudo");
-    let variables = crate::proxy::variables();
+    let variables = quorate_remote::proxy::variables();
     if !variables.is_empty() {
         sudo.arg(format!("--preserve-env={variables}"));
     }

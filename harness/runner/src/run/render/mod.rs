@@ -12,7 +12,7 @@ use quorate_model::problem::{Error, Problem};
 use quorate_model::source::{Placed, Source};
 use quorate_model::{Chart, ImageName, Manifest, Object, Workload, WorkloadPart, WorkloadSource};
 use quorate_providers::artifact::Programs;
-use quorate_providers::process::{Command, ProcessError};
+use quorate_remote::process::{Command, ProcessError};
 use quorate_syntax::workload::manifest;
 use quorate_syntax::{Problems, yaml};
 use serde_json::json;

@@ -7,8 +7,9 @@ use quorate_builder::registry::Registry;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
 use quorate_providers::artifact::images::Images;
-use quorate_providers::machine::ssh::Ssh;
-use quorate_providers::machine::{Fleet, disk};
+use quorate_providers::machine::disk;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::ssh::Ssh;
 use tokio::time::sleep;
 
 use super::{ClusterRecord, SERVING, Standing, is_clean};

@@ -8,7 +8,8 @@ use futures::future::try_join_all;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
 use quorate_model::{Layout, MachineName, State};
-use quorate_providers::machine::Fleet;
+use quorate_providers::machine::built::BuiltMachines;
+use quorate_remote::fleet::Fleet;
 use quorate_steps::fault::FaultContext;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -31,19 +32,23 @@ pub(super) async fn remove(
     if let Some(server) = record.server {
         ClusterRecord::access(folder).use_server(server)?;
     }
-    let notes = revert(&fleet, folder).await;
+    let notes = revert(&record.machines(folder)?, &fleet, folder).await;
     fleet.close().await;
     notes
 }
 
-async fn revert(fleet: &Fleet, folder: &RunFolder) -> Result<Vec<String>, Error> {
+async fn revert(
+    machines: &BuiltMachines,
+    fleet: &Fleet,
+    folder: &RunFolder,
+) -> Result<Vec<String>, Error> {
     let cancel = &CancellationToken::new();
     let access = &ClusterRecord::access(folder);
     let ledger = folder.ledger()?;
     let switched = try_join_all(
         fleet
             .machines()
-            .map(|it| switch_on(fleet, &it.name, cancel)),
+            .map(|it| switch_on(machines, fleet, &it.name, cancel)),
     )
     .await?;
     let mut notes = Vec::from_iter(switched.into_iter().flatten());
@@ -86,6 +91,7 @@ async fn revert(fleet: &Fleet, folder: &RunFolder) -> Result<Vec<String>, Error>
 
 /// Starts or resumes a machine that a run left off or paused, and returns a note if it did.
 async fn switch_on(
+    machines: &BuiltMachines,
     fleet: &Fleet,
     machine: &MachineName,
     cancel: &CancellationToken,
@@ -99,7 +105,7 @@ async fn switch_on(
         }
         State::Stopped => {
             // The host may have lost its firewall rules since the run ended.
-            fleet.restore_fence().await?;
+            machines.restore_fence().await?;
             fleet.start(machine, cancel).await?;
             Ok(Some(format!("started {machine}")))
         }

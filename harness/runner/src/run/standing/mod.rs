@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use quorate_model::State;
 use quorate_model::problem::{Error, Problem};
-use quorate_providers::machine::Fleet;
+use quorate_remote::fleet::Fleet;
 pub use record::ClusterRecord;
 use tokio_util::sync::CancellationToken;
 pub(super) use update::{apply, renew_images};

@@ -11,11 +11,13 @@ use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
 use quorate_model::{API_PORT, Cluster, DEFAULT_NETWORK, Machine, MachineName, Role, relocate};
-use quorate_providers::access::Access;
 use quorate_providers::artifact::NodeImage;
+use quorate_providers::machine::built::BuiltMachines;
+use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
-use quorate_providers::machine::{Fleet, providers};
-use quorate_providers::proxy;
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::proxy;
 use quorate_syntax::command::quote;
 use serde::{Deserialize, Serialize};
 
@@ -117,7 +119,7 @@ impl ClusterRecord {
     }
 
     /// Its machines.
-    pub(super) fn fleet(&self, folder: &RunFolder) -> Result<Fleet, Error> {
+    pub(super) fn machines(&self, folder: &RunFolder) -> Result<BuiltMachines, Error> {
         let site = MachineSite {
             run: folder.run().to_owned(),
             folder: folder.path().to_owned(),
@@ -125,14 +127,15 @@ impl ClusterRecord {
             network: self.network,
             vm_box: VmBox::default(),
         };
-        let provider = providers::by_name(&self.provider)?;
-        Ok(Fleet::built(
-            provider,
+        Ok(BuiltMachines::new(
+            providers::by_name(&self.provider)?,
             site,
-            &self.cluster()?,
-            folder.sockets(),
-            Recorder::unwritten(),
         ))
+    }
+
+    pub(super) fn fleet(&self, folder: &RunFolder) -> Result<Fleet, Error> {
+        let machines = self.machines(folder)?;
+        Ok(machines.fleet(&self.cluster()?, folder.sockets(), Recorder::unwritten()))
     }
 
     /// A topology with its machines. That is enough to start them and to revert faults, whatever has

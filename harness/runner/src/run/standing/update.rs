@@ -10,8 +10,8 @@ use quorate_engine::failure::{Result, broken, end, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
 use quorate_model::{ImageName, Object, Recipe};
-use quorate_providers::access::Recipient;
 use quorate_providers::artifact::images::Images;
+use quorate_remote::access::Recipient;
 
 use super::configuration::Configuration;
 use super::{ClusterRecord, REBUILD};

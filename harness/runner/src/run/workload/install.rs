@@ -12,8 +12,8 @@ use quorate_engine::scenario::StepSource;
 use quorate_model::event::{FileRole, Phase};
 use quorate_model::record::Span;
 use quorate_model::{Chart, Machine, Manifest, WorkloadPart, WorkloadSource};
-use quorate_providers::process::{Command, ProcessError};
-use quorate_providers::proxy;
+use quorate_remote::process::{Command, ProcessError};
+use quorate_remote::proxy;
 use quorate_syntax::workload::manifest;
 use tokio::time::{Instant, sleep, timeout};
 

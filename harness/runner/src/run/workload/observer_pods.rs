@@ -15,7 +15,7 @@ use quorate_model::App;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
 use quorate_observers::probe;
-use quorate_providers::template::render;
+use quorate_remote::template::render;
 use quorate_steps::check::Requirement;
 use serde_json::Value as Json;
 

@@ -1,9 +1,77 @@
-use quorate_model::Service;
-use quorate_providers::machine::attached::AttachedMachines;
-use quorate_providers::process::{Command, ProcessError};
+use async_trait::async_trait;
+use quorate_model::problem::Problem;
+use quorate_model::{Machine, Service, State};
+use quorate_remote::capability::Capability;
+use quorate_remote::error::MachineError;
+use quorate_remote::power::{Link, Power, PowerReport};
+use quorate_remote::process::{Command, ProcessError};
+use quorate_remote::ssh::{HostKeys, Ssh};
 
 use super::*;
 use crate::fault::tools::{COMMON, REFUSED};
+
+/// Machines that are off and cannot be changed.
+#[derive(Debug)]
+struct PoweredOff;
+
+fn unavailable<T>() -> std::result::Result<T, MachineError> {
+    Err(MachineError("the machine is off".to_owned()))
+}
+
+#[async_trait]
+impl Power for PoweredOff {
+    async fn lacks(&self, _: &[MachineName], _: Capability) -> Option<Problem> {
+        None
+    }
+
+    async fn ssh_config(
+        &self,
+        _: &Machine,
+        _: &Ssh,
+    ) -> std::result::Result<Option<(String, HostKeys)>, MachineError> {
+        unavailable()
+    }
+
+    async fn state(&self, machine: &MachineName) -> std::result::Result<PowerReport, MachineError> {
+        if machine.as_str() == "m2" {
+            tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+        }
+        Ok(PowerReport::new(State::Stopped, "off"))
+    }
+
+    async fn start(
+        &self,
+        _: &MachineName,
+        _: &CancellationToken,
+    ) -> std::result::Result<(), MachineError> {
+        unavailable()
+    }
+
+    async fn kill(
+        &self,
+        _: &MachineName,
+        _: PowerCutBarrier,
+    ) -> std::result::Result<Option<String>, MachineError> {
+        unavailable()
+    }
+
+    async fn set_paused(
+        &self,
+        _: &MachineName,
+        _: bool,
+        _: &CancellationToken,
+    ) -> std::result::Result<(), MachineError> {
+        unavailable()
+    }
+
+    async fn set_link(&self, _: &MachineName, _: bool) -> std::result::Result<(), MachineError> {
+        unavailable()
+    }
+
+    async fn link(&self, _: &MachineName) -> std::result::Result<Link, MachineError> {
+        unavailable()
+    }
+}
 
 /// Injects a fault into two machines that are off, and returns the faults that the end of the run
 /// would revert. The second machine takes longer to say so.
@@ -18,17 +86,22 @@ distribution: kubeadm
 api: masters
 network: 10.0.0.0/24
 machines:
-  m1: { role: master, ip: 10.0.0.1, ssh: m1, power: { off: 'true', on: 'true', state: echo off } }
-  m2: { role: master, ip: 10.0.0.2, ssh: m2, power: { off: 'true', on: 'true', state: sleep 0.3; echo off } }
+  m1: { role: master, ip: 10.0.0.1, ssh: m1 }
+  m2: { role: master, ip: 10.0.0.2, ssh: m2 }
 ";
     std::fs::write(&file, cluster).unwrap();
     let cluster =
         quorate_syntax::cluster_file::load(&file, &std::fs::read_to_string(&file).unwrap())
             .unwrap();
-    let attached = AttachedMachines::new(cluster.attachment().unwrap()).unwrap();
     let recorder = Recorder::unwritten();
     let context = FaultContext {
-        fleet: &Fleet::attached(attached, &cluster, path, path.to_owned(), recorder.clone()),
+        fleet: &Fleet::new(
+            PoweredOff,
+            &cluster,
+            path,
+            path.to_owned(),
+            recorder.clone(),
+        ),
         access: &Access::new(path.to_owned(), cluster.api_port()),
         recorder: &recorder,
         cancel,

@@ -8,7 +8,6 @@ mod error;
 mod group;
 mod pipe;
 mod signals;
-mod sudo;
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -28,7 +27,6 @@ use pipe::Pipe;
 use quorate_model::slowness::slowness;
 use rustix::fs::{MemfdFlags, memfd_create};
 pub use signals::Signals;
-pub use sudo::SudoSession;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -38,9 +36,6 @@ const GRACE: Duration = Duration::from_secs(5);
 const MINUTE: Duration = Duration::from_secs(60);
 /// How many lines of output an error shows.
 const TAIL: usize = 12;
-
-/// Bash that defines `create_root_image`.
-pub(crate) const ROOT_IMAGE: &str = include_str!("process/root-image.sh");
 
 type OnLine = Arc<dyn Fn(&str) + Send + Sync>;
 
@@ -87,20 +82,6 @@ impl Command {
             program: program.as_ref().to_owned(),
             deadline: MINUTE,
             ..Self::default()
-        }
-    }
-
-    /// A program that needs root. Other users run it through Docker, or else with `sudo`,
-    /// which must not need a password. It gets no input.
-    pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Self {
-        if rustix::process::geteuid().is_root() {
-            Self::new(program)
-        } else {
-            let script = [ROOT_IMAGE, include_str!("process/as-root.sh")].concat();
-            Self::new("bash")
-                .label(format!("{} as root", program.as_ref().display()))
-                .args(["-c", &script, "as-root", &crate::proxy::variables()])
-                .arg(program)
         }
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use super::MachineError;
-use super::ssh::Ssh;
+use crate::error::MachineError;
+use crate::ssh::Ssh;
 
 /// How far a machine's clock is from the host's.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -27,7 +27,7 @@ impl Clock {
     }
 
     /// Reads the clock of a machine.
-    pub(super) async fn read(ssh: &Ssh, cancel: &CancellationToken) -> Result<Self, MachineError> {
+    pub(crate) async fn read(ssh: &Ssh, cancel: &CancellationToken) -> Result<Self, MachineError> {
         let asked = now();
         let output = ssh.command(["date", "+%s.%N"]).run_async(cancel).await?;
         let answered = now();
@@ -42,7 +42,7 @@ impl Clock {
     }
 
     /// Sets the clock of a machine to the host's time if it is more than a second behind.
-    pub(super) async fn catch_up(
+    pub(crate) async fn catch_up(
         ssh: &Ssh,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {

@@ -1,6 +1,8 @@
 //! Runs commands on a machine over ssh. OpenSSH keeps one connection open and shares it between all
 //! commands.
 
+mod user_config;
+
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -8,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
+pub use user_config::user_options;
 
 use crate::process::{Command, ProcessError};
 
@@ -21,17 +24,17 @@ const OPTIONS: [&str; 4] = [
 ];
 
 /// What ssh says if it does not accept the key of a machine.
-pub(super) const UNKNOWN_HOST_KEY: &str = "Host key verification failed";
+pub(crate) const UNKNOWN_HOST_KEY: &str = "Host key verification failed";
 
 /// Runs a command as root. Some machines log in as root and have no sudo.
 const AS_ROOT: &str = "sudo=; [ \"$(id -u)\" = 0 ] || sudo='sudo -n'; $sudo";
 
 /// The shell functions `static_pod_pid` and `pod_pid`, which every script has.
-const POD_PID: &str = include_str!("pod-pid.sh");
+const POD_PID: &str = include_str!("ssh/pod-pid.sh");
 
 /// How ssh knows that it talks to the right machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum HostKeys {
+pub enum HostKeys {
     /// The run accepts the first key that it sees, and no other one later. For machines whose key
     /// nobody knows.
     FirstSeen,
@@ -64,13 +67,13 @@ impl Ssh {
         &self.machine
     }
 
-    /// Whether [`Self::configure`] has written the configuration, maybe in an earlier process.
+    /// Whether the configuration has been written, maybe by an earlier process.
     pub fn is_configured(&self) -> bool {
         self.config.exists()
     }
 
     /// Writes the configuration.
-    pub(super) fn configure(&self, config: &str, host_keys: HostKeys) -> std::io::Result<()> {
+    pub(crate) fn configure(&self, config: &str, host_keys: HostKeys) -> std::io::Result<()> {
         // OpenSSH uses the first value that it finds for an option. `run` steps get the files of
         // all machines as one, so no option may come before `Host`.
         let mut own = format!("Host {}\n  LogLevel ERROR\n", self.machine);

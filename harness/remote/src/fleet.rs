@@ -1,0 +1,373 @@
+//! The machines of a cluster as the tester sees them: ssh connections and power control.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use quorate_model::event::EventKind;
+use quorate_model::problem::Problem;
+use quorate_model::record::Recorder;
+use quorate_model::slowness::slowness;
+use quorate_model::{Cluster, Machine, MachineName, State};
+use tokio_util::sync::CancellationToken;
+
+use crate::capability::Capability;
+use crate::clock::Clock;
+use crate::error::{MachineError, cannot, interruptible};
+use crate::power::{Link, Power, PowerCutBarrier, PowerReport};
+use crate::ssh::{HostKeys, Ssh, UNKNOWN_HOST_KEY};
+
+/// How long a running machine may take to accept ssh connections.
+pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a machine may take to shut down over ssh.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(150);
+
+/// The machines of a run.
+#[derive(Debug)]
+pub struct Fleet {
+    power: Box<dyn Power>,
+    cluster: Cluster,
+    /// The folder for the OpenSSH configurations.
+    logins: PathBuf,
+    sockets: PathBuf,
+    connections: Mutex<BTreeMap<MachineName, Ssh>>,
+    /// When the state of each machine was last recorded.
+    recorded: Mutex<BTreeMap<MachineName, Timestamp>>,
+    recorder: Recorder,
+}
+
+impl Fleet {
+    /// Creates a fleet without connecting. The OpenSSH configurations go into `ssh/` below
+    /// `directory`. `sockets` is the directory for control sockets, and needs a short path.
+    pub fn new(
+        power: impl Power + 'static,
+        cluster: &Cluster,
+        directory: &Path,
+        sockets: PathBuf,
+        recorder: Recorder,
+    ) -> Self {
+        Self {
+            power: Box::new(power),
+            cluster: cluster.clone(),
+            logins: directory.join("ssh"),
+            sockets,
+            connections: Mutex::default(),
+            recorded: Mutex::default(),
+            recorder,
+        }
+    }
+
+    /// The cluster that these machines form.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// All machines, in the order of the topology.
+    pub fn machines(&self) -> impl Iterator<Item = &Machine> {
+        self.cluster.machines.values()
+    }
+
+    /// The machines with an etcd member.
+    pub fn members(&self) -> impl Iterator<Item = &Machine> {
+        self.cluster.members()
+    }
+
+    /// The address that moves between the balancers, if all of them are among these machines.
+    pub fn virtual_address_of(&self, machines: &[MachineName]) -> Option<Ipv4Addr> {
+        let mut balancers = self.cluster.balancers();
+        let address = self
+            .cluster
+            .recipe()
+            .and_then(|recipe| recipe.virtual_address);
+        address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
+    }
+
+    /// Whether a run has created the machines.
+    pub fn is_built(&self) -> bool {
+        self.cluster.recipe().is_some()
+    }
+
+    /// The folder with the OpenSSH configuration of each machine, `NAME.conf`.
+    pub fn logins(&self) -> &Path {
+        &self.logins
+    }
+
+    /// Whether these machines have a capability.
+    pub async fn can(
+        &self,
+        names: impl IntoIterator<Item = &MachineName>,
+        capability: Capability,
+    ) -> bool {
+        let names: Vec<MachineName> = names.into_iter().cloned().collect();
+        self.lacks(&names, capability).await.is_none()
+    }
+
+    /// Returns the reason why one of these machines lacks a capability, or `None` if all have it.
+    pub async fn lacks(&self, names: &[MachineName], capability: Capability) -> Option<Problem> {
+        self.power.lacks(names, capability).await
+    }
+
+    /// A timeout for these machines, which is longer on a slow host.
+    pub fn timeout(&self, normal: Duration) -> Duration {
+        normal * slowness()
+    }
+
+    /// Connects to all machines, which must be running, and records their state.
+    pub async fn connect(&self, cancel: &CancellationToken) -> Result<(), MachineError> {
+        let connections = self.cluster.machines.keys().map(|name| async move {
+            self.connect_to(name, LOGIN_TIMEOUT, cancel).await?;
+            self.record_state(name, self.state(name, cancel).await?);
+            Ok(())
+        });
+        futures::future::try_join_all(connections).await.map(drop)
+    }
+
+    /// Returns the connection to a running machine, and connects first if there is none. `limit` is
+    /// the time to log in.
+    pub async fn connect_to(
+        &self,
+        name: &MachineName,
+        limit: Duration,
+        cancel: &CancellationToken,
+    ) -> Result<Ssh, MachineError> {
+        let existing = self.connections().get(name).cloned();
+        if let Some(ssh) = existing {
+            return Ok(ssh);
+        }
+        let ssh = Ssh::new(name.as_str(), &self.logins, &self.sockets);
+        let config = self.power.ssh_config(&self.cluster.machines[name], &ssh);
+        let config = interruptible(cancel, config)
+            .await
+            .map_err(cannot(format!("find the address of {name}")))?;
+        if let Some((config, host_keys)) = config {
+            ssh.configure(&config, host_keys)
+                .map_err(cannot(format!("write the ssh configuration of {name}")))?;
+            ssh.wait(self.timeout(limit), cancel)
+                .await
+                .map_err(|error| {
+                    if host_keys == HostKeys::Configured && error.mentions(UNKNOWN_HOST_KEY) {
+                        let problem = format!(
+                            "cannot log in to {name}: its host key is unknown or has changed"
+                        );
+                        return MachineError::new(
+                            problem,
+                            "log in once with `ssh`, and check the key that it shows",
+                        );
+                    }
+                    cannot(format!("log in to {name}"))(error)
+                })?;
+        }
+        self.connections().insert(name.clone(), ssh.clone());
+        Ok(ssh)
+    }
+
+    /// The connection to a machine.
+    pub fn ssh(&self, name: &MachineName) -> Result<Ssh, MachineError> {
+        let ssh = self.connections().get(name).cloned();
+        ssh.ok_or_else(|| {
+            MachineError::new(
+                format!("there is no ssh connection to {name}"),
+                "see logs/vagrant.log of the run",
+            )
+        })
+    }
+
+    /// Closes the connections to all machines.
+    pub async fn close(&self) {
+        let connections = std::mem::take(&mut *self.connections());
+        futures::future::join_all(connections.values().map(Ssh::close)).await;
+    }
+
+    /// Powers a machine on and connects to it.
+    pub async fn start(
+        &self,
+        name: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<(), MachineError> {
+        let started = self.power.start(name, cancel).await;
+        started.map_err(cannot(format!("start {name}")))?;
+        self.disconnect(name).await;
+        self.connect_to(name, LOGIN_TIMEOUT, cancel).await.map(drop)
+    }
+
+    /// Shuts a machine down cleanly.
+    pub async fn halt(
+        &self,
+        name: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<(), MachineError> {
+        // Docker would signal systemd directly, and kubelet only hears of a shutdown from logind.
+        let grace = self.cluster.kubeadm().and_then(|it| it.shutdown_grace());
+        let grace = grace.filter(|_| self.cluster.nodes().any(|node| node.name == *name));
+        if let (Some(command), None) = (self.power.shutdown_command(name), grace) {
+            self.disconnect(name).await;
+            let halted = command.run_async(cancel).await;
+            return halted
+                .map(drop)
+                .map_err(cannot(format!("shut down {name}")));
+        }
+        let off = self
+            .ssh(name)?
+            .command(["systemctl", "poweroff"])
+            .run_async(cancel)
+            .await;
+        // The connection may end before the command does.
+        if let Err(error) = off {
+            tracing::debug!(%error, "`systemctl poweroff` on {name}");
+        }
+        let stopped = async {
+            while self.state(name, cancel).await?.state != State::Stopped {
+                tokio::time::sleep(Duration::from_millis(500)).await;
+            }
+            Ok(())
+        };
+        let limit = self.timeout(SHUTDOWN_TIMEOUT) + grace.unwrap_or_default();
+        let stopped = tokio::time::timeout(limit, stopped).await;
+        self.disconnect(name).await;
+        stopped.unwrap_or_else(|_| {
+            let problem = format!(
+                "cannot shut down {name}: it is still running after {} s",
+                limit.as_secs()
+            );
+            Err(MachineError::new(
+                problem,
+                "look at its console: something keeps it from shutting down",
+            ))
+        })
+    }
+
+    /// Cuts the power to a machine. Returns the proof, if there is more than its new state.
+    pub async fn kill(
+        &self,
+        name: &MachineName,
+        together: PowerCutBarrier,
+        cancel: &CancellationToken,
+    ) -> Result<Option<String>, MachineError> {
+        let proof = interruptible(cancel, self.power.kill(name, together))
+            .await
+            .map_err(cannot(format!("kill {name}")))?;
+        self.disconnect(name).await;
+        Ok(proof)
+    }
+
+    /// Freezes a machine.
+    pub async fn pause(
+        &self,
+        name: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<(), MachineError> {
+        let paused = self.power.set_paused(name, true, cancel).await;
+        paused.map_err(cannot(format!("pause {name}")))
+    }
+
+    /// Lets a paused machine continue. Corrects the clock of a virtual machine, which may have
+    /// stopped during the pause.
+    pub async fn resume(
+        &self,
+        name: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<(), MachineError> {
+        let resumed = self.power.set_paused(name, false, cancel).await;
+        resumed.map_err(cannot(format!("resume {name}")))?;
+        if self.can([name], Capability::OwnClock).await {
+            let ssh = self.connect_to(name, LOGIN_TIMEOUT, cancel).await?;
+            // The connection may not have survived the pause.
+            ssh.wait(self.timeout(LOGIN_TIMEOUT), cancel)
+                .await
+                .map_err(cannot(format!("log in to {name}")))?;
+            Clock::catch_up(&ssh, cancel)
+                .await
+                .map_err(cannot(format!("set the clock of {name}")))?;
+        }
+        Ok(())
+    }
+
+    /// Plugs in or pulls the cable of a machine's private network.
+    pub async fn set_link(&self, name: &MachineName, up: bool) -> Result<(), MachineError> {
+        // Not interruptible: the cable must not be pulled after the fault was reverted.
+        let set = self.power.set_link(name, up).await;
+        set.map_err(cannot(format!(
+            "{} the network cable of {name}",
+            if up { "plug in" } else { "pull" }
+        )))
+    }
+
+    /// Reads whether the cable of a machine's private network is plugged in.
+    pub async fn link(
+        &self,
+        name: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<Link, MachineError> {
+        let link = interruptible(cancel, self.power.link(name)).await;
+        link.map_err(cannot(format!("check the network cable of {name}")))
+    }
+
+    /// Reads the clock of a machine.
+    pub async fn clock(
+        &self,
+        name: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<Clock, MachineError> {
+        Clock::read(&self.ssh(name)?, cancel)
+            .await
+            .map_err(cannot(format!("read the clock of {name}")))
+    }
+
+    /// Reads the state of a machine.
+    pub async fn state(
+        &self,
+        name: &MachineName,
+        cancel: &CancellationToken,
+    ) -> Result<PowerReport, MachineError> {
+        interruptible(cancel, self.power.state(name))
+            .await
+            .map_err(cannot(format!("read the state of {name}")))
+    }
+
+    /// Records the state of a machine in the run's log.
+    pub fn record_state(&self, name: &MachineName, observed: PowerReport) {
+        let PowerReport {
+            state,
+            proof,
+            since,
+            ..
+        } = observed;
+        let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = recorded.insert(name.clone(), Timestamp::now());
+        // Providers report when a machine was started, even if it has been paused since then.
+        let since = since.filter(|since| before.is_none_or(|before| *since > before));
+        self.recorder.record(EventKind::Machine {
+            machine: name.to_string(),
+            state,
+            proof,
+            since,
+        });
+    }
+
+    /// Records the state of every machine whose state can be read.
+    pub async fn record_states(&self, cancel: &CancellationToken) {
+        let each = self.cluster.machines.keys().map(|name| async move {
+            match self.state(name, cancel).await {
+                Ok(observed) => self.record_state(name, observed),
+                Err(error) => tracing::debug!(%error, "the state of {name} is unknown"),
+            }
+        });
+        futures::future::join_all(each).await;
+    }
+
+    async fn disconnect(&self, name: &MachineName) {
+        let ssh = self.connections().remove(name);
+        if let Some(ssh) = ssh {
+            ssh.close().await;
+        }
+    }
+
+    fn connections(&self) -> MutexGuard<'_, BTreeMap<MachineName, Ssh>> {
+        self.connections
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}

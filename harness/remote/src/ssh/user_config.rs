@@ -1,0 +1,158 @@
+//! Reads the user's OpenSSH configuration for the machines of an existing cluster.
+
+use crate::process::{Command, ProcessError};
+
+/// The options of the user's that say where to connect, and as whom.
+const LOGIN: [&str; 7] = [
+    "hostname",
+    "user",
+    "port",
+    "identityfile",
+    "identitiesonly",
+    "identityagent",
+    "proxycommand",
+];
+/// The options of the user's that say which host keys to accept.
+const HOST_KEYS: [&str; 13] = [
+    "casignaturealgorithms",
+    "checkhostip",
+    "globalknownhostsfile",
+    "hashknownhosts",
+    "hostkeyalgorithms",
+    "hostkeyalias",
+    "knownhostscommand",
+    "nohostauthenticationforlocalhost",
+    "requiredrsasize",
+    "revokedhostkeys",
+    "stricthostkeychecking",
+    "userknownhostsfile",
+    "verifyhostkeydns",
+];
+
+/// Returns the options, one per line, with which the user's own `ssh` connects to `destination`.
+pub async fn user_options(destination: &str) -> Result<String, ProcessError> {
+    resolve(Command::new("ssh"), destination).await
+}
+
+async fn resolve(ssh: Command, destination: &str) -> Result<String, ProcessError> {
+    let printed = ssh.args(["-G", "--", destination]).output().await?.stdout;
+    let defaults = Command::new("ssh")
+        .args(["-F", "/dev/null", "-G", "--", destination])
+        .output()
+        .await?
+        .stdout;
+    let kept = printed
+        .lines()
+        .filter_map(|line| match line.split_once(' ')? {
+            ("proxyjump", hosts) => Some(jump(hosts)),
+            (option, _) if LOGIN.contains(&option) => Some(line.to_owned()),
+            // A default that is written down can act differently: ssh then no longer prefers the
+            // type of the key that it knows.
+            (option, _)
+                if HOST_KEYS.contains(&option)
+                    && !defaults.lines().any(|default| default == line) =>
+            {
+                Some(line.to_owned())
+            }
+            _ => None,
+        });
+    Ok(kept.map(|line| format!("  {line}\n")).collect())
+}
+
+/// Replaces `ProxyJump`, which would log in to the jump hosts with Quorate's configuration instead
+/// of the user's.
+fn jump(hosts: &str) -> String {
+    let (before, last) = match hosts.rsplit_once(',') {
+        Some((before, last)) => (format!("-J '{before}' "), last),
+        None => (String::new(), hosts),
+    };
+    format!(
+        "proxycommand ssh -o BatchMode=yes {before}-W '[%h]:%p' 'ssh://{}'",
+        last.trim_start_matches("ssh://")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ssh::{HostKeys, Ssh};
+
+    /// The options with which a `run` step logs in to `m1`, if the user has this configuration for
+    /// it.
+    async fn effective(config: &str) -> String {
+        let temp = tempfile::tempdir().unwrap();
+        let folder = temp.path();
+        std::fs::write(
+            folder.join("users"),
+            format!("Host theirs\nHostName 10.0.0.1\n{config}"),
+        )
+        .unwrap();
+        let options = resolve(
+            Command::new("ssh").arg("-F").arg(folder.join("users")),
+            "theirs",
+        )
+        .await
+        .unwrap();
+        Ssh::new("m1", folder, folder)
+            .configure(&options, HostKeys::Configured)
+            .unwrap();
+        Ssh::new("a-vagrant-machine", folder, folder)
+            .configure("", HostKeys::FirstSeen)
+            .unwrap();
+        std::fs::write(
+            folder.join("all"),
+            format!("Include {}/*.conf\n", folder.display()),
+        )
+        .unwrap();
+        Command::new("ssh")
+            .arg("-F")
+            .arg(folder.join("all"))
+            .args(["-G", "m1"])
+            .output()
+            .await
+            .unwrap()
+            .stdout
+    }
+
+    #[tokio::test]
+    async fn a_login_of_the_user_keeps_the_host_keys_and_the_policy_of_the_user() {
+        let options = [
+            "stricthostkeychecking true",
+            "userknownhostsfile /keys/one /keys/two",
+            "globalknownhostsfile /keys/all",
+            "hostkeyalias lab",
+            "hostkeyalgorithms ssh-ed25519",
+            "revokedhostkeys /keys/revoked",
+        ];
+        let effective = effective(&options.join("\n")).await;
+        for option in options {
+            assert!(
+                effective.lines().any(|line| line == option),
+                "{option} is missing in\n{effective}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn by_default_a_machine_must_be_in_the_known_hosts_of_the_user() {
+        let effective = effective("ForwardAgent yes").await;
+        for option in [
+            "stricthostkeychecking ask\n",
+            "/.ssh/known_hosts ",
+            "forwardagent no\n",
+        ] {
+            assert!(
+                effective.contains(option),
+                "{option} is missing in\n{effective}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn jump_hosts_are_reached_with_the_configuration_of_the_user() {
+        let effective = effective("ProxyJump outer,me@inner:2222").await;
+        let command =
+            "proxycommand ssh -o BatchMode=yes -J 'outer' -W '[%h]:%p' 'ssh://me@inner:2222'\n";
+        assert!(effective.contains(command), "{effective}");
+    }
+}
