@@ -12,8 +12,8 @@ use quorate_steps::constructors::{Check, Fault, Pods, Procedure, Requests, Targe
 use quorate_syntax::Rendering;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::world::{Timeline, events_of};
 use super::world::Trouble::{ApiDown, Interrupt, NotReady, Stall};
+use super::world::{Timeline, events_of};
 use crate::scenario::{TestDeclaration, Written};
 use crate::{Line, OwnStep, PassedStep, StepServer, TestRequest};
 
