@@ -84,6 +84,7 @@ impl BuildArgs {
                 ending
             },
             as_written: self.written(load)?,
+            drivers: quorate_databases::DRIVERS,
             ..Options::default()
         })
     }

@@ -36,6 +36,7 @@ impl Environment {
             vm_box: variable("QUORATE_BOX")?,
             sources: Sources::chosen(&[]).map_err(Error::broken)?,
             seed: variable("QUORATE_SEED")?,
+            drivers: quorate_databases::DRIVERS,
             ..Options::default()
         };
         Ok(Self {

@@ -22,8 +22,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::environment::Environment;
 use crate::error::{Error, Result};
-use crate::interrupt;
 use crate::turn::Turn;
+use crate::{drivers, interrupt};
 
 /// The size of the main thread's stack, on which the command runs the same futures.
 const STACK: usize = 8 << 20;
@@ -65,6 +65,7 @@ impl Job {
                 problems.render(Rendering::Plain)
             ))
         };
+        let loaded = loaded.and_then(|loaded| drivers::check(loaded, environment.options.drivers));
         let LoadedScenario { scenario, warnings } = loaded.map_err(invalid)?;
         if !warnings.is_empty() {
             say(&warnings.render(Rendering::Plain));

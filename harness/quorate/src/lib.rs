@@ -32,6 +32,14 @@
 //! slow-timeout = { period = "120s", terminate-after = 30, grace-period = "90s" }
 //! ```
 //!
+//! # Cargo features
+//!
+//! All features are disabled by default.
+//!
+//! - `postgres` and `redis` compile the drivers of the built-in database [`Clients`]. A test that
+//!   needs a missing driver fails before it touches a cluster.
+//! - `scenarios` adds the function `scenarios`, which runs each file in a directory as a test.
+//!
 //! # Who has the cluster, and who removes it
 //!
 //! - Tests take turns, also if each has a process of its own. The first one builds the cluster,
@@ -61,6 +69,7 @@
 )]
 
 mod cluster;
+mod drivers;
 mod environment;
 mod error;
 mod interrupt;

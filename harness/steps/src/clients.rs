@@ -8,7 +8,9 @@ use minijinja::context;
 use quorate_model::source::Place;
 use quorate_model::text::{format_duration, quoted};
 use quorate_model::{DEFAULT_NAMESPACE, ImageName, Object, WorkloadPart, WorkloadSource};
-use quorate_observers::client::{Address, Client, ClientSpec, Endpoint, Factory, Kind, SecretKey};
+use quorate_observers::client::{
+    Address, Client, ClientSpec, Database, Endpoint, Factory, Kind, Protocol, SecretKey,
+};
 use quorate_remote::template::render;
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::table::{Fields, TableUnion};
@@ -17,9 +19,7 @@ use quorate_syntax::{
     Field, Node, Problems, Scope, Table, at_most, command, did_you_mean, duration, name, number,
     number_schema, target, text, text_schema,
 };
-use redis::{ConnectionAddr, IntoConnectionInfo};
 use serde_json::{Value as Json, json};
-use tokio_postgres::config::Host;
 
 use crate::check::clients::decode_from;
 use crate::constructors;
@@ -233,12 +233,9 @@ fn decode_kind(
 ) -> Option<(Kind, Option<Address>)> {
     let node = fields.get(key)?;
     let value = text(node, problems)?;
-    let (parsed, example) = match key {
-        "postgres" => (postgres(value), "postgres://USER@HOST:5432/DATABASE"),
-        "redis" => {
-            let sentinel = fields.read("sentinel", problems, text);
-            (redis(value, sentinel), "redis://HOST:6379")
-        }
+    let (protocol, example) = match key {
+        "postgres" => (Protocol::Postgres, "postgres://USER@HOST:5432/DATABASE"),
+        "redis" => (Protocol::Redis, "redis://HOST:6379"),
         _ => {
             let kind = match key {
                 "image" => Kind::Image,
@@ -253,37 +250,17 @@ fn decode_kind(
             };
         }
     };
-    if parsed.is_none() {
+    let Some((mut database, address)) = Database::parse(protocol, value) else {
         let fix = format!("write `{example}`, with one host and no other settings");
         problems
             .error(&node.place, "Quorate cannot use this URL")
             .fix(fix);
+        return None;
+    };
+    if protocol == Protocol::Redis {
+        database.sentinel = fields.read("sentinel", problems, text).map(str::to_owned);
     }
-    parsed.map(|(kind, address)| (kind, Some(address)))
-}
-
-fn postgres(url: &str) -> Option<(Kind, Address)> {
-    let config: tokio_postgres::Config = url.parse().ok()?;
-    config.get_user()?;
-    let [Host::Tcp(host)] = config.get_hosts() else {
-        return None;
-    };
-    let address = Address {
-        host: host.clone(),
-        port: config.get_ports().first().copied().unwrap_or(5432),
-    };
-    Some((Kind::Postgres(Box::new(config)), address))
-}
-
-fn redis(url: &str, sentinel: Option<&str>) -> Option<(Kind, Address)> {
-    let info = url.into_connection_info().ok()?;
-    let ConnectionAddr::Tcp(host, port) = info.addr().clone() else {
-        return None;
-    };
-    Some((
-        Kind::Redis(info, sentinel.map(str::to_owned)),
-        Address { host, port },
-    ))
+    Some((Kind::Database(database), Some(address)))
 }
 
 fn decode_address(node: &Node, problems: &mut Problems) -> Option<Address> {
@@ -341,6 +318,12 @@ fn cannot_reach(
         return (has_from && !is_image).then_some((problem, fix));
     };
     let host = quoted(&address.host);
+    let asks_sentinel = match &spec.kind {
+        Kind::Database(database) if database.protocol == Protocol::Redis => {
+            Some(database.sentinel.is_some())
+        }
+        _ => None,
+    };
     let is_inside = address.is_in_cluster() || scope.has_machine(&address.host);
     if address.is_in_cluster() && address.service().or(address.service_of_pod()).is_none() {
         Some((
@@ -352,12 +335,12 @@ fn cannot_reach(
             format!("only nodes can reach {host}"),
             "add `from: workers`",
         ))
-    } else if matches!(spec.kind, Kind::Redis(_, Some(_))) && !has_from {
+    } else if asks_sentinel == Some(true) && !has_from {
         Some((
             "only nodes can reach the servers that Sentinel names".to_owned(),
             "add `from: workers`",
         ))
-    } else if matches!(spec.kind, Kind::Redis(_, None)) && address.port == SENTINEL_PORT {
+    } else if asks_sentinel == Some(false) && address.port == SENTINEL_PORT {
         Some((
             "this is the port of Sentinel, which takes no writes".to_owned(),
             "add the name of the primary, such as `sentinel: mymaster`",
@@ -482,21 +465,23 @@ impl constructors::Clients {
         self
     }
 
-    /// Clients of a PostgreSQL database in which the user may create a table.
+    /// Clients of a PostgreSQL database in which the user may create a table. Needs the Cargo feature
+    /// `postgres`.
     ///
     /// YAML: `postgres: postgres://app@master1:30432/app`
     pub fn postgres(url: &str) -> Self {
         Self::of(json!({ "postgres": url }))
     }
 
-    /// Clients of a Redis or Valkey.
+    /// Clients of a Redis or Valkey. Needs the Cargo feature `redis`.
     ///
     /// YAML: `redis: redis://master1:30379`
     pub fn redis(url: &str) -> Self {
         Self::of(json!({ "redis": url }))
     }
 
-    /// Clients on these nodes that ask the Sentinel at `url` for the primary with this name.
+    /// Clients on these nodes that ask the Sentinel at `url` for the primary with this name. Needs the
+    /// Cargo feature `redis`.
     ///
     /// YAML: `{ redis: "redis://master1:26379", sentinel: mymaster, from: workers }`
     pub fn sentinel(url: &str, primary: &str, nodes: impl Into<constructors::Target>) -> Self {

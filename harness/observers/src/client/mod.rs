@@ -1,7 +1,7 @@
 //! The clients of the user's applications. They write numbers all the time, and read them back at
 //! the end.
 //!
-//! A [`Client`] talks to one kind of store: `postgres`, `redis`, or the user's own `program`. A
+//! A [`Client`] talks to one kind of store: a `database` through its [`Driver`], or the user's own `program`. A
 //! `writer` keeps one busy and remembers the outcomes. An `application` has a writer for each node,
 //! and compares what it finds with their outcomes. A `reader` does that all the time.
 //! A `tunnel` makes connections come from a node.
@@ -9,10 +9,9 @@
 //! Pauses and losses are judged like those of the writes to the API, in the crate `steps`.
 
 mod application;
-mod postgres;
+mod database;
 mod program;
 mod reader;
-mod redis;
 mod spec;
 #[cfg(test)]
 mod tests;
@@ -25,6 +24,7 @@ use std::{fmt, io};
 
 pub use application::Application;
 use async_trait::async_trait;
+pub use database::{Database, Driver, Protocol};
 use futures::FutureExt;
 pub use program::{in_pod, on_host};
 pub use spec::{Address, ClientSpec, Kind, SecretKey};

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use quorate_model::{App, MachineName};
 
-use super::Factory;
-use super::postgres::Postgres;
-use super::redis::Redis;
+use super::{Database, Factory, Protocol};
 
 /// The clients of one application.
 #[derive(Debug, Clone)]
@@ -33,10 +31,8 @@ pub struct ClientSpec {
 /// What talks to the application.
 #[derive(Debug, Clone)]
 pub enum Kind {
-    /// The built-in client of PostgreSQL.
-    Postgres(Box<tokio_postgres::Config>),
-    /// The built-in client of Redis, with the name of the primary if it asks Sentinel for that.
-    Redis(redis::ConnectionInfo, Option<String>),
+    /// A built-in database client.
+    Database(Database),
     /// Bash commands on this host, and their working directory.
     Command(String, PathBuf),
     /// A pod on each node, which the scenario's workload has.
@@ -86,8 +82,8 @@ impl ClientSpec {
         let mut spec = self.clone();
         if self.read_address.is_some() {
             spec.address.clone_from(&self.read_address);
-            if let Kind::Redis(_, sentinel) = &mut spec.kind {
-                *sentinel = None;
+            if let Kind::Database(database) = &mut spec.kind {
+                database.sentinel = None;
             }
         }
         spec
@@ -102,7 +98,7 @@ impl ClientSpec {
     }
 
     /// The name of the table or the key that a run writes to.
-    fn store(&self, run: &str) -> String {
+    pub fn store(&self, run: &str) -> String {
         format!("quorate_{run}_{}", self.name).replace('-', "_")
     }
 
@@ -110,17 +106,10 @@ impl ClientSpec {
     pub fn destination(&self, run: &str) -> String {
         let store = self.store(run);
         let what = match &self.kind {
-            Kind::Postgres(config) => {
-                let database = config
-                    .get_dbname()
-                    .or(config.get_user())
-                    .unwrap_or_default();
-                format!("the table `{store}` in the database `{database}`")
-            }
-            Kind::Redis(info, _) => format!(
-                "the key `{store}` in database {}",
-                info.redis_settings().db()
-            ),
+            Kind::Database(Database { protocol, name, .. }) => match protocol {
+                Protocol::Postgres => format!("the table `{store}` in the database `{name}`"),
+                Protocol::Redis => format!("the key `{store}` in database {name}"),
+            },
             _ => format!("the data of your client `{}`", self.name),
         };
         match &self.address {
@@ -131,33 +120,15 @@ impl ClientSpec {
 
     /// Says that the writes of a run were not deleted, and how to do that.
     pub fn leftover(&self, run: &str) -> String {
-        let how = match self.kind {
-            Kind::Postgres(_) => format!("with `DROP TABLE {}`", self.store(run)),
-            Kind::Redis(..) => format!("with `DEL {}`", self.store(run)),
+        let store = self.store(run);
+        let how = match &self.kind {
+            Kind::Database(database) => match database.protocol {
+                Protocol::Postgres => format!("with `DROP TABLE {store}`"),
+                Protocol::Redis => format!("with `DEL {store}`"),
+            },
             _ => "yourself".to_owned(),
         };
         format!("{} may still exist. Delete it {how}", self.destination(run))
-    }
-
-    /// The clients for a run that talk to a PostgreSQL with these settings.
-    pub fn postgres(&self, config: &tokio_postgres::Config, run: &str) -> Factory {
-        let config = config.clone();
-        let table = self.store(run);
-        Factory::new(move |endpoint| Postgres::new(config.clone(), endpoint, table.clone()))
-    }
-
-    /// The same for Redis.
-    pub fn redis(
-        &self,
-        info: &redis::ConnectionInfo,
-        sentinel: Option<String>,
-        run: &str,
-    ) -> Factory {
-        let info = info.clone();
-        let key = self.store(run);
-        Factory::new(move |endpoint| {
-            Redis::new(info.clone(), sentinel.clone(), endpoint, key.clone())
-        })
     }
 }
 

@@ -306,8 +306,10 @@ async fn readers(
 fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> Result<Factory> {
     let run = testbed.folder.run();
     Ok(match &spec.kind {
-        Kind::Postgres(config) => spec.postgres(config, run),
-        Kind::Redis(info, sentinel) => spec.redis(info, sentinel.clone(), run),
+        Kind::Database(database) => {
+            let driver = database.driver(testbed.drivers).map_err(broken)?;
+            (driver.factory)(database.clone(), spec.store(run))
+        }
         Kind::Rust(factory) => factory.clone(),
         Kind::Command(command, folder) => {
             client::on_host(procedure::strict_on_host(testbed, command, folder)?)

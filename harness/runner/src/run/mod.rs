@@ -44,6 +44,7 @@ mod world;
 pub use attach::changes;
 pub use cluster::{HeldCluster, can_share_cluster};
 pub use code::{Link, Ready};
+use quorate_observers::client::Driver;
 use quorate_providers::artifact::Sources;
 pub use removal::clean_up_killed_consoles;
 pub use session::Session;
@@ -66,6 +67,8 @@ pub struct Options {
     pub test: Option<String>,
     /// The seed for random choices. By default, a new one.
     pub seed: Option<u64>,
+    /// The database drivers that were compiled in.
+    pub drivers: &'static [Driver],
     /// How the command line said all this, as far as it influences how the cluster is built. It
     /// begins with the command, unless that is `run`.
     pub as_written: Vec<String>,

@@ -421,6 +421,7 @@ impl Session {
             monitor: Monitor::new(recorder, cluster),
             cancel: self.cancel.clone(),
             seed: self.seed,
+            drivers: self.options.drivers,
             workloads: self.workloads.clone(),
             owned: RefCell::default(),
             condition: Cell::default(),

@@ -13,6 +13,7 @@ use quorate_inspect::ApiServers;
 use quorate_model::event::Phase;
 use quorate_model::record::Recorder;
 use quorate_model::{MachineName, Object};
+use quorate_observers::client::Driver;
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
@@ -45,6 +46,7 @@ pub(super) struct Testbed {
     pub(super) cancel: CancellationToken,
     pub(super) active: FaultTracker,
     pub(super) seed: u64,
+    pub(super) drivers: &'static [Driver],
     pub(super) workloads: Workloads,
     /// The objects that the workload of the scenario has created, or is about to create.
     pub(super) owned: RefCell<OwnedObjects>,

@@ -2,13 +2,20 @@
 
 use std::io;
 
+use quorate_observers::client::{
+    Client, Database, Driver, Endpoint, Factory, Outcome, Protocol, ReadError,
+};
 use redis::aio::MultiplexedConnection;
 use redis::{
-    AsyncConnectionConfig, ConnectionAddr, ConnectionInfo, RedisConnectionInfo, RedisResult, Value,
-    cmd,
+    AsyncConnectionConfig, IntoConnectionInfo, RedisConnectionInfo, RedisResult, Value, cmd,
 };
 
-use super::{Client, Endpoint, Outcome, ReadError};
+pub(crate) const DRIVER: Driver = Driver {
+    protocol: Protocol::Redis,
+    factory: |database, key| {
+        Factory::new(move |endpoint| Redis::new(&database, endpoint, key.clone()))
+    },
+};
 
 /// The errors with which a server rejects a command without running it.
 const REFUSALS: [&str; 7] = [
@@ -21,8 +28,8 @@ const REFUSALS: [&str; 7] = [
     "OOM",
 ];
 
-pub(super) struct Redis {
-    info: ConnectionInfo,
+struct Redis {
+    login: RedisConnectionInfo,
     endpoint: Endpoint,
     /// The name of the primary, if the endpoint is a Sentinel.
     sentinel: Option<String>,
@@ -37,20 +44,20 @@ struct Connection {
 }
 
 impl Redis {
-    pub(super) fn new(
-        info: ConnectionInfo,
-        sentinel: Option<String>,
-        endpoint: Endpoint,
-        key: String,
-    ) -> Self {
-        let mut login = info.redis_settings().clone();
-        if let Some(password) = &endpoint.password {
+    fn new(database: &Database, endpoint: Endpoint, key: String) -> Self {
+        // `Database::parse` has checked the number.
+        let number = database.name.parse().unwrap_or_default();
+        let mut login = RedisConnectionInfo::default().set_db(number);
+        if let Some(user) = &database.user {
+            login = login.set_username(user);
+        }
+        if let Some(password) = endpoint.password.as_ref().or(database.password.as_ref()) {
             login = login.set_password(password);
         }
         Self {
-            info: info.set_redis_settings(login),
+            login,
             endpoint,
-            sentinel,
+            sentinel: database.sentinel.clone(),
             key,
             connection: None,
         }
@@ -67,7 +74,7 @@ impl Redis {
     async fn connect(&self) -> RedisResult<Connection> {
         let mut commands = match &self.sentinel {
             Some(name) => self.primary(name).await?,
-            None => open(self.info.clone(), &self.endpoint).await?,
+            None => open(self.login.clone(), &self.endpoint).await?,
         };
         // Proxies and old servers lack this command.
         let about: RedisResult<String> = cmd("CLIENT").arg("INFO").query_async(&mut commands).await;
@@ -88,14 +95,13 @@ impl Redis {
             .await
         {
             Err(error) if error.code() == Some("NOAUTH") => {
-                self.ask_sentinel(name, self.info.redis_settings().clone().set_db(0))
-                    .await
+                self.ask_sentinel(name, self.login.clone().set_db(0)).await
             }
             answer => answer,
         };
         let (host, port) =
             address?.ok_or_else(|| io::Error::other(format!("Sentinel does not know `{name}`")))?;
-        let mut commands = open(self.info.clone(), &self.endpoint.other(&host, port)?).await?;
+        let mut commands = open(self.login.clone(), &self.endpoint.other(&host, port)?).await?;
         let role: Vec<Value> = cmd("ROLE").query_async(&mut commands).await?;
         if role.first() != Some(&Value::BulkString(b"master".into())) {
             return Err(
@@ -110,8 +116,7 @@ impl Redis {
         name: &str,
         login: RedisConnectionInfo,
     ) -> RedisResult<Option<(String, u16)>> {
-        let mut sentinel =
-            open(self.info.clone().set_redis_settings(login), &self.endpoint).await?;
+        let mut sentinel = open(login, &self.endpoint).await?;
         cmd("SENTINEL")
             .arg("get-master-addr-by-name")
             .arg(name)
@@ -120,13 +125,16 @@ impl Redis {
     }
 }
 
-async fn open(info: ConnectionInfo, endpoint: &Endpoint) -> RedisResult<MultiplexedConnection> {
+async fn open(
+    login: RedisConnectionInfo,
+    endpoint: &Endpoint,
+) -> RedisResult<MultiplexedConnection> {
     // The caller has the time limit.
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(None)
         .set_response_timeout(None);
-    let address = ConnectionAddr::Tcp(endpoint.host.clone(), endpoint.port);
-    let client = redis::Client::open(info.set_addr(address))?;
+    let server = (endpoint.host.as_str(), endpoint.port).into_connection_info()?;
+    let client = redis::Client::open(server.set_redis_settings(login))?;
     client
         .get_multiplexed_async_connection_with_config(&config)
         .await

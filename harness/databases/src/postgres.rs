@@ -1,6 +1,10 @@
 //! The client of PostgreSQL: each number is a row in a table of its own.
 
 use kube::client::ConfigExt;
+use quorate_observers::client::{
+    Client, Database, Driver, Endpoint, Factory, Outcome, Protocol, ReadError,
+};
+use quorate_observers::probe::chain;
 use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
@@ -8,8 +12,12 @@ use tokio_postgres::{Config, Error, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Client, Endpoint, Outcome, ReadError};
-use crate::probe::chain;
+pub(crate) const DRIVER: Driver = Driver {
+    protocol: Protocol::Postgres,
+    factory: |database, table| {
+        Factory::new(move |endpoint| Postgres::new(&database, endpoint, table.clone()))
+    },
+};
 
 /// The errors that come before a row is inserted. After any other, it may have been committed: for
 /// example, a server that shuts down ends the wait for its standby with an error.
@@ -19,7 +27,7 @@ const REFUSALS: [SqlState; 3] = [
     SqlState::UNDEFINED_TABLE,
 ];
 
-pub(super) struct Postgres {
+struct Postgres {
     config: Config,
     endpoint: Endpoint,
     table: String,
@@ -33,8 +41,13 @@ struct Connection {
 }
 
 impl Postgres {
-    pub(super) fn new(mut config: Config, endpoint: Endpoint, table: String) -> Self {
-        if let Some(password) = &endpoint.password {
+    fn new(database: &Database, endpoint: Endpoint, table: String) -> Self {
+        let mut config = Config::new();
+        config.dbname(&database.name);
+        if let Some(user) = &database.user {
+            config.user(user);
+        }
+        if let Some(password) = endpoint.password.as_ref().or(database.password.as_ref()) {
             config.password(password);
         }
         Self {

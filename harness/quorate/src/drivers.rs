@@ -1,0 +1,60 @@
+//! Rejects a test that needs a database driver whose Cargo feature is disabled.
+
+use quorate_engine::scenario::LoadedScenario;
+use quorate_model::problem::Problem;
+use quorate_observers::client::{Driver, Kind};
+use quorate_syntax::Problems;
+
+/// Passes the scenario through, unless one of its clients has no driver in `drivers`.
+pub(crate) fn check(
+    loaded: LoadedScenario,
+    drivers: &[Driver],
+) -> Result<LoadedScenario, Problems> {
+    let written = &loaded.scenario.written;
+    let mut problems = Problems::default();
+    for spec in &loaded.scenario.clients {
+        if let Kind::Database(database) = &spec.kind
+            && let Err(Problem { what, fix }) = database.driver(drivers)
+        {
+            let node = written.get("clients").and_then(|all| all.get(&spec.name));
+            problems
+                .error(&node.unwrap_or(written).place, what)
+                .fix(fix);
+        }
+    }
+    if problems.has_errors() {
+        return Err(problems);
+    }
+    Ok(loaded)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use quorate_builder::topology::LoadOptions;
+    use quorate_engine::scenario::{LoadedScenario, load_text};
+    use quorate_syntax::Rendering;
+
+    use super::check;
+
+    fn redis_scenario() -> LoadedScenario {
+        let text = "name: cache\ntopology: single\nclients: { db: { redis: 'redis://master1' } }\nsteps: [hold: 1s]\n";
+        let (path, folder) = (Path::new("cache.yaml"), Path::new(""));
+        load_text(text, path, folder, &LoadOptions::default()).unwrap()
+    }
+
+    #[test]
+    fn check_names_the_line_and_the_feature_of_a_missing_driver() {
+        let problems = check(redis_scenario(), &[]).unwrap_err();
+        let message = problems.render(Rendering::Plain);
+        assert!(message.contains("cache.yaml:3:"), "{message}");
+        assert!(message.contains("\"redis\""), "{message}");
+    }
+
+    #[test]
+    fn check_accepts_a_driver_exactly_if_its_feature_is_enabled() {
+        let checked = check(redis_scenario(), quorate_databases::DRIVERS);
+        assert_eq!(checked.is_ok(), cfg!(feature = "redis"));
+    }
+}
