@@ -69,13 +69,20 @@ const OVERLAPPING: &[&str] = &[
 /// Values that only say where a secret is, or whether there is one.
 const PLACEHOLDER: &str = r"^(?:true|false|null|--.*|\$[{(].*|\$[A-Z_]+|\$[a-z_]+|\{\{.*|\(secret\).*|/(?:etc|run|var)/.*)$";
 
+/// The most memory, in bytes, that a pattern may use for its lazily built DFA. Ordinary logs overflow the
+/// default of 2 MiB. The regex engine then falls back to an NFA, which needs minutes for a few megabytes.
+const DFA_SIZE_LIMIT: usize = 64 << 20;
+
 fn compile(pattern: &str) -> Regex {
     let pattern = pattern
         .replace("<NAME>", NAME)
         .replace("<VALUE>", VALUE)
         .replace("<ARGUMENTS>", ARGUMENTS);
-    let regex = RegexBuilder::new(&pattern).unicode(false).build();
-    regex.expect("the pattern is valid")
+    RegexBuilder::new(&pattern)
+        .unicode(false)
+        .dfa_size_limit(DFA_SIZE_LIMIT)
+        .build()
+        .expect("the pattern is valid")
 }
 
 /// Where a text has secrets.
