@@ -3,60 +3,65 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::Machine;
+use quorate_model::Role;
 use quorate_model::snapshot::Difference;
 
 /// These depend on the order in which the members of etcd have joined.
 const EXPECTED: [&str; 2] = ["--initial-cluster", "--initial-cluster-state"];
 
 /// The flags on one machine: their values, by program and flag.
-pub(super) type Flags = BTreeMap<String, BTreeMap<String, String>>;
+pub(crate) type Flags = BTreeMap<String, BTreeMap<String, String>>;
+
+/// A machine and its flags. The values may be secret, so this type is never stored or logged.
+pub(crate) struct MachineFlags {
+    pub(crate) name: String,
+    pub(crate) address: String,
+    pub(crate) role: Role,
+    pub(crate) flags: Flags,
+}
 
 /// Compares the machines of each role.
-pub(super) fn differences(machines: &[(&Machine, Flags)]) -> Vec<Difference> {
+pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
     let mut peers: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (machine, programs) in machines {
-        for (program, flags) in programs {
+    for machine in machines {
+        for (program, flags) in &machine.flags {
             let key = (machine.role.to_string(), program);
-            peers.entry(key).or_default().push((*machine, flags));
+            peers.entry(key).or_default().push((machine, flags));
         }
     }
     let mut differences = Vec::new();
     for ((_, program), peers) in peers {
-        let flags = BTreeSet::from_iter(peers.iter().flat_map(|(_, flags)| flags.keys()));
-        for flag in flags
-            .into_iter()
-            .filter(|it| !EXPECTED.contains(&it.as_str()))
-        {
+        let mut names = BTreeSet::from_iter(peers.iter().flat_map(|(_, flags)| flags.keys()));
+        names.retain(|flag| !EXPECTED.contains(&flag.as_str()));
+        for flag in names {
             let values = peers
                 .iter()
-                .filter_map(|(it, flags)| Some((*it, flags.get(flag)?)));
+                .filter_map(|(machine, flags)| Some((*machine, flags.get(flag)?)));
             let without = peers.iter().filter(|(_, flags)| !flags.contains_key(flag));
             differences.push(Difference {
                 program: program.clone(),
                 flag: flag.clone(),
                 with: by_value(&Vec::from_iter(values)),
-                without: without.map(|(it, _)| it.name.to_string()).collect(),
+                without: without.map(|(machine, _)| machine.name.clone()).collect(),
             });
         }
     }
-    differences.retain(|it| it.with.len() > 1 || !it.without.is_empty());
+    differences.retain(|difference| difference.with.len() > 1 || !difference.without.is_empty());
     differences
 }
 
 /// Groups machines by their values. It is no difference if each has its own name or address there.
-fn by_value(values: &[(&Machine, &String)]) -> Vec<Vec<String>> {
+fn by_value(values: &[(&MachineFlags, &String)]) -> Vec<Vec<String>> {
     let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (machine, value) in values {
-        let name = machine.name.to_string();
-        let is_shared = values.iter().filter(|(_, it)| it == value).count() > 1;
-        let key = match is_shared {
-            true => (*value).clone(),
-            false => value
-                .replace(&machine.ip.to_string(), "*")
-                .replace(&name, "*"),
+        let mut equal = values.iter().filter(|(_, other)| other == value);
+        let key = match equal.nth(1) {
+            Some(_) => (*value).clone(),
+            None => value
+                .replace(&machine.address, "*")
+                .replace(&machine.name, "*"),
         };
-        groups.entry(key).or_default().push(name);
+        groups.entry(key).or_default().push(machine.name.clone());
     }
     let mut groups = Vec::from_iter(groups.into_values());
     groups.sort();
@@ -65,34 +70,31 @@ fn by_value(values: &[(&Machine, &String)]) -> Vec<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{MachineName, Role};
-
     use super::*;
 
     #[test]
     fn flags_differ_unless_they_are_equal_or_name_their_own_machine() {
-        let masters = [1, 2, 3].map(|number| Machine {
-            name: MachineName(format!("master{number}")),
-            role: Role::Master,
-            ip: [192, 0, 2, number].into(),
-            memory: 0,
-            cpus: 0,
-            labels: Vec::new(),
-            taints: Vec::new(),
-        });
-        let machines = Vec::from_iter(masters.iter().map(|it| {
-            let is_first = it.name.as_str() == "master1";
+        let machines = [1, 2, 3].map(|number| {
+            let name = format!("master{number}");
+            let address = format!("192.0.2.{number}");
             let mut flags = BTreeMap::from([
-                ("--own".to_owned(), format!("https://{}/{}", it.ip, it.name)),
+                ("--own".to_owned(), format!("https://{address}/{name}")),
                 ("--shared".to_owned(), "master1,master2".to_owned()),
-                ("--odd".to_owned(), is_first.to_string()),
+                ("--odd".to_owned(), (number == 1).to_string()),
             ]);
-            flags.extend(is_first.then(|| ("--extra".to_owned(), String::new())));
-            (it, Flags::from([("etcd".to_owned(), flags)]))
-        }));
+            flags.extend((number == 1).then(|| ("--extra".to_owned(), String::new())));
+            MachineFlags {
+                name,
+                address,
+                role: Role::Master,
+                flags: Flags::from([("etcd".to_owned(), flags)]),
+            }
+        });
         let found = differences(&machines).into_iter();
+        let described =
+            found.map(|found| format!("{} {:?} {:?}", found.flag, found.with, found.without));
         assert_eq!(
-            Vec::from_iter(found.map(|it| format!("{} {:?} {:?}", it.flag, it.with, it.without))),
+            Vec::from_iter(described),
             [
                 r#"--extra [["master1"]] ["master2", "master3"]"#,
                 r#"--odd [["master1"], ["master2", "master3"]] []"#,

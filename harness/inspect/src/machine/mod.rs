@@ -1,6 +1,6 @@
 //! The part of a snapshot that comes from a machine.
 
-mod flags;
+pub(crate) mod flags;
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
@@ -18,7 +18,7 @@ use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use self::flags::Flags;
+use self::flags::{Flags, MachineFlags};
 
 /// An error that was logged this long before the fault is not new.
 const BEFORE_FAULT: Duration = Duration::from_secs(20);
@@ -65,7 +65,15 @@ pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
         .await
         .into_iter()
         .flatten()
-        .map(|(machine, (state, flags))| ((machine.name.to_string(), state), (machine, flags)))
+        .map(|(machine, (state, flags))| {
+            let flags = MachineFlags {
+                name: machine.name.to_string(),
+                address: machine.ip.to_string(),
+                role: machine.role,
+                flags,
+            };
+            ((machine.name.to_string(), state), flags)
+        })
         .unzip();
     Snapshot {
         addresses: machines

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Difference {
     /// A unit or a static pod.
     pub program: String,
-    /// Such as `--cluster-cidr`.
+    /// Such as `--cluster-cidr`. An absolute path stands for the presence and the content of that file.
     pub flag: String,
     /// The machines that have the flag, in one group for each value.
     pub with: Vec<Vec<String>>,
@@ -24,7 +24,7 @@ pub struct Difference {
 pub struct MachineSnapshot {
     /// The lines that matter for failover, by the path of their file.
     pub files: BTreeMap<String, Vec<String>>,
-    /// Its systemd units, by name.
+    /// The systemd units of Kubernetes, its container runtime and its load balancer, by name.
     pub units: BTreeMap<String, UnitSnapshot>,
     /// Its routes as `ip route` prints them, except the default route.
     pub routes: Vec<String>,
@@ -34,6 +34,18 @@ pub struct MachineSnapshot {
     pub edited: Vec<ProgramFile>,
     /// The files of running programs that hold an expired certificate.
     pub expired: Vec<ProgramFile>,
+    /// The certificates that are not valid for the address which their program advertises.
+    pub misnamed: Vec<ProgramFile>,
+    /// The files that a running program loads at startup, and that no longer exist.
+    pub missing: Vec<ProgramFile>,
+    /// The files that a running program loads at startup, and that are stored only in memory.
+    pub volatile: Vec<ProgramFile>,
+    /// The error of each running program whose validator rejects the configuration on disk, by program.
+    pub invalid: BTreeMap<String, String>,
+    /// The differences between the running operating system and its boot configuration.
+    pub boot_changes: Vec<BootChange>,
+    /// The member list of the local etcd. Empty if the machine runs no etcd, or the list is unknown.
+    pub etcd_members: Vec<EtcdMember>,
     /// How many packets each rule of its firewall has dropped. The rules are written as for `iptables`.
     pub firewall: BTreeMap<String, u64>,
     /// The connections that got no answer.
@@ -55,6 +67,65 @@ impl MachineSnapshot {
     }
 }
 
+/// An etcd member, as one of its peers sees it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct EtcdMember {
+    /// The member's name. Empty if the member has never started.
+    pub name: String,
+    /// The host in the member's peer URL.
+    pub address: String,
+    /// Whether the member is a learner, which does not vote.
+    pub is_learner: bool,
+    /// Whether this is the member that reported the list.
+    pub is_local: bool,
+    /// Whether the reporting member has a peer connection to this one. `None` if that is unknown, and
+    /// for the reporting member itself.
+    pub is_connected: Option<bool>,
+}
+
+/// A part of the running operating system that a reboot would change.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct BootChange {
+    /// The kind of change.
+    pub kind: BootChangeKind,
+    /// The affected item. Each kind describes its own.
+    pub item: String,
+    /// The file that causes the change. Empty if the cause is the absence of any setting.
+    pub file: String,
+}
+
+/// The kinds of [`BootChange`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum BootChangeKind {
+    /// A swap device is activated, and kubelet does not tolerate swap.
+    Swap,
+    /// A required device does not exist.
+    MissingDevice,
+    /// A mount point with data of Kubernetes is not mounted again.
+    LostMount,
+    /// A sysctl that Kubernetes needs is no longer 1.
+    LostSysctl,
+    /// A kernel module that Kubernetes needs is not loaded again.
+    LostModule,
+    /// An address to which the load balancer binds is not assigned.
+    LostAddress,
+    /// A route is not added again.
+    LostRoute,
+    /// A firewall rule that accepts packets is not added again.
+    LostFirewallRule,
+    /// A firewall rule or policy that drops packets is added.
+    NewFirewallRule,
+    /// An active unit is not started. This covers the units outside [`MachineSnapshot::units`].
+    LostUnit,
+    /// An inactive unit is started. This covers the units outside [`MachineSnapshot::units`].
+    NewUnit,
+    /// The machine gets another host name.
+    NewHostname,
+}
+
 /// A file that a program uses.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
@@ -71,7 +142,7 @@ pub struct ProgramFile {
 pub struct UnitSnapshot {
     /// Such as `active` or `failed`.
     pub state: String,
-    /// Whether it starts at boot, such as `enabled` or `disabled`.
+    /// Whether it starts at boot, such as `enabled` or `disabled`. `indirect` if only another unit starts it.
     pub at_boot: String,
 }
 
