@@ -7,7 +7,7 @@ use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Request, between};
 use quorate_model::text::time;
 use quorate_model::text::whole_seconds;
-use quorate_model::{App, Cluster, Moment, output, secret};
+use quorate_model::{App, Cluster, Moment, Probe, output, secret};
 use quorate_steps::fault;
 use ratatui::style::{Color, Stylize};
 use ratatui::text::{Line, Span};
@@ -55,13 +55,8 @@ impl View {
                 whole_seconds(history.now - it.begun)
             )
         });
-        let own = [
-            ("API reads", &history.requests),
-            ("API writes", &history.writes),
-        ];
-        let clients = own
-            .into_iter()
-            .chain(history.apps.iter().map(|(name, it)| (name.as_str(), it)));
+        let own = [App::API, App::ApiWriter];
+        let clients = own.iter().chain(history.apps.keys());
         Self {
             machines: cluster
                 .machines
@@ -69,9 +64,7 @@ impl View {
                 .map(|it| MachineRow::of(it.as_str(), history))
                 .collect(),
             faults: faults.collect(),
-            lanes: clients
-                .map(|(name, requests)| Lane::of(name, requests, history))
-                .collect(),
+            lanes: clients.map(|client| Lane::of(client, history)).collect(),
         }
     }
 
@@ -223,7 +216,8 @@ impl MachineRow {
 }
 
 impl Lane {
-    fn of(name: &str, requests: &[Request], history: &History) -> Self {
+    fn of(client: &App, history: &History) -> Self {
+        let requests = history.app(client);
         let from = Moment::from_secs(history.now.since_start().floor())
             - Duration::from_secs(LANE_SECONDS as u64);
         let mut marks = vec![NO_DATA; LANE_SECONDS + 1];
@@ -235,7 +229,7 @@ impl Lane {
                 _ => SOME_FAILED,
             };
         }
-        let outages = Outage::across(&history.client_off(name), requests, from, history.now);
+        let outages = Outage::across(&history.client_off(client), requests, from, history.now);
         // A client that waits for an answer may send nothing meanwhile.
         for outage in &outages {
             let seconds = outage.start.offset_from(from).ceil() as usize
@@ -243,9 +237,9 @@ impl Lane {
             seconds.for_each(|it| marks[it] = ALL_FAILED);
         }
         Self {
-            name: short_name(name),
+            name: shown(&short_name(client)),
             marks,
-            state: state(name, requests, &outages, history),
+            state: state(client, requests, &outages, history),
         }
     }
 
@@ -264,8 +258,8 @@ impl Lane {
 }
 
 /// The current outage of a client, or else its longest recent one.
-fn state(name: &str, requests: &[Request], outages: &[Outage], history: &History) -> Cell {
-    if history.client_off(name).is_ongoing() {
+fn state(client: &App, requests: &[Request], outages: &[Outage], history: &History) -> Cell {
+    if history.client_off(client).is_ongoing() {
         return ("its machine is off".to_owned(), true);
     }
     let Some(answered) = requests.iter().rfind(|it| it.ok) else {
@@ -301,17 +295,25 @@ fn state(name: &str, requests: &[Request], outages: &[Outage], history: &History
 }
 
 /// The name of a client, with what tells it from others in front.
-fn short_name(name: &str) -> String {
-    let mut short = name.replace(" over a reused connection", ", reused");
-    for filler in ["the client of ", "the ", "http://", " from a pod"] {
-        short = short.replace(filler, "");
-    }
-    match App::sender(name) {
-        Some(machine) => shown(&format!(
-            "{machine}: {}",
-            short.replace(&format!(" on {machine}"), "")
-        )),
-        None => shown(&short),
+fn short_name(client: &App) -> String {
+    let name = match client {
+        _ if *client == App::API => "API reads".to_owned(),
+        App::ReusedApi(_, master) => format!("API, reused to {master}"),
+        App::ApiWriter => "API writes".to_owned(),
+        App::ApiFromWorker(_) => "API through balancer".to_owned(),
+        App::Client(application, _) => application.clone(),
+        App::Reader(application, _) => format!("reader of {application}"),
+        App::Probe(probe) => {
+            let on_host = App::Probe(Probe {
+                from: None,
+                ..probe.clone()
+            });
+            on_host.metric_id().trim_start_matches("http://").to_owned()
+        }
+    };
+    match client.machine() {
+        Some(machine) => format!("{machine}: {name}"),
+        None => name,
     }
 }
 
@@ -383,7 +385,7 @@ pub(crate) mod tests {
                 "api-sample",
                 json!({ "ok": is_read, "latency-ms": 0 }),
             );
-            let shop = "http://shop/ from a pod on master1";
+            let shop = json!({ "probe": { "to": { "http": "http://shop/" }, "from": "master1" } });
             add(
                 history,
                 at,

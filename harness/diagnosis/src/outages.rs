@@ -68,15 +68,15 @@ pub fn long_outages(
     time: Range<Moment>,
 ) -> Vec<LongOutage> {
     let mut outages = of_the_api(events, history, &time);
-    for (name, requests) in history.apps.iter().filter(|(name, _)| !App::is_api(name)) {
+    for (client, requests) in history.apps.iter().filter(|(client, _)| !client.is_api()) {
         let long = Outage::among(requests, time.start, time.end)
             .into_iter()
             .filter(|it| it.duration() >= LONG);
         outages.extend(long.map(|it| LongOutage {
-            of: name.clone(),
+            of: client.to_string(),
             start: it.start,
             duration: it.duration(),
-            waits: of_an_application(name, &it, history, stops),
+            waits: of_an_application(client, &it, history, stops),
         }));
     }
     outages.sort_by_key(|it| Reverse(it.duration));
@@ -86,7 +86,7 @@ pub fn long_outages(
 /// If the outage matches a [`Stop`] of the application, it gets the waits of that stop. Otherwise, a
 /// change in the cluster explains the outage only if the outage ended just after it.
 fn of_an_application(
-    client: &str,
+    client: &App,
     outage: &Outage,
     history: &History,
     stops: &[Stop],
@@ -94,7 +94,8 @@ fn of_an_application(
     let gap = &(outage.start..outage.end);
     let is_close = |one: Moment, other: Moment| one.max(other) - one.min(other) <= DELAY;
     let before = &history.first_snapshot;
-    let case = Case::new(history, before, Some(client), gap.start + LONG);
+    let symptom = client.to_string();
+    let case = Case::new(history, before, Some(&symptom), gap.start + LONG);
     let is_served_by = |owner: &str| {
         let pods = before.pods.iter().filter(|it| it.owner == owner);
         let mut services = before.services.iter().filter(|it| case.is_about(it));

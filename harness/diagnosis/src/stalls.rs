@@ -12,7 +12,7 @@ use crate::requests::{WINDOW, is_in_trouble};
 
 /// Explains a violated threshold if a reused connection was the worst client.
 pub(crate) fn behind_violation(case: &Case<'_>) -> Vec<Finding> {
-    if !case.has_symptom() || !case.says(&[App::REUSED_TO]) {
+    if !case.has_symptom() || !case.says(&[" over a reused connection to "]) {
         return Vec::new();
     }
     Vec::from_iter(longest(case.history, case.at, 2 * WINDOW))
@@ -22,9 +22,9 @@ pub(crate) fn behind_violation(case: &Case<'_>) -> Vec<Finding> {
 pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> Option<Finding> {
     let mut stalls = Vec::new();
     for (client, requests) in &history.apps {
-        if let Some((_, master)) = App::split_reused(client) {
+        if let App::ReusedApi(_, master) = client {
             let outages = Outage::among(requests, Moment::START, until);
-            stalls.extend(outages.into_iter().map(|outage| (master, outage)));
+            stalls.extend(outages.into_iter().map(|outage| (master.as_str(), outage)));
         }
     }
     let (master, stall) = stalls

@@ -1,8 +1,8 @@
 //! Cases in which the diagnosis must say something, or nothing. The sick clusters in `bugs/sick` have more.
 
-use quorate_model::Moment;
 use quorate_model::event::Event;
 use quorate_model::history::History;
+use quorate_model::{App, Moment};
 use serde_json::{Value, json};
 
 use super::{diagnose, long_outages, stops, weaknesses};
@@ -151,7 +151,8 @@ fn a_member_that_still_follows_a_lost_leader_waits_for_the_election_timeout() {
 
 #[test]
 fn only_an_application_can_be_said_to_wait_until_a_node_is_not_ready() {
-    for (client, findings) in [("http://shop", 1), ("the API over a reused connection", 0)] {
+    for (to, findings) in [(json!({ "http": "http://shop" }), 1), (json!("api"), 0)] {
+        let client = json!({ "probe": { "to": to, "reused": true } });
         let mut run = Run::new();
         for at in 11..80 {
             run.add(
@@ -330,7 +331,7 @@ fn the_outage_of_an_application_is_put_down_only_to_what_came_just_before_its_en
     ] {
         let mut run = Run::new();
         for at in 11..100 {
-            run.add(at.into(), json!({ "kind": "app-sample", "app": "http://shop", "ok": at >= back, "latency-ms": 1.0 }));
+            run.add(at.into(), json!({ "kind": "app-sample", "app": { "probe": { "to": { "http": "http://shop" } } }, "ok": at >= back, "latency-ms": 1.0 }));
             if at == 55 {
                 run.add(55.0, json!({ "kind": "node", "node": "master1", "ready": "Unknown", "reason": "", "roles": [] }));
             }
@@ -366,7 +367,7 @@ fn a_node_that_came_back_after_the_revert_has_waited_for_it() {
 /// A run in which the reused connection to the killed master hangs from 11 s to 40 s.
 fn run_with_stall(new_connections_fail_from: u32) -> Run {
     let mut run = Run::new().with_requests(new_connections_fail_from);
-    let client = "the API over a reused connection to master1";
+    let client = json!({ "reused-api": [App::API, "master1"] });
     for at in 11..=40 {
         run.add(
             at.into(),

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use quorate_model::Moment;
 use quorate_model::event::{Event, Ready};
 use quorate_model::history::{FaultRecord, History};
 use quorate_model::snapshot::{PodSnapshot, Snapshot};
 use quorate_model::text::whole_seconds;
-use quorate_model::{App, Moment};
 
 use crate::case::Case;
 use crate::requests::{WINDOW, is_in_trouble, loses_requests};
@@ -81,7 +81,7 @@ fn slow_to_notice(node: &str, time: &Range<Moment>, history: &History) -> Option
     // Otherwise, the revert may have helped.
     let later = Some(*noticed + 2 * WINDOW).filter(|it| time.contains(it))?;
     // Requests to the API do not depend on the state of a node.
-    let mut applications = history.apps.iter().filter(|(name, _)| !App::is_api(name));
+    let mut applications = history.apps.iter().filter(|(client, _)| !client.is_api());
     let (application, _) = applications.find(|(_, requests)| {
         is_in_trouble(requests, *noticed) == Some(true)
             && is_in_trouble(requests, later) == Some(false)

@@ -44,7 +44,7 @@ use invariants::WatchedInvariant;
 pub use monitor::Monitor;
 use monitor::Tracked;
 use quorate_diagnosis::Diagnosis;
-use quorate_model::event::{EventKind, KnownFailureScope, NO_LINE, Phase, names};
+use quorate_model::event::{EventKind, KnownFailureScope, NO_LINE, Phase};
 use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
@@ -463,11 +463,11 @@ impl<'a> Engine<'a> {
         apps: impl IntoIterator<Item = &'b App>,
         with_api: bool,
     ) -> Result<()> {
-        let mut clients = Vec::from_iter(apps.into_iter().map(ToString::to_string));
+        let mut clients = Vec::from_iter(apps.into_iter().cloned());
         if with_api {
             let balancers = self.scenario.cluster.balancers();
-            clients.extend(balancers.map(|it| App::ApiFromWorker(it.name.clone()).to_string()));
-            clients.push(names::API.to_owned());
+            clients.extend(balancers.map(|it| App::ApiFromWorker(it.name.clone())));
+            clients.push(App::API);
         }
         tokio::select! {
             biased;

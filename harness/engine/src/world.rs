@@ -23,8 +23,8 @@ pub trait World {
     /// Starts the client of an application, unless it runs already.
     fn use_app(&self, app: &App) -> Result<()>;
 
-    /// Waits until the requests that the clients with these names have sent so far are recorded.
-    async fn await_requests(&self, clients: &[String]);
+    /// Waits until the requests that these clients have sent so far are recorded.
+    async fn await_requests(&self, clients: &[App]);
 
     /// Starts clients that the scenario does not have, and waits until each has written.
     async fn add_clients(&self, clients: &[ClientSpec]) -> Result<()>;

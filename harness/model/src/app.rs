@@ -1,19 +1,23 @@
-//! The clients that a scenario adds to those of the API.
+//! The identities of the clients that observe a cluster.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use http::Uri;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::{Cluster, MachineName};
 
-/// A client. Its text identifies it in events and reports.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// A client. Events record this value, and `Display` gives its name in reports.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum App {
     /// Sends the same request again and again.
     Probe(Probe),
+    /// Writes to the API through the load balancer.
+    ApiWriter,
     /// Asks the API from this machine, through its own balancer.
     ApiFromWorker(MachineName),
     /// Takes the same route to the API as the inner client, but keeps a connection open to this master.
@@ -25,36 +29,52 @@ pub enum App {
 }
 
 /// A client that sends the same request again and again.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Probe {
     /// What it asks.
     pub to: Destination,
     /// The node whose pod sends the requests, unless this host does.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<MachineName>,
     /// Whether its requests share a connection, until that ends.
+    #[serde(rename = "reused", default, skip_serializing_if = "std::ops::Not::not")]
     pub is_reused: bool,
     /// Requests per second, if the scenario says so.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub rate: Option<u32>,
     /// The HTTP headers that it adds or replaces.
-    pub headers: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, Header>,
+}
+
+/// The value of an HTTP header. It may be a secret, so events and reports only get a fingerprint.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Header {
+    /// The value of `Host`, or a short hash of any other value.
+    fingerprint: String,
+    /// The value to send. Empty if the header was read from an event log.
+    #[serde(skip)]
+    pub value: String,
 }
 
 /// What a [`Probe`] asks.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Destination {
-    /// The API: from this host through the balancer, and from a pod through the Service `kubernetes`.
-    Api,
     /// This URL, which must answer with a status below 400.
     Http(String),
     /// `HOST:PORT`, which must accept a connection.
     Tcp(String),
     /// The DNS, which must have an address for this name.
     Lookup(String),
+    /// The API: from this host through the balancer, and from a pod through the Service `kubernetes`.
+    Api,
 }
 
 impl Probe {
     /// Requests from this host, each over a new connection.
-    pub fn to(destination: Destination) -> Self {
+    pub const fn to(destination: Destination) -> Self {
         Self {
             to: destination,
             from: None,
@@ -62,6 +82,19 @@ impl Probe {
             rate: None,
             headers: BTreeMap::new(),
         }
+    }
+
+    /// Adds or replaces an HTTP header.
+    pub fn set_header(&mut self, name: &str, value: &str) {
+        let fingerprint = if name.eq_ignore_ascii_case("host") {
+            value.to_owned()
+        } else {
+            let digest = Sha256::digest(value);
+            format!("#{:02x}{:02x}", digest[0], digest[1])
+        };
+        let value = value.to_owned();
+        self.headers
+            .insert(name.to_owned(), Header { fingerprint, value });
     }
 
     /// The same client in a pod on this node.
@@ -81,8 +114,8 @@ impl Probe {
 }
 
 impl App {
-    /// Separates the route from the master in the name of a [`Self::ReusedApi`].
-    pub const REUSED_TO: &str = " over a reused connection to ";
+    /// The client of every run that reads from the API on this host, over new connections.
+    pub const API: Self = Self::Probe(Probe::to(Destination::Api));
 
     /// The long-lived API clients of every run: one per master, from this host or, if each worker
     /// has its own load balancer, from each worker.
@@ -91,7 +124,7 @@ impl App {
             let workers = cluster.balancers();
             Vec::from_iter(workers.map(|worker| Self::ApiFromWorker(worker.name.clone())))
         } else {
-            vec![Self::Probe(Probe::to(Destination::Api))]
+            vec![Self::API]
         };
         let masters = Vec::from_iter(cluster.masters().map(|master| master.name.clone()));
         Self::reused_to_each(&routes, &masters)
@@ -107,12 +140,35 @@ impl App {
         clients
     }
 
-    /// Splits the name of a [`Self::ReusedApi`] into the names of its route and its master.
-    pub fn split_reused(name: &str) -> Option<(&str, &str)> {
-        name.rsplit_once(Self::REUSED_TO)
+    /// The name under which baselines store the client's metrics, such as `api@worker1+reused`.
+    /// The reused connections of one route share it. Changing it invalidates saved baselines.
+    pub fn metric_id(&self) -> String {
+        let mut id = match self {
+            Self::ReusedApi(route, _) => route.metric_id(),
+            Self::Probe(probe) => {
+                let mut id = match &probe.to {
+                    Destination::Api => "api".to_owned(),
+                    Destination::Http(address) | Destination::Tcp(address) => address.clone(),
+                    Destination::Lookup(name) => format!("lookup:{name}"),
+                };
+                let headers = probe.headers.iter();
+                id.extend(headers.map(|(name, header)| format!("+{name}={}", header.fingerprint)));
+                id.extend(probe.rate.map(|rate| format!("+rate={rate}")));
+                id.extend(probe.from.iter().map(|node| format!("@{node}")));
+                id
+            }
+            Self::ApiWriter => "writes".to_owned(),
+            Self::ApiFromWorker(worker) => format!("local-api@{worker}"),
+            Self::Client(name, None) => format!("writes:{name}"),
+            Self::Client(name, Some(node)) => format!("writes:{name}@{node}"),
+            Self::Reader(name, None) => format!("reads:{name}"),
+            Self::Reader(name, Some(node)) => format!("reads:{name}@{node}"),
+        };
+        id.extend(self.is_reused().then_some("+reused"));
+        id
     }
 
-    /// The request that this client repeats. `None` for the writers and readers of applications.
+    /// The request that this client repeats. `None` for writers, and for the readers of applications.
     pub fn probe(&self) -> Option<Probe> {
         match self {
             Self::Probe(probe) => Some(probe.clone()),
@@ -121,7 +177,7 @@ impl App {
                 is_reused: true,
                 ..route.probe()?
             }),
-            Self::Client(..) | Self::Reader(..) => None,
+            Self::ApiWriter | Self::Client(..) | Self::Reader(..) => None,
         }
     }
 
@@ -139,25 +195,16 @@ impl App {
             .unwrap_or_default()
     }
 
-    /// The machine that sends the requests, or whose pod does, from the text that identifies an application in
-    /// events.
-    pub fn sender(text: &str) -> Option<&str> {
-        let text = Self::split_reused(text).map_or(text, |(route, _)| route);
-        text.rsplit_once(" from a pod on ")
-            .or_else(|| text.rsplit_once(" through the balancer on "))
-            .or_else(|| text.strip_prefix("the client of ")?.rsplit_once(" on "))
-            .or_else(|| text.strip_prefix("the reader of ")?.rsplit_once(" on "))
-            .map(|(_, machine)| machine)
-    }
-
-    /// Whether the text that identifies an application in events stands for a client of the API.
-    pub fn is_api(text: &str) -> bool {
-        text.starts_with("the API")
+    /// Whether it reads from the Kubernetes API.
+    pub fn is_api(&self) -> bool {
+        self.probe()
+            .is_some_and(|probe| probe.to == Destination::Api)
     }
 
     /// The machine that sends the requests, unless that is the host of Quorate.
     pub fn machine(&self) -> Option<&MachineName> {
         match self {
+            Self::ApiWriter => None,
             Self::ApiFromWorker(on) => Some(on),
             Self::ReusedApi(route, _) => route.machine(),
             Self::Client(_, from) | Self::Reader(_, from) | Self::Probe(Probe { from, .. }) => {
@@ -188,7 +235,10 @@ impl fmt::Display for App {
         match self {
             Self::Probe(probe) => probe.fmt(f),
             Self::ApiFromWorker(machine) => write!(f, "the API through the balancer on {machine}"),
-            Self::ReusedApi(route, master) => write!(f, "{route}{}{master}", Self::REUSED_TO),
+            Self::ReusedApi(route, master) => {
+                write!(f, "{route} over a reused connection to {master}")
+            }
+            Self::ApiWriter => f.write_str("writes to the API"),
             Self::Reader(name, None) => write!(f, "the reader of {name}"),
             Self::Reader(name, Some(node)) => write!(f, "the reader of {name} on {node}"),
             Self::Client(name, None) => write!(f, "the client of {name}"),
@@ -204,14 +254,8 @@ impl fmt::Display for Probe {
             Destination::Http(address) | Destination::Tcp(address) => f.write_str(address)?,
             Destination::Lookup(name) => write!(f, "the lookup of {name}")?,
         }
-        for (name, value) in &self.headers {
-            if name.eq_ignore_ascii_case("host") {
-                write!(f, " ({name} {value})")?;
-            } else {
-                // The value may be a secret, but clients that differ in it need different names.
-                let digest = Sha256::digest(value);
-                write!(f, " ({name} #{:02x}{:02x})", digest[0], digest[1])?;
-            }
+        for (name, header) in &self.headers {
+            write!(f, " ({name} {})", header.fingerprint)?;
         }
         if let Some(rate) = self.rate {
             write!(f, " ({rate} a second)")?;
@@ -231,13 +275,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_of_a_client_depends_on_its_headers_but_does_not_show_their_values() {
+    fn header_values_distinguish_clients_without_being_revealed() {
         let [first, second] = ["swordfish", "marlin"].map(|value| {
             let mut probe = Probe::to(Destination::Http("http://master1/".to_owned()));
-            probe.headers.insert("X-Key".to_owned(), value.to_owned());
-            probe.to_string()
+            probe.set_header("X-Key", value);
+            let client = App::Probe(probe);
+            let recorded = serde_json::to_string(&client).unwrap();
+            let replayed: App = serde_json::from_str(&recorded).unwrap();
+            assert_eq!(replayed.metric_id(), client.metric_id());
+            [client.to_string(), client.metric_id(), recorded]
         });
-        assert_ne!(first, second);
-        assert!(!first.contains("swordfish"), "{first}");
+        for (first, second) in first.iter().zip(&second) {
+            assert_ne!(first, second);
+            assert!(!first.contains("swordfish"), "{first}");
+        }
+    }
+
+    #[test]
+    fn reused_connections_of_one_route_share_a_metric_id() {
+        let name = |name: &str| MachineName(name.to_owned());
+        let routes = [App::API, Probe::to(Destination::Api).on(name("worker1"))];
+        let clients = App::reused_to_each(&routes, &[name("master1"), name("master2")]);
+        assert_eq!(
+            Vec::from_iter(clients.iter().map(App::metric_id)),
+            [
+                "api+reused",
+                "api+reused",
+                "api@worker1+reused",
+                "api@worker1+reused"
+            ]
+        );
     }
 }

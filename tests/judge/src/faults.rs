@@ -139,7 +139,7 @@ impl<'a> Faults<'a> {
             let on = self.log.machines(&item["on"])?;
             let containers = list(&item["containers"]);
             if !on.is_empty() && !on.contains(&machine)
-                || !containers.is_empty() && !containers.iter().any(|it| *it == client.name)
+                || !containers.is_empty() && !containers.contains(&client.name)
             {
                 continue;
             }

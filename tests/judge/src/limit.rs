@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 
 use crate::faults::{Faults, POWER_CUTS};
 use crate::language::{excepts_start_up, number, text};
-use crate::log::{API, Client, Log, Request, at, float, wall_time};
+use crate::log::{Client, Log, Request, api, at, float, wall_time};
 use crate::time::{FOREVER, Period, Periods};
 use crate::{Clock, MAX_SILENCE};
 
@@ -85,7 +85,7 @@ impl Limit<'_> {
             .log
             .threshold_clients(self.subject, &self.entry[self.subject])?;
         for client in clients.iter_mut().filter(|_| self.key == "staleness-below") {
-            client.name = client.name.replace("the client", "the reader");
+            client.name = serde_json::json!({ "reader": client.name["client"] });
         }
         let is_statistic = matches!(self.key, "error-share-below" | "latency-p99-below");
         let mut value: f64 = 0.0;
@@ -312,7 +312,7 @@ impl Limit<'_> {
     /// When the watch was cut or late, or the API neither answered nor acknowledged a write.
     fn gaps(&self, writer: &Traffic) -> Option<Vec<Period>> {
         let reader = Client {
-            name: API.to_owned(),
+            name: api(),
             machine: None,
         };
         let mut requests = self.traffic(&reader)?.requests;
@@ -455,7 +455,7 @@ impl Limit<'_> {
             let ended = wall_time(exit, "ended").unwrap_or(at(exit));
             let life = Period::new(wall_time(exit, "started").unwrap_or(ended), ended);
             let container = Client {
-                name: text(&exit["container"]).to_owned(),
+                name: exit["container"].clone(),
                 machine: Some(text(&exit["node"]).to_owned()),
             };
             let off = self

@@ -1,17 +1,21 @@
 //! Reads an event log, and sorts its events by what they are about.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use jiff::Timestamp;
 use serde::Deserialize;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use crate::Clock;
 use crate::language::{list, text};
 use crate::time::{FOREVER, Period, Periods};
 
-pub(crate) const API: &str = "the API";
-pub(crate) const WRITER: &str = "writes to the API";
+const WRITER: &str = "api-writer";
+
+/// The client that reads from the API on the host.
+pub(crate) fn api() -> Json {
+    json!({ "probe": { "to": "api" } })
+}
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Request {
@@ -23,7 +27,8 @@ pub(crate) struct Request {
 
 /// Somebody who sends requests.
 pub(crate) struct Client {
-    pub(crate) name: String,
+    /// Its identity, as events record it.
+    pub(crate) name: Json,
     /// Its machine, unless it runs on the host.
     pub(crate) machine: Option<String>,
 }
@@ -55,7 +60,7 @@ pub(crate) struct Log {
     pub(crate) clock: Clock,
     /// Null for a test in Rust.
     pub(crate) scenario: Json,
-    requests: BTreeMap<String, Vec<Request>>,
+    requests: HashMap<Json, Vec<Request>>,
     events: BTreeMap<String, Vec<Json>>,
 }
 
@@ -64,7 +69,7 @@ impl Log {
         let mut log = Self {
             clock,
             scenario: Json::Null,
-            requests: BTreeMap::new(),
+            requests: HashMap::new(),
             events: BTreeMap::new(),
         };
         for line in lines.lines() {
@@ -96,7 +101,7 @@ impl Log {
     }
 
     /// The requests of a client, in the order in which they ended.
-    pub(crate) fn requests(&self, client: &str) -> &[Request] {
+    pub(crate) fn requests(&self, client: &Json) -> &[Request] {
         self.requests.get(client).map_or(&[], Vec::as_slice)
     }
 
@@ -183,7 +188,7 @@ impl Log {
         for new in self.named_clients(subject, &route)? {
             if keys["connection"] != "new" {
                 clients.extend(self.group("masters").iter().map(|master| Client {
-                    name: format!("{} over a reused connection to {master}", new.name),
+                    name: json!({ "reused-api": [new.name, master] }),
                     machine: new.machine.clone(),
                 }));
             }
@@ -210,35 +215,45 @@ impl Log {
             let host = (nodes.is_empty() && from.is_empty()).then_some(None);
             nodes.retain(|it| from.is_empty() || from.contains(it));
             let clients = nodes.into_iter().map(Some).chain(host).map(|node| Client {
-                name: writer_name(application, node),
+                name: json!({ "client": [application, node] }),
                 machine: node.map(str::to_owned),
             });
             return Some(clients.collect());
         }
-        let mut name = match subject {
+        let to = match subject {
             "api" if self.last("settings")["settings"]["load-balancer.on"] == "workers" => {
                 return None;
             }
-            "api" => API.to_owned(),
-            "writes" | "watch" => WRITER.to_owned(),
-            "lookup" => format!("the lookup of {}", text(&keys["name"])),
-            _ => ["url", "address"].map(|key| text(&keys[key])).concat(),
+            "writes" | "watch" => {
+                return Some(vec![Client {
+                    name: WRITER.into(),
+                    machine: None,
+                }]);
+            }
+            "api" => json!("api"),
+            "lookup" => json!({ "lookup": keys["name"] }),
+            "http" => json!({ "http": keys.get("url").unwrap_or(&keys["address"]) }),
+            _ => json!({ "tcp": keys["address"] }),
         };
-        for (header, value) in keys["headers"].as_object().into_iter().flatten() {
-            name += &format!(" ({header} {})", text(value));
-        }
-        if let Some(rate) = keys["rate"].as_u64() {
-            name += &format!(" ({rate} a second)");
+        let mut probe = json!({ "to": to });
+        for key in ["headers", "rate"] {
+            if let Some(value) = keys.get(key) {
+                probe[key] = value.clone();
+            }
         }
         if keys["connection"] == "reused" {
-            name += " over a reused connection";
+            probe["reused"] = true.into();
         }
-        let in_pods = from.iter().map(|node| Client {
-            name: format!("{name} from a pod on {node}"),
-            machine: Some((*node).to_owned()),
+        let in_pods = from.iter().map(|&node| {
+            let mut probe = probe.clone();
+            probe["from"] = node.into();
+            Client {
+                name: json!({ "probe": probe }),
+                machine: Some(node.to_owned()),
+            }
         });
         let host = from.is_empty().then(|| Client {
-            name: name.clone(),
+            name: json!({ "probe": probe }),
             machine: None,
         });
         Some(in_pods.chain(host).collect())
@@ -253,25 +268,18 @@ impl Log {
     }
 }
 
-fn request(line: &str, is_late: bool) -> Option<(String, Request)> {
+fn request(line: &str, is_late: bool) -> Option<(Json, Request)> {
     let line: Line<'_> = serde_json::from_str(line).ok()?;
     let client = match line.kind {
-        "api-sample" => API.to_owned(),
-        "write" => WRITER.to_owned(),
-        "app-sample" => text(&line.app).to_owned(),
-        "client-write" => writer_name(text(&line.app), line.from.as_str()),
+        "api-sample" => api(),
+        "write" => WRITER.into(),
+        "app-sample" => line.app,
+        "client-write" => json!({ "client": [line.app, line.from] }),
         _ => return None,
     };
     let time = Period::new(line.at - line.latency_ms? / 1e3, line.at);
     let ok = line.ok == true || line.ok == "acknowledged";
     Some((client, Request { time, ok, is_late }))
-}
-
-fn writer_name(application: &str, node: Option<&str>) -> String {
-    match node {
-        Some(node) => format!("the client of {application} on {node}"),
-        None => format!("the client of {application}"),
-    }
 }
 
 fn from_to(event: &Json) -> Period {

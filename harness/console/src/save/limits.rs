@@ -89,7 +89,8 @@ struct Felt {
 
 impl Measurer<'_> {
     /// `None` if the client has missed a fault, or is still in an outage.
-    fn measure(&self, client: &str, requests: &[Request]) -> Option<Felt> {
+    fn measure(&self, client: &App) -> Option<Felt> {
+        let requests = self.history.app(client);
         let History { now, .. } = *self.history;
         let from = Request::first_answered(requests)?;
         let counted = self.replayed.without(&self.history.client_off(client));
@@ -114,9 +115,7 @@ impl Measurer<'_> {
     }
 
     fn worst<'c>(&self, clients: impl Iterator<Item = &'c App>) -> Option<Felt> {
-        let each: Option<Vec<Felt>> = clients
-            .map(|it| self.measure(&it.to_string(), self.history.app(it)))
-            .collect();
+        let each: Option<Vec<Felt>> = clients.map(|client| self.measure(client)).collect();
         each?.into_iter().reduce(|one, other| Felt {
             outage: one.outage.max(other.outage),
             percent: one
@@ -128,7 +127,7 @@ impl Measurer<'_> {
 
     /// An outage threshold for all API clients, and tighter thresholds for new connections.
     fn of_api<'a>(&self, reused: &[App]) -> Vec<Item<'a>> {
-        let Some(new) = self.measure("", &self.history.requests) else {
+        let Some(new) = self.measure(&App::API) else {
             return Vec::new();
         };
         let all = self.worst(reused.iter()).map(|reused| Felt {

@@ -203,14 +203,13 @@ fn no_limit_passes_if_its_client_falls_silent() {
 /// Whether the numbers of a report exceed a limit.
 fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
     let of_client = |client: &Traffic| {
-        let name = match client {
-            Traffic::App(quorate_model::App::ReusedApi(route, _)) => {
-                format!("{route} over a reused connection")
-            }
-            Traffic::App(app) => app.to_string(),
-            _ => return summary.api.clone(),
+        let Traffic::App(client) = client else {
+            return summary.api.clone();
         };
-        let app = summary.apps.iter().find(|app| app.name == name)?;
+        let app = summary
+            .apps
+            .iter()
+            .find(|app| app.id == client.metric_id())?;
         Some(app.requests.clone())
     };
     let requests =

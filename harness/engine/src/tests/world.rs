@@ -435,7 +435,7 @@ impl<'a> Script<'a> {
                         && self.has(Trouble::ScriptsFail) =>
                 {
                     self.recorder.record(EventKind::Unsent {
-                        client: app.to_string(),
+                        client: app.clone(),
                         doubt: script_error(),
                     });
                     false
@@ -503,10 +503,10 @@ impl<'a> Script<'a> {
         } else if has_read {
             self.recorder
                 .record(EventKind::StaleRead(quorate_model::event::StaleRead {
-                    reader: reader.to_string(),
+                    reader: reader.clone(),
                     began,
                     write: 7,
-                    writer: "a client".to_owned(),
+                    writer: App::Client("db".to_owned(), None),
                     acknowledged: self.replicated.get(),
                 }));
         }
@@ -577,7 +577,7 @@ impl<'a> Script<'a> {
                 error,
             },
             Client::App(app) => EventKind::AppSample {
-                app: app.to_string(),
+                app: app.clone(),
                 ok,
                 latency_ms,
                 error,
@@ -940,7 +940,7 @@ impl World for Script<'_> {
     }
 
     /// Requests end in the order in which they were sent.
-    async fn await_requests(&self, _: &[String]) {}
+    async fn await_requests(&self, _: &[App]) {}
 
     fn refresh(&self) {
         self.is_refreshed.set(true);

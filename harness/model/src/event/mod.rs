@@ -19,7 +19,7 @@ use serde_json::Value as Json;
 use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
-use crate::{ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Moment, Service, State};
+use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Moment, Service, State};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
 pub const FORMAT: u32 = 2;
@@ -390,13 +390,13 @@ pub struct WritesAudit {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct StaleRead {
     /// The client that has read.
-    pub reader: String,
+    pub reader: App,
     /// When the read began.
     pub began: Moment,
     /// The number of the oldest such write.
     pub write: u64,
     /// The client that has written it.
-    pub writer: String,
+    pub writer: App,
     /// When it was acknowledged.
     pub acknowledged: Moment,
 }
@@ -411,7 +411,7 @@ impl StaleRead {
 impl WritesAudit {
     /// What was written to, in words.
     pub fn subject(&self) -> &str {
-        self.of.as_deref().unwrap_or(names::API)
+        self.of.as_deref().unwrap_or("the API")
     }
 }
 
@@ -818,8 +818,8 @@ pub enum EventKind {
     },
     /// One attempt to use an application, or the API in another way than [`EventKind::ApiSample`].
     AppSample {
-        /// What was used.
-        app: String,
+        /// The client that made the attempt.
+        app: App,
         /// Whether it worked.
         ok: bool,
         /// Milliseconds until it worked or failed.
@@ -829,8 +829,8 @@ pub enum EventKind {
     },
     /// A client could not send a request. That says nothing about what it would have used.
     Unsent {
-        /// What it would have used.
-        client: String,
+        /// The client.
+        client: App,
         /// Why it could not send the request.
         doubt: Doubt,
     },

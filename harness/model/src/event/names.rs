@@ -1,4 +1,4 @@
-//! The names of watches and clients in events.
+//! The names of watches in events.
 
 /// The watch of nodes.
 pub const NODES: &str = "nodes";
@@ -22,10 +22,6 @@ pub const REPLICA_SETS: &str = "replicasets";
 pub const PODS: &str = "pods";
 /// The annotation that excludes a controller from `cluster: working`, if its value is `true`.
 pub const IGNORE_REPLICAS: &str = "quorate/ignore-replicas";
-/// The client that reads from the API.
-pub const API: &str = "the API";
-/// The client that writes to the API.
-pub const WRITES: &str = "writes to the API";
 
 /// The measurement of `staleness-below`.
 pub const STALENESS: &str = "oldest missed write";

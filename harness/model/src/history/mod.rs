@@ -138,9 +138,9 @@ pub struct History {
     /// How many times a watch was disconnected.
     pub watch_cuts: usize,
     /// The requests to each application, in the order in which they ended.
-    pub apps: BTreeMap<String, Vec<Request>>,
+    pub apps: BTreeMap<App, Vec<Request>>,
     /// Why each client could not send requests, oldest first.
-    pub unsent: BTreeMap<String, Vec<LastSeen<Doubt>>>,
+    pub unsent: BTreeMap<App, Vec<LastSeen<Doubt>>>,
     /// The times in which Quorate did not run, as (start, end).
     stalls: Vec<(Moment, Moment)>,
 }
@@ -348,9 +348,13 @@ impl History {
             .filter(|state| *state != State::Running)
     }
 
-    /// The requests to an application, in the order in which they ended.
+    /// The requests of a client, in the order in which they ended.
     pub fn app(&self, app: &App) -> &[Request] {
-        self.apps.get(&app.to_string()).map_or(&[], Vec::as_slice)
+        match app {
+            App::ApiWriter => &self.writes,
+            _ if *app == App::API => &self.requests,
+            _ => self.apps.get(app).map_or(&[], Vec::as_slice),
+        }
     }
 
     /// The latest audit of the writes to an application, or to the API.
@@ -368,10 +372,11 @@ impl History {
         self.clients.get(application).into_iter().flatten()
     }
 
-    /// When the machine of the client with this name was off.
-    pub fn client_off(&self, client: &str) -> Periods {
-        App::sender(client)
-            .map(|it| self.off(it))
+    /// When the machine of a client was off.
+    pub fn client_off(&self, client: &App) -> Periods {
+        client
+            .machine()
+            .map(|machine| self.off(machine.as_str()))
             .unwrap_or_default()
     }
 
@@ -522,7 +527,7 @@ impl History {
             EventKind::Write { .. } => self.writes.extend(Request::of(event, &self.stalls)),
             EventKind::ClientWrite { of, from, .. } => {
                 let client = App::Client(of.clone(), from.clone());
-                self.app_request(event, &client.to_string());
+                self.app_request(event, &client);
                 self.clients.entry(of.clone()).or_default().insert(client);
             }
             EventKind::FirstWrite { of, .. } => {
@@ -651,12 +656,12 @@ impl History {
         listing.error = error.map(|error| LastSeen::new(at, error));
     }
 
-    fn app_request(&mut self, event: &Event, app: &str) {
+    fn app_request(&mut self, event: &Event, app: &App) {
         // A client that is frozen or shut down with its machine measures nothing.
         let off = self.client_off(app);
         let off = off.iter().map(|it| (it.start, it.end));
         let pauses: Vec<_> = off.chain(self.stalls.iter().copied()).collect();
-        let requests = self.apps.entry(app.to_owned()).or_default();
+        let requests = self.apps.entry(app.clone()).or_default();
         requests.extend(Request::of(event, &pauses));
     }
 
@@ -665,7 +670,10 @@ impl History {
     fn forget_while_off(&mut self, machine: &str) {
         let off = self.off(machine);
         for (app, requests) in &mut self.apps {
-            if App::sender(app) == Some(machine) {
+            if app
+                .machine()
+                .is_some_and(|sender| sender.as_str() == machine)
+            {
                 requests
                     .retain_mut(|request| off.iter().all(|it| request.survives(it.start, it.end)));
             }

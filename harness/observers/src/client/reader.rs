@@ -13,7 +13,7 @@ use super::writer::{BACK_OFF, ReadFailure, Writer};
 /// Lets a client read what the `writers` write. Returns only if it crashes.
 pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infallible, String> {
     let recorder = &reader.recorder;
-    let name = App::Reader(reader.application.clone(), reader.node.clone()).to_string();
+    let id = App::Reader(reader.application.clone(), reader.node.clone());
     let mut connected = None;
     loop {
         let mut client = connected.take().unwrap_or_else(|| reader.new_client());
@@ -21,7 +21,7 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
         let read = reader.read_with(&mut *client, reader.timeout).await;
         if let Ok(numbers) = &read {
             connected = Some(client);
-            if let Some(stale) = oldest_missing(&name, began, numbers, writers) {
+            if let Some(stale) = oldest_missing(&id, began, numbers, writers) {
                 recorder.record(EventKind::StaleRead(stale));
             }
         }
@@ -32,11 +32,11 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
         };
         recorder.record(match doubt {
             Some(doubt) if doubt.obstacle == Obstacle::Quorate => EventKind::Unsent {
-                client: name.clone(),
+                client: id.clone(),
                 doubt,
             },
             _ => EventKind::AppSample {
-                app: name.clone(),
+                app: id.clone(),
                 ok: doubt.is_none(),
                 latency_ms: milliseconds(recorder.now() - began),
                 error: doubt.map(|it| it.reason),
@@ -48,7 +48,7 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
 
 /// The oldest write that was acknowledged before a read began, and is not among its sorted numbers.
 fn oldest_missing(
-    reader: &str,
+    reader: &App,
     began: Moment,
     numbers: &[u64],
     writers: &[Arc<Writer>],
@@ -60,10 +60,10 @@ fn oldest_missing(
             it.outcome == WriteOutcome::Acknowledged && numbers.binary_search(&it.number).is_err()
         })?;
         Some(StaleRead {
-            reader: reader.to_owned(),
+            reader: reader.clone(),
             began,
             write: missing.number,
-            writer: writer.name(),
+            writer: writer.id(),
             acknowledged: missing.at,
         })
     });

@@ -91,7 +91,12 @@ impl Writer {
 
     /// Its name in events and messages.
     pub(super) fn name(&self) -> String {
-        App::Client(self.application.clone(), self.node.clone()).to_string()
+        self.id().to_string()
+    }
+
+    /// Its identity in events.
+    pub(super) fn id(&self) -> App {
+        App::Client(self.application.clone(), self.node.clone())
     }
 
     /// The path of its log in the run's folder.
@@ -300,7 +305,7 @@ impl Writer {
         lock(&self.last_error).clone_from(&error);
         self.recorder.record(match unreached {
             Some(why) => EventKind::Unsent {
-                client: self.name(),
+                client: self.id(),
                 doubt: Doubt::new(Obstacle::Quorate, format!("{} is gone: {why}", self.name())),
             },
             None => EventKind::ClientWrite {

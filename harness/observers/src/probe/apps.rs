@@ -62,7 +62,7 @@ impl AppClients {
             return Ok(());
         };
         let sampler = Sampler {
-            name: app.to_string(),
+            client: app.clone(),
             probe: with_addresses(&probe, &app.host(), cluster),
             relay: self.relay(app, fleet),
             context: self.context.clone(),

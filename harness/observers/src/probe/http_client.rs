@@ -31,7 +31,7 @@ impl HttpClient {
         let headers = probe
             .headers
             .iter()
-            .filter_map(|(name, value)| Some((name.parse().ok()?, value.parse().ok()?)));
+            .filter_map(|(name, header)| Some((name.parse().ok()?, header.value.parse().ok()?)));
         Ok(Self {
             connector: relay.map(|it| it.carry(&direct)).unwrap_or(direct),
             path: uri
@@ -110,9 +110,7 @@ mod tests {
             }
         });
         let mut probe = Probe::to(Destination::Http(url.clone()));
-        probe
-            .headers
-            .insert("Host".to_owned(), "shop.example.com".to_owned());
+        probe.set_header("Host", "shop.example.com");
         (HttpClient::new(&url, &probe, None).unwrap(), requests)
     }
 

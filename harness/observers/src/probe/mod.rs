@@ -39,7 +39,7 @@ use certificates::ServerCertificates;
 use etcd::{Member, Poller};
 use futures::FutureExt;
 use kube::Client;
-use quorate_model::event::{EventKind, WritesAudit, names};
+use quorate_model::event::{EventKind, WritesAudit};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::{App, Cluster, Destination, Doubt, MachineName, Probe, Role};
@@ -205,7 +205,7 @@ impl Observers {
             certificates: certificates.clone(),
         };
         let sampler = Sampler {
-            name: names::API.to_owned(),
+            client: App::API,
             relay: None,
             probe: Probe::to(Destination::Api),
             context: context.clone(),
@@ -295,8 +295,8 @@ impl Observers {
         })
     }
 
-    /// Waits until the requests that the clients with these names have sent so far are recorded.
-    pub async fn await_requests(&self, clients: &[String]) {
+    /// Waits until the requests that these clients have sent so far are recorded.
+    pub async fn await_requests(&self, clients: &[App]) {
         self.context.under_way.ended(clients).await;
     }
 

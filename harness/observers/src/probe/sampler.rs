@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_connector::Stream;
-use quorate_model::Probe;
-use quorate_model::event::{EventKind, names};
+use quorate_model::event::EventKind;
 use quorate_model::milliseconds;
 use quorate_model::slowness::slowness;
+use quorate_model::{App, Probe};
 use tokio::io::AsyncReadExt;
 use tokio::task::JoinSet;
 
@@ -27,8 +27,8 @@ const HANGS: &str = "the open connection hangs: it gets neither an answer nor a 
 
 /// A client.
 pub(super) struct Sampler {
-    /// Its name in events.
-    pub(super) name: String,
+    /// Its identity in events.
+    pub(super) client: App,
     pub(super) probe: Probe,
     /// Where its requests come from, unless that is this host.
     pub(super) relay: Option<Relay>,
@@ -167,7 +167,7 @@ impl Sampler {
     }
 
     async fn request(self: Arc<Self>, request: Arc<Request>) {
-        let _under_way = self.context.under_way.add(&self.name);
+        let _under_way = self.context.under_way.add(&self.client);
         let started = Instant::now();
         let mut server = None;
         let attempt = within(
@@ -185,7 +185,7 @@ impl Sampler {
 
     fn record(&self, started: Instant, server: Option<String>, answer: Result<u16, NoAnswer>) {
         let recorder = &self.context.recorder;
-        let app = self.name.clone();
+        let app = self.client.clone();
         let unsent = answer
             .clone()
             .err()
@@ -206,20 +206,21 @@ impl Sampler {
             Err(error) => (None, Some(error.reason)),
         };
         let ok = error.is_none();
-        recorder.record(match app.as_str() {
-            names::API => EventKind::ApiSample {
+        recorder.record(if app == App::API {
+            EventKind::ApiSample {
                 ok,
                 status,
                 latency_ms,
                 server,
                 error,
-            },
-            _ => EventKind::AppSample {
+            }
+        } else {
+            EventKind::AppSample {
                 app,
                 ok,
                 latency_ms,
                 error,
-            },
+            }
         });
     }
 }

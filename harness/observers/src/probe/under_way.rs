@@ -2,31 +2,32 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use quorate_model::App;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The name of the client of each request, with a token that is cancelled when the request ends.
+/// The client of each request, with a token that is cancelled when the request ends.
 #[derive(Debug, Clone, Default)]
-pub(super) struct RequestsUnderWay(Arc<Mutex<Vec<(String, CancellationToken)>>>);
+pub(super) struct RequestsUnderWay(Arc<Mutex<Vec<(App, CancellationToken)>>>);
 
 impl RequestsUnderWay {
     /// Adds a request, which ends when the result is dropped.
-    pub(super) fn add(&self, client: &str) -> DropGuard {
+    pub(super) fn add(&self, client: &App) -> DropGuard {
         let ended = CancellationToken::new();
         let mut all = self.all();
         all.retain(|(_, ended)| !ended.is_cancelled());
-        all.push((client.to_owned(), ended.clone()));
+        all.push((client.clone(), ended.clone()));
         ended.drop_guard()
     }
 
     /// Waits for those that these clients have sent so far.
-    pub(super) async fn ended(&self, clients: &[String]) {
+    pub(super) async fn ended(&self, clients: &[App]) {
         let all = self.all().clone();
         for (_, ended) in all.iter().filter(|(client, _)| clients.contains(client)) {
             ended.cancelled().await;
         }
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<(String, CancellationToken)>> {
+    fn all(&self) -> MutexGuard<'_, Vec<(App, CancellationToken)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -11,9 +11,9 @@ use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
-use quorate_model::event::{EventKind, names};
-use quorate_model::milliseconds;
+use quorate_model::event::EventKind;
 use quorate_model::slowness::slowness;
+use quorate_model::{App, milliseconds};
 use tokio_util::sync::CancellationToken;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
@@ -159,7 +159,7 @@ impl Writer {
 
     fn unsent(&self, error: NoAnswer) {
         self.context.recorder.record(EventKind::Unsent {
-            client: names::WRITES.to_owned(),
+            client: App::ApiWriter,
             doubt: error.doubt(),
         });
     }

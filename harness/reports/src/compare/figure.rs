@@ -121,7 +121,7 @@ pub fn whatever_the_length(summary: &Summary) -> IndexMap<String, BaselineEntry>
         figures.insert(FAILED.to_owned(), failed.entry(api.failed as f64));
     }
     for app in apps(summary) {
-        let id = format!("{}.failed-requests", app.name);
+        let id = format!("{}.failed-requests", app.id);
         figures.insert(id, failed.entry(app.requests.failed as f64));
     }
     for application in &summary.applications {
@@ -192,7 +192,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
         add("etcd.elections", elections as f64, COUNT);
     }
     for app in apps(summary) {
-        let id = format!("{}.longest-outage", app.name);
+        let id = format!("{}.longest-outage", app.id);
         add(&id, seconds::of(app.requests.longest_outage), OUTAGE);
     }
     let measurements = summary

@@ -47,15 +47,9 @@ pub(super) fn applications(
 ) -> Vec<Application> {
     let application = |name: &str| {
         let client = |client: &quorate_model::App| {
-            Some(ClientRequests {
-                name: client.to_string(),
-                requests: Requests::across(
-                    &history.client_off(&client.to_string()),
-                    history.app(client),
-                    from,
-                    to,
-                )?,
-            })
+            let requests =
+                Requests::across(&history.client_off(client), history.app(client), from, to)?;
+            Some(ClientRequests::new(client, requests))
         };
         Application {
             name: name.to_owned(),

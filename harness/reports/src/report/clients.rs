@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::Moment;
-use quorate_model::event::names;
+use quorate_model::{App, Destination, Moment, Probe};
+
 use quorate_model::text::time;
 use quorate_model::text::whole_seconds;
 
@@ -36,11 +36,15 @@ pub fn felt(summary: &Summary) -> Vec<String> {
             outage(it.longest_gap, it.is_cut_short)
         )
     }));
-    let reused = requests::reused_name(names::API);
+    let reused = App::Probe(Probe {
+        is_reused: true,
+        ..Probe::to(Destination::Api)
+    })
+    .metric_id();
     let apps = summary
         .apps
         .iter()
-        .filter(|app| app.name != reused || is_worse(app.requests.longest_outage));
+        .filter(|app| app.id != reused || is_worse(app.requests.longest_outage));
     lines.extend(apps.map(|app| sentence(&app.name, &app.requests)));
     lines.extend(summary.applications.iter().flat_map(written));
     lines

@@ -146,21 +146,22 @@ impl Describer {
         let (subject, state) = match what {
             EventKind::Etcd(Etcd { machine, .. })
             | EventKind::Readyz(Readyz { machine, .. })
-            | EventKind::VirtualAddress { machine, .. } => (machine.as_str(), text.clone()),
-            EventKind::Test(Test { check: subject, .. })
-            | EventKind::Unsent {
-                client: subject, ..
-            } => (subject.as_str(), text.clone()),
+            | EventKind::VirtualAddress { machine, .. } => (machine.clone(), text.clone()),
+            EventKind::Test(test) => (test.check.clone(), text.clone()),
+            EventKind::Unsent { client, .. } => (client.to_string(), text.clone()),
             // An error that cuts one watch usually cuts all of them, and repeats with every attempt
             // to reconnect.
             EventKind::Watch {
                 connected, error, ..
-            } => ("", (!connected).then(|| error.clone().unwrap_or_default())),
+            } => (
+                String::new(),
+                (!connected).then(|| error.clone().unwrap_or_default()),
+            ),
             _ => return text,
         };
         let before = self
             .reported
-            .insert((discriminant(what), subject.to_owned()), state.clone());
+            .insert((discriminant(what), subject), state.clone());
         text.filter(|_| before != Some(state))
     }
 

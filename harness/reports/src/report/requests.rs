@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::Moment;
 use quorate_model::history::{Outage, Periods, Request, between, percentile};
 use quorate_model::milliseconds;
+use quorate_model::{App, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -95,16 +95,27 @@ impl DegradedPeriod {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct ClientRequests {
-    /// What was used.
+    /// A stable identifier, such as `api@worker1+reused`. Baselines store the client's metrics under it.
+    pub id: String,
+    /// The client's name in reports.
     pub name: String,
     /// The attempts.
     #[serde(flatten)]
     pub requests: Requests,
 }
 
-/// The name in reports for the reused API connections on a route such as `the API`.
-pub(super) fn reused_name(route: &str) -> String {
-    format!("{route} over a reused connection")
+impl ClientRequests {
+    pub(super) fn new(client: &App, requests: Requests) -> Self {
+        let name = match client {
+            App::ReusedApi(route, _) => format!("{route} over a reused connection"),
+            _ => client.to_string(),
+        };
+        Self {
+            id: client.metric_id(),
+            name,
+            requests,
+        }
+    }
 }
 
 /// A distribution of latencies in milliseconds, with nearest-rank percentiles.

@@ -12,7 +12,7 @@ use quorate_model::{App, Moment};
 use super::applications::applications;
 use super::numbers::numbers;
 use super::observed::observed;
-use super::requests::{ClientRequests, Requests, reused_name};
+use super::requests::{ClientRequests, Requests};
 use super::restarts::restarts;
 use super::span::{Outcome, Span, Step, faults};
 use super::summary::{Always, Failure, Run, Summary, Violation};
@@ -303,21 +303,20 @@ impl Summary {
 /// figures, so that runs with faults on different masters can be compared.
 fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
     let mut apps: Vec<ClientRequests> = Vec::new();
-    let clients = history.applications().flat_map(|it| history.clients(it));
-    let clients: Vec<String> = clients.map(ToString::to_string).collect();
-    for (name, all) in history.apps.iter().filter(|it| !clients.contains(it.0)) {
+    for (client, all) in &history.apps {
+        // `applications` lists the writers.
+        if matches!(client, App::Client(..)) {
+            continue;
+        }
         let since = Request::first_answered(all).map_or(from, |sent| sent.max(from));
-        if let Some(requests) = Requests::across(&history.client_off(name), all, since, to) {
-            let name = match App::split_reused(name) {
-                Some((route, _)) => reused_name(route),
-                None => name.clone(),
-            };
-            match apps.iter_mut().find(|app| app.name == name) {
+        if let Some(requests) = Requests::across(&history.client_off(client), all, since, to) {
+            match apps.iter_mut().find(|app| app.id == client.metric_id()) {
                 Some(app) => app.requests.keep_worst(requests),
-                None => apps.push(ClientRequests { name, requests }),
+                None => apps.push(ClientRequests::new(client, requests)),
             }
         }
     }
+
     apps
 }
 

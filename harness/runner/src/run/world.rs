@@ -78,7 +78,7 @@ impl World for RealWorld<'_> {
             .map_err(broken)
     }
 
-    async fn await_requests(&self, clients: &[String]) {
+    async fn await_requests(&self, clients: &[App]) {
         self.observers.await_requests(clients).await;
     }
 

@@ -161,7 +161,7 @@ pub(super) fn unreachable<'a>(
 
 /// Why a client has sent no requests, if it has said so.
 fn explain(app: &App, doubt: Doubt, history: &History, since: Moment) -> Doubt {
-    let unsent = history.unsent.get(&app.to_string());
+    let unsent = history.unsent.get(app);
     let latest = unsent.and_then(|all| all.last());
     match latest.filter(|it| it.at >= doubt.since.unwrap_or(since)) {
         Some(latest) => Doubt {

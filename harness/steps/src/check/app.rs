@@ -35,9 +35,10 @@ pub(super) fn decode(
             .unwrap_or_default();
     }
     if table.has("headers") {
-        probe.headers = fields
-            .read("headers", problems, decode_headers)
-            .unwrap_or_default();
+        let headers = fields.read("headers", problems, decode_headers);
+        for (name, value) in &headers.unwrap_or_default() {
+            probe.set_header(name, value);
+        }
     }
     if probe.is_reused && matches!(probe.to, Destination::Tcp(_)) && probe.rate > Some(1) {
         problems

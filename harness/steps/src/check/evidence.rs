@@ -145,7 +145,8 @@ fn api_has_failed(history: &History, since: Moment) -> bool {
     let reused = history
         .apps
         .iter()
-        .filter_map(|(name, requests)| App::split_reused(name).map(|_| requests));
+        .filter(|(client, _)| matches!(client, App::ReusedApi(..)))
+        .map(|(_, requests)| requests);
     let mut recent = [&history.requests, &history.writes]
         .into_iter()
         .chain(reused)

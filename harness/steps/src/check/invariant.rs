@@ -4,7 +4,6 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_model::event::names;
 use quorate_model::history::{History, Request, SHORTEST_OUTAGE};
 use quorate_model::text::format_duration;
 use quorate_model::{App, Destination, MachineName, Moment, Probe, Role, Target};
@@ -392,8 +391,8 @@ fn api_clients(
         (true, true) => (format!("{name} over reused connections"), reused),
     };
     let traffic = |client| match client {
-        App::Probe(probe) if probe == Probe::to(Destination::Api) => Traffic::Api,
-        client => Traffic::App(client),
+        _ if client == App::API => Traffic::Api,
+        _ => Traffic::App(client),
     };
     Traffic::Several(name, clients.into_iter().map(traffic).collect())
 }
@@ -718,6 +717,28 @@ impl Traffic {
         }
     }
 
+    /// The identity of the client, if there is exactly one.
+    pub(super) fn client(&self) -> Option<App> {
+        match self {
+            Self::Api => Some(App::API),
+            Self::Writes => Some(App::ApiWriter),
+            Self::App(app) => Some(app.clone()),
+            Self::Watch | Self::Clients(..) | Self::Several(..) => None,
+        }
+    }
+
+    /// Whether these are the default clients of an `api` threshold, which no key has narrowed down.
+    fn is_whole_api(&self) -> bool {
+        let clients = self.clients();
+        let has_new = clients
+            .iter()
+            .any(|client| matches!(client, Self::Api | Self::App(App::ApiFromWorker(_))));
+        let has_reused = clients
+            .iter()
+            .any(|client| matches!(client, Self::App(App::ReusedApi(..))));
+        *self == Self::Api || has_new && has_reused
+    }
+
     /// All requests of one client, in the order in which they ended.
     pub(super) fn requests<'a>(&self, history: &'a History) -> &'a [Request] {
         match self {
@@ -748,9 +769,9 @@ impl Traffic {
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Api => f.write_str(names::API),
+            Self::Api => App::API.fmt(f),
             Self::Clients(name, _) | Self::Several(name, _) => f.write_str(name),
-            Self::Writes => f.write_str(names::WRITES),
+            Self::Writes => App::ApiWriter.fmt(f),
             Self::Watch => f.write_str("the watch"),
             Self::App(app) => app.fmt(f),
         }
@@ -762,7 +783,7 @@ impl fmt::Display for Invariant {
         match self {
             Self::OutageBelow(on, bound) => {
                 let outages = match on {
-                    _ if on.to_string() == names::API => "API outages".to_owned(),
+                    _ if on.is_whole_api() => "API outages".to_owned(),
                     Traffic::Writes => "pauses between writes to the API".to_owned(),
                     Traffic::Watch => "gaps in a watch".to_owned(),
                     Traffic::Clients(of, _) => format!("pauses between writes to {of}"),
@@ -770,7 +791,7 @@ impl fmt::Display for Invariant {
                 };
                 write!(f, "{outages} stay below {}", format_duration(*bound))
             }
-            Self::ErrorShareBelow(on, bound) if on.to_string() != names::API => {
+            Self::ErrorShareBelow(on, bound) if !on.is_whole_api() => {
                 write!(f, "less than {bound} of all attempts to use {on} fail")
             }
             Self::ErrorShareBelow(_, bound) => {

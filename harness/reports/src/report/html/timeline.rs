@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use quorate_diagnosis::Wait;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
-use quorate_model::history::{History, Outage, Periods, Request, between, idle, longest_break};
+use quorate_model::history::{History, Outage, Periods, between, idle, longest_break};
 use quorate_model::text::time;
-use quorate_model::{FaultAction, Moment, State};
+use quorate_model::{App, FaultAction, Moment, State};
 use quorate_steps::fault;
 use serde::Serialize;
 
@@ -99,15 +99,10 @@ pub(super) fn overview(summary: &Summary, faults: &[Bar]) -> Vec<Row> {
 
 /// The rows at the top: what each client has seen.
 pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>) -> Vec<Row> {
-    let own = [
-        ("reads of the API", &history.requests),
-        ("writes to the API", &history.writes),
-    ];
-    let all = own
-        .into_iter()
-        .chain(history.apps.iter().map(|(name, it)| (name.as_str(), it)));
-    let mut rows =
-        Vec::from_iter(all.map(|(name, requests)| client(name, requests, history, axis)));
+    let mut rows = vec![client("reads of the API", &App::API, history, axis)];
+    for app in [&App::ApiWriter].into_iter().chain(history.apps.keys()) {
+        rows.push(client(&app.to_string(), app, history, axis));
+    }
     let others = summary
         .applications
         .iter()
@@ -152,8 +147,9 @@ fn waits(summary: &Summary) -> Vec<Row> {
 }
 
 /// The row of a client has no gaps, so that "fine" never looks like "not measured".
-fn client(name: &str, requests: &[Request], history: &History, axis: &Range<Moment>) -> Row {
-    let off = history.client_off(name);
+fn client(name: &str, app: &App, history: &History, axis: &Range<Moment>) -> Row {
+    let requests = history.app(app);
+    let off = history.client_off(app);
     let unmeasured = idle(requests, axis.start, axis.end)
         .into_iter()
         .filter(|it| it.end - it.start > longest_break() || it == axis);

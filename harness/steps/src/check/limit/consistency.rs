@@ -20,7 +20,7 @@ impl Limit<'_> {
         reader: &Client<'_>,
         since: Moment,
     ) -> impl Iterator<Item = &LastSeen<StaleRead>> {
-        let name = reader.traffic.to_string();
+        let client = reader.traffic.client();
         let recent = self
             .history
             .stale_reads
@@ -28,7 +28,9 @@ impl Limit<'_> {
             .rev()
             .take_while(move |it| it.at >= since);
         recent.filter(move |it| {
-            it.reader == name && it.began >= self.window.from && it.at <= self.window.to
+            Some(&it.reader) == client.as_ref()
+                && it.began >= self.window.from
+                && it.at <= self.window.to
         })
     }
 

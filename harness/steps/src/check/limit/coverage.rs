@@ -239,7 +239,10 @@ impl Limit<'_> {
     }
 
     fn cause_of_silence(&self, client: &Client<'_>, time: &Range<Moment>) -> Option<Doubt> {
-        let unsent = self.history.unsent.get(&client.traffic.to_string());
+        let unsent = client
+            .traffic
+            .client()
+            .and_then(|app| self.history.unsent.get(&app));
         match unsent
             .into_iter()
             .flatten()

@@ -207,7 +207,7 @@ fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
     let file = Path::new("../../scenarios/topologies/stacked-3-local-balancers.yaml");
     let local = load_topology(Some(file), &LoadOptions::default()).unwrap();
     let answer = |worker: &str, ok: bool| quorate_model::event::EventKind::AppSample {
-        app: format!("the API through the balancer on {worker}"),
+        app: quorate_model::App::ApiFromWorker(quorate_model::MachineName(worker.to_owned())),
         ok,
         latency_ms: 0.0,
         error: (!ok).then(|| "refused".to_owned()),

@@ -214,7 +214,7 @@ fn a_client_with_a_low_rate_cannot_rule_out_an_outage_between_its_requests() {
 fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a_stall() {
     let app = Probe::to(Destination::Api).on(name("master1"));
     let answer = || EventKind::AppSample {
-        app: app.to_string(),
+        app: app.clone(),
         ok: true,
         latency_ms: 0.0,
         error: None,
@@ -254,7 +254,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
 fn failed_attempts_name_only_the_faults_and_the_workloads_that_they_can_be_about() {
     let app = App::Probe(Probe::to(Destination::Tcp("master1:80".to_owned())));
     let attempt = |ok| EventKind::AppSample {
-        app: app.to_string(),
+        app: app.clone(),
         ok,
         latency_ms: 0.0,
         error: None,

@@ -571,7 +571,7 @@ fn a_reused_connection_has_its_own_outages() {
     let answered = Story::default().add(
         9.0,
         EventKind::AppSample {
-            app: app.to_string(),
+            app: app.clone(),
             ok: true,
             latency_ms: 1.0,
             error: None,
@@ -581,7 +581,7 @@ fn a_reused_connection_has_its_own_outages() {
         let sent = 10.0 + f64::from(index) * 0.25;
         let error = Some("no answer within 4s".to_owned());
         let what = EventKind::AppSample {
-            app: app.to_string(),
+            app: app.clone(),
             ok: false,
             latency_ms: 4000.0,
             error,
@@ -735,7 +735,7 @@ fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
         story = story.add(
             at,
             EventKind::AppSample {
-                app: app.to_string(),
+                app: app.clone(),
                 ok,
                 latency_ms: 1.0,
                 error,
