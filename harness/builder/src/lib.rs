@@ -1,6 +1,6 @@
 //! Turns machines into a Kubernetes cluster. It knows nothing about scenarios.
 //!
-//! [`topology`] reads what the user wants, and [`provision`] lists the steps that build it.
+//! [`topology`] plans a cluster and its [`recipe`], and [`provision`] lists the steps that build it.
 //! [`kubeadm`] and [`balancer`] render the user's own files. [`registry`] serves container images.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
@@ -14,6 +14,7 @@ pub mod balancer;
 pub mod kubeadm;
 pub mod provision;
 pub mod provisioner;
+pub mod recipe;
 pub mod registry;
 #[cfg(test)]
 mod testing;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::record::{Recorder, Span};
-use quorate_model::{API_PORT, Cluster, Machine, Recipe, Release, paths, secret};
+use quorate_model::{API_PORT, Cluster, Machine, Release, paths, secret};
 use quorate_providers::artifact::NodeImage;
 use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
@@ -20,6 +20,7 @@ use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use crate::balancer::Balancer;
+use crate::recipe::Recipe;
 
 /// Everything that the steps need.
 #[derive(Debug)]
@@ -42,8 +43,6 @@ pub struct Provisioner {
     pub secrets: Secrets,
     /// Records the progress.
     pub recorder: Recorder,
-    /// Whether etcd's data gets its own small file system, which a scenario can fill.
-    pub etcd_disk: bool,
     /// Stops the work when the run is interrupted.
     pub cancel: CancellationToken,
     /// The run's folder.
@@ -97,7 +96,7 @@ impl Provisioner {
             .next()
             .expect("a valid topology has a balancer");
         let port = self.balancer.port;
-        SocketAddrV4::new(self.cluster.virtual_address().unwrap_or(balancer.ip), port)
+        SocketAddrV4::new(self.cluster.virtual_address.unwrap_or(balancer.ip), port)
     }
 
     /// What the release of Kubernetes needs.

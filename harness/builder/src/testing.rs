@@ -16,21 +16,26 @@ use tokio_util::sync::CancellationToken;
 
 use crate::balancer::Balancer;
 use crate::provisioner::{Provisioner, Secrets};
+use crate::recipe::Recipe;
+use crate::topology::LoadOptions;
 
 /// A shipped topology.
 pub(super) fn cluster(name: &str) -> Cluster {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join(format!("../../scenarios/topologies/{name}.yaml"));
-    load_topology(Some(&file), &Default::default()).expect("the shipped topology is valid")
+    load_topology(Some(&file), &LoadOptions::default()).expect("the shipped topology is valid")
 }
 
 /// A provisioner with the kubeadm file of the tests on real machines.
 pub(super) fn with_settings(name: &str, version: &str) -> Provisioner {
     let file =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/kubeadm/topology.yaml");
-    let own = load_topology(Some(&file), &Default::default()).expect("the fixture is valid");
+    let own = load_topology(Some(&file), &LoadOptions::default()).expect("the fixture is valid");
     let mut provisioner = provisioner(name, version);
-    provisioner.recipe.kubernetes = own.recipe().expect("Quorate builds it").kubernetes.clone();
+    provisioner.recipe.kubernetes = Recipe::of(&own)
+        .expect("Quorate builds it")
+        .kubernetes
+        .clone();
     provisioner
 }
 
@@ -65,7 +70,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         crictl: None,
         calico: None,
     };
-    let recipe = cluster.recipe().expect("Quorate builds it").clone();
+    let recipe = Recipe::of(&cluster).expect("Quorate builds it").clone();
     Provisioner {
         balancer: Balancer::of(&cluster, &recipe.load_balancer)
             .expect("the built-in configuration is valid"),
@@ -83,7 +88,6 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         },
         access: Access::new("/the-run/credentials".into(), API_PORT),
         recorder,
-        etcd_disk: false,
         cancel: CancellationToken::new(),
         folder: "/the-run".into(),
         secrets: Secrets {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use ipnet::Ipv4Net;
+use quorate_builder::recipe::Recipe;
 use quorate_engine::scenario;
 use quorate_providers::artifact::SoftwareRequest;
 use quorate_providers::machine::doctor;
@@ -47,7 +48,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let mut examination =
         doctor::examine(&Host::here(), args.provider.as_deref(), &cluster).await?;
     examination.host.extend(killed_runs());
-    let kubernetes = cluster.recipe().map(|recipe| recipe.kubernetes.clone());
+    let kubernetes = Recipe::of(&cluster).map(|recipe| recipe.kubernetes.clone());
     let request = SoftwareRequest {
         version: kubernetes
             .as_ref()

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
 use quorate_engine::scenario::ShippedScenario;
@@ -143,7 +144,7 @@ fn scenario_requests(args: &Args) -> Result<Vec<SoftwareRequest>, Box<dyn Error>
     let mut requests = Vec::new();
     for loaded in scenarios {
         let scenario = loaded.scenario;
-        let recipe = scenario.cluster.recipe().ok_or_else(|| {
+        let recipe = Recipe::of(&scenario.cluster).ok_or_else(|| {
             let problem = format!("{} runs on an existing cluster", scenario.name);
             Problem::new(problem, "omit this scenario: it needs no box or node image")
         })?;

@@ -7,12 +7,12 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use quorate_batch::Goal;
-use quorate_engine::plan::outline::Outline;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::{network, providers};
+use quorate_runner::outline::Outline;
 use quorate_runner::support::unsupported;
 use tokio_util::sync::CancellationToken;
 
@@ -42,9 +42,9 @@ pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
     let mut versions = BTreeSet::new();
     for (index, scenario) in scenarios.into_iter().enumerate() {
         let mut scenario = Scenario::clone(scenario);
-        let is_built = scenario.cluster.recipe().is_some();
+        let disposable = scenario.cluster.disposable;
         let outline = outline(&mut scenario, args.common.build.provider.as_deref()).await?;
-        if is_built {
+        if disposable {
             versions.insert(outline.kubernetes_version());
         }
         match &work.plan.goal {

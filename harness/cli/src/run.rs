@@ -484,14 +484,7 @@ async fn obstacle(
 ) -> Result<Option<Skip>, Box<dyn Error>> {
     let is_users = options.cluster.is_some() || options.topology.is_some();
     let shipped = prepare(file, &LoadOptions::default()).0;
-    let calico = shipped.and_then(|it| {
-        it.cluster
-            .recipe()?
-            .kubernetes
-            .network_plugin
-            .clone()
-            .into_calico()
-    });
+    let calico = shipped.and_then(|scenario| scenario.cluster.network_plugin?.into_calico());
     match calico {
         Some(_) if is_users || is_overridden(options, "kubernetes.network-plugin") => {
             let reason = "it is about a cluster of its own, with Calico";

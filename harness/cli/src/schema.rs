@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use quorate_builder::topology::schema as topology_schema;
-use quorate_engine::scenario::SCENARIO;
+use quorate_engine::scenario;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use quorate_reports::report::json::Report;
@@ -26,7 +26,7 @@ pub(crate) enum SchemaKind {
 impl SchemaKind {
     pub(crate) fn schema(self) -> Json {
         let mut schema = match self {
-            Self::Scenario => SCENARIO.schema(),
+            Self::Scenario => scenario::schema(topology_schema()),
             Self::Topology => topology_schema(),
             Self::Cluster => CLUSTER.schema(),
             Self::Report => derived::<Report<Summary>>(),

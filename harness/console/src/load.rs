@@ -3,15 +3,15 @@
 
 use std::path::Path;
 
-use quorate_builder::topology::{self, LoadOptions};
 use quorate_engine::scenario::{
-    LoadedScenario, SCENARIO, Scenario, ShippedScenario, StepSource, decode_scenario, read,
+    LoadedScenario, SCENARIO, Scenario, ShippedScenario, StepSource, decode_scenario, is_topology,
+    read,
 };
 use quorate_model::source::Source;
 use quorate_observers::client::ClientSpec;
 use quorate_steps::clients;
 use quorate_syntax::{
-    Node, Problems, Scope, Value, cluster_file, finish, foreign, overrides, yaml,
+    Node, Problems, Resolver, Scope, Value, cluster_file, finish, foreign, overrides, yaml,
 };
 
 /// The scenario around a topology. Its step stands for those that will be typed.
@@ -28,15 +28,15 @@ steps: [hold: 1s]
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load(subject: &Path, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
-    let (scenario, warnings) = finish(|problems| decode(subject, options, problems))?;
+pub fn load(subject: &Path, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
+    let (scenario, warnings) = finish(|problems| decode(subject, resolver, problems))?;
     Ok(LoadedScenario { scenario, warnings })
 }
 
-fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Option<Scenario> {
+fn decode(subject: &Path, resolver: &dyn Resolver, problems: &mut Problems) -> Option<Scenario> {
     let name = subject.display().to_string();
     if name.contains(['/', '.'])
-        || ShippedScenario::all().any(|it| it.name == name) && !topology::library::has(&name)
+        || ShippedScenario::all().any(|it| it.name == name) && !resolver.ships(&name)
     {
         let node = foreign::parse(&read(subject, problems)?, problems)?;
         if cluster_file::is_cluster(&node) {
@@ -45,8 +45,8 @@ fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Opt
                 .fix(format!("run `quorate console --cluster {name}`"));
             return None;
         }
-        if !topology::is_topology(&node) {
-            return decode_scenario(&node, StepSource::Console, options, problems);
+        if !is_topology(&node) {
+            return decode_scenario(&node, StepSource::Console, resolver, problems);
         }
     }
     let bare = Source::new(subject, BARE);
@@ -62,7 +62,7 @@ fn decode(subject: &Path, options: &LoadOptions, problems: &mut Problems) -> Opt
         place: source.line(0),
         value: Value::Scalar(file),
     };
-    let mut scenario = decode_scenario(&node, StepSource::Console, options, problems)?;
+    let mut scenario = decode_scenario(&node, StepSource::Console, resolver, problems)?;
     scenario.path = subject.file_name().unwrap_or_default().into();
     scenario.text = BARE
         .replace("single", &scenario.cluster.name)

@@ -86,10 +86,7 @@ impl HealthCheck<'_> {
         checks.extend(self.api_servers().map(|it| ("check the API servers", it)));
         // In a cluster that somebody else built, the address may belong to a machine that Quorate
         // does not know.
-        if cluster
-            .recipe()
-            .is_some_and(|it| it.virtual_address.is_some())
-        {
+        if cluster.disposable && cluster.virtual_address.is_some() {
             checks.push(("check the virtual address", Check::new(VirtualAddressHeld)));
         }
         try_join(
@@ -106,9 +103,8 @@ impl HealthCheck<'_> {
         let cluster = &self.engine.scenario.cluster;
         let known = &self.engine.monitor.history().known_servers;
         let masters = cluster.masters().map(|it| it.name.clone());
-        let masters = Vec::from_iter(
-            masters.filter(|it| cluster.attachment().is_none() || known.contains(it.as_str())),
-        );
+        let masters =
+            Vec::from_iter(masters.filter(|it| cluster.disposable || known.contains(it.as_str())));
         (!masters.is_empty()).then(|| {
             let on = Target::Machines(masters);
             Check::new(ApiIs::Ready { on, ready: true })
@@ -131,8 +127,7 @@ impl HealthCheck<'_> {
     }
 
     fn limit(&self) -> Duration {
-        let is_attached =
-            self.phase == Phase::BringUp && self.engine.scenario.cluster.attachment().is_some();
+        let is_attached = self.phase == Phase::BringUp && !self.engine.scenario.cluster.disposable;
         if is_attached { LIMIT_ATTACHED } else { LIMIT }
     }
 

@@ -195,7 +195,7 @@ impl Engine<'_> {
             return Ok(());
         }
         self.note_breaches(history);
-        let is_attached = self.scenario.cluster.attachment().is_some();
+        let is_attached = !self.scenario.cluster.disposable;
         let mut fatal = self
             .invariants
             .iter()

@@ -1,6 +1,5 @@
 //! How to reach a cluster that somebody else built.
 
-use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use indexmap::IndexMap;
@@ -18,10 +17,6 @@ pub struct Attachment {
     pub may_be_broken: bool,
     /// The address that clients use for the API, such as `https://10.0.0.10:6443`. Without one, they use any API server.
     pub api: Option<String>,
-    /// The address behind a host name in `api`, if it was looked up and is the only one.
-    pub resolved_api: Option<Ipv4Addr>,
-    /// The port of the API servers.
-    pub api_port: u16,
     /// An administrator's kubeconfig. By default, Quorate reads the one on the first master.
     pub kubeconfig: Option<PathBuf>,
     /// The folder with the user's Vagrantfile.

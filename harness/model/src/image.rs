@@ -1,18 +1,8 @@
-//! Container images: their names, and those that a topology brings along.
+//! The names of container images.
 
 use std::fmt;
-use std::path::PathBuf;
 
 const DOCKER_HUB: &str = "docker.io";
-
-/// An entry of `images` in a topology.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LocalImage {
-    /// An image that Docker has on this host.
-    Docker(ImageName),
-    /// All images in an archive.
-    Archive(PathBuf),
-}
 
 /// The full name of an image, such as `docker.io/library/postgres:17`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The plain data that all parts of Quorate share. Nothing here talks to a machine.
 //!
 //! A run [`record`]s each [`event`], and the [`history`] computes the state of the cluster from
-//! them. The root has topologies, targets and what steps do.
+//! them. The root has the [`Cluster`], targets and what steps do.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -12,7 +12,6 @@
 
 pub mod comparison;
 pub mod event;
-pub mod fence;
 pub mod history;
 pub mod output;
 pub mod paths;
@@ -32,12 +31,12 @@ mod cluster;
 mod fault_action;
 mod image;
 mod judgement;
-mod kubeadm;
 mod kubernetes;
 mod layout;
 mod machine;
 pub mod named;
 mod network_plugin;
+mod requirements;
 mod selector;
 mod service;
 mod target;
@@ -50,11 +49,11 @@ pub use cluster::*;
 pub use fault_action::*;
 pub use image::*;
 pub use judgement::*;
-pub use kubeadm::*;
 pub use kubernetes::*;
 pub use layout::*;
 pub use machine::*;
 pub use network_plugin::*;
+pub use requirements::*;
 pub use selector::*;
 pub use service::*;
 pub use target::*;

@@ -80,14 +80,9 @@ impl Fleet {
         let mut balancers = self.cluster.balancers();
         let address = self
             .cluster
-            .recipe()
-            .and_then(|recipe| recipe.virtual_address);
+            .virtual_address
+            .filter(|_| self.cluster.disposable);
         address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
-    }
-
-    /// Whether a run has created the machines.
-    pub fn is_built(&self) -> bool {
-        self.cluster.recipe().is_some()
     }
 
     /// The folder with the OpenSSH configuration of each machine, `NAME.conf`.
@@ -200,7 +195,7 @@ impl Fleet {
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
         // Docker would signal systemd directly, and kubelet only hears of a shutdown from logind.
-        let grace = self.cluster.kubeadm().and_then(|it| it.shutdown_grace());
+        let grace = self.cluster.shutdown_grace;
         let grace = grace.filter(|_| self.cluster.nodes().any(|node| node.name == *name));
         if let (Some(command), None) = (self.power.shutdown_command(name), grace) {
             self.disconnect(name).await;

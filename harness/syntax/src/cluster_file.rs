@@ -84,7 +84,7 @@ pub fn load(path: &Path, text: &str) -> Result<Cluster, Problems> {
     .map(|(cluster, _)| cluster)
 }
 
-/// Reads a cluster file. Adds what scenarios can refer to.
+/// Reads a cluster file, and looks up the host name of its API. Adds what scenarios can refer to.
 pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> Option<Cluster> {
     if !path.exists() {
         problems
@@ -99,24 +99,36 @@ pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> O
             .fix("create one with `quorate attach`");
         return None;
     }
-    decode(&node, scope, problems)
+    let mut cluster = decode(&node, scope, problems)?;
+    cluster.virtual_address = virtual_address(&cluster, only_address);
+    Some(cluster)
 }
 
-/// Looks up the host name of the API, which may stand for a virtual address.
-pub fn resolve_api(mut cluster: Cluster) -> Cluster {
-    if let Origin::Attached(attachment) = &mut cluster.origin {
-        attachment.resolved_api = attachment.api.as_deref().and_then(only_address);
-    }
-    cluster
+/// The address of the API, unless a machine has it. `address_of` finds the address in a URL.
+fn virtual_address(
+    cluster: &Cluster,
+    address_of: fn(&str) -> Option<Ipv4Addr>,
+) -> Option<Ipv4Addr> {
+    let address = address_of(cluster.attachment()?.api.as_ref()?)?;
+    let mut machines = cluster.machines.values();
+    machines
+        .all(|machine| machine.ip != address)
+        .then_some(address)
+}
+
+fn host_of(url: &str) -> Option<&str> {
+    url.strip_prefix("https://")?.split([':', '/']).next()
 }
 
 /// The IPv4 address of the host in a URL, if it has exactly one. This may ask the DNS.
 pub fn only_address(url: &str) -> Option<Ipv4Addr> {
-    let host = url.strip_prefix("https://")?.split([':', '/']).next()?;
-    let mut addresses = (host, 0).to_socket_addrs().ok()?.filter_map(|it| match it {
-        SocketAddr::V4(it) => Some(*it.ip()),
-        SocketAddr::V6(_) => None,
-    });
+    let mut addresses = (host_of(url)?, 0)
+        .to_socket_addrs()
+        .ok()?
+        .filter_map(|it| match it {
+            SocketAddr::V4(it) => Some(*it.ip()),
+            SocketAddr::V6(_) => None,
+        });
     let first = addresses.next()?;
     addresses.all(|it| it == first).then_some(first)
 }
@@ -168,21 +180,18 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         file,
         text: node.place.source.text.clone(),
         may_be_broken: may_be_broken?,
-        resolved_api: None,
         api: Some(api?).filter(|api| api != MASTERS),
-        api_port,
         kubeconfig,
         vagrant,
         handles: handles?,
     };
     let origin = Origin::Attached(attachment);
-    let cluster = Cluster {
-        name: name?,
-        network: network?,
-        machines: machines?,
+    let mut cluster = Cluster {
         layout: layout?,
-        origin,
+        api_port,
+        ..Cluster::new(name?, network?, machines?, origin)
     };
+    cluster.virtual_address = virtual_address(&cluster, |url| host_of(url)?.parse().ok());
     if let (Some(master), Some(api)) = (cluster.sole_api(), fields.get("api")) {
         problems
             .warning(&api.place, format!("all requests go to {}: if it dies, the API is down", master.name))

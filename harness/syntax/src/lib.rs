@@ -27,6 +27,7 @@ pub mod name;
 pub mod network;
 pub mod overrides;
 pub mod rate;
+mod resolver;
 mod scope;
 pub mod selector;
 pub mod share;
@@ -38,6 +39,7 @@ pub mod workload;
 pub mod yaml;
 
 pub use diagnostic::{Diagnostic, Problems, Rendering, did_you_mean, finish, listed};
+pub use resolver::Resolver;
 pub use scope::Scope;
 pub use table::{
     Field, Table, TableUnion, Words, at_most, boolean, boolean_schema, list, number, number_schema,

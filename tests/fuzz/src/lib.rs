@@ -4,11 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-use quorate_engine::plan::check as check_steps;
-use quorate_engine::plan::outline::Outline;
 use quorate_builder::topology::LoadOptions;
-use quorate_syntax::Rendering;
+use quorate_engine::plan::check as check_steps;
 use quorate_engine::scenario::validate;
+use quorate_runner::outline::Outline;
+use quorate_syntax::Rendering;
 
 /// The folder of this process. Files in it cannot name files outside of it, unless it is in a Git repository.
 static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use duct::cmd;
+use quorate_model::ImageName;
 use quorate_model::record::Recorder;
 use quorate_model::source::Source;
-use quorate_model::{ImageName, LocalImage};
-use quorate_providers::artifact::images::{Digests, Images};
+use quorate_providers::artifact::images::{Digests, Images, LocalImage};
 use quorate_scenarios::registry::{Registry, busybox};
 use tokio_util::sync::CancellationToken;
 

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::Cluster;
@@ -62,6 +63,7 @@ fn site(cluster: &Cluster, provider: &str, folder: &Path) -> MachineSite {
 fn vagrantfile(cluster: &Cluster, provider: &dyn Provider, folder: &Path) -> String {
     render_vagrantfile(
         cluster,
+        &Recipe::of(cluster).unwrap().domain,
         &site(cluster, provider.name(), folder),
         provider.name(),
     )
@@ -109,7 +111,7 @@ fn vagrantfiles_match_their_snapshots() {
 fn small_vms_get_enough_memory_to_boot_a_custom_box() {
     let cluster = load_topology(None, &LoadOptions::default()).unwrap();
     let memory = |site: &MachineSite| -> Vec<String> {
-        let text = render_vagrantfile(&cluster, site, "virtualbox").unwrap();
+        let text = render_vagrantfile(&cluster, "example.com", site, "virtualbox").unwrap();
         text.lines()
             .filter_map(|line| line.trim().strip_prefix("vb.memory = "))
             .map(str::to_owned)

@@ -204,7 +204,7 @@ impl ScheduledFault {
 impl Shape {
     pub(super) fn of(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
-        let has_address = cluster.virtual_address().is_some();
+        let has_address = cluster.virtual_address.is_some();
         Self {
             members: cluster.members().count(),
             masters: cluster.masters().count(),
@@ -213,7 +213,7 @@ impl Shape {
             is_etcd_in_pods: cluster.layout.supervisor(Service::Etcd) == Supervisor::StaticPod,
             holders: usize::from(has_address) * cluster.address_candidates().count(),
             has_balancers_on_masters: cluster.roles().balancer == Role::Master,
-            api_port: cluster.api_port(),
+            api_port: cluster.api_port,
         }
     }
 

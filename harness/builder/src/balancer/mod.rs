@@ -25,9 +25,9 @@ use minijinja::{Value, context};
 use quorate_model::problem::Problem;
 use quorate_model::source::{Place, Source};
 use quorate_model::text::format_duration;
-use quorate_model::{
-    API_PORT, Cluster, KeepalivedFile, LoadBalancer, Machine, MachineName, Role, Service,
-};
+use quorate_model::{API_PORT, Cluster, Machine, MachineName, Role, Service};
+
+use crate::recipe::{KeepalivedFile, LoadBalancer};
 
 /// The value of the `interface` variable. Provisioning replaces it with the name of the private
 /// network interface, which is unknown until the machine has booted.
@@ -100,7 +100,7 @@ impl Balancer {
                 balancer.spreads_connections = !lines::prefers_one_server(&file.text);
                 files.push(file);
             }
-            if cluster.virtual_address().is_some() {
+            if cluster.virtual_address.is_some() {
                 let own = settings.keepalived.get(index);
                 let own = own.or(settings.keepalived.first());
                 files.extend(render_keepalived(own, &variables(balancer.port))?);
@@ -230,7 +230,7 @@ fn variables(
     };
     let peers = cluster.balancers().filter(|peer| peer.ip != machine.ip);
     let peer_ips: Vec<String> = peers.map(|peer| peer.ip.to_string()).collect();
-    let virtual_ip = cluster.virtual_address().map(|ip| ip.to_string());
+    let virtual_ip = cluster.virtual_address.map(|ip| ip.to_string());
     context! {
         address => listen_address(cluster, machine).to_string(),
         port => port,
@@ -252,7 +252,7 @@ fn variables(
 fn listen_address(cluster: &Cluster, machine: &Machine) -> Ipv4Addr {
     if machine.role == Role::Worker {
         Ipv4Addr::LOCALHOST
-    } else if cluster.virtual_address().is_some() {
+    } else if cluster.virtual_address.is_some() {
         // A standby cannot bind to the virtual IP, which it does not hold.
         Ipv4Addr::UNSPECIFIED
     } else {

@@ -1,4 +1,5 @@
 use super::*;
+use crate::recipe::Recipe;
 use crate::testing;
 
 const NGINX: &str = include_str!("../../../../tests/fixtures/balancers/nginx.conf");
@@ -16,7 +17,7 @@ listen api
 /// A shipped topology with the user's files, whose names determine their roles.
 fn cluster(topology: &str, files: &[(&str, &str)]) -> (Cluster, LoadBalancer) {
     let topology = testing::cluster(topology);
-    let mut settings = topology.recipe().unwrap().load_balancer.clone();
+    let mut settings = Recipe::of(&topology).unwrap().load_balancer.clone();
     let named = |suffix: &'static str| {
         let found = files.iter().filter(move |(name, _)| name.ends_with(suffix));
         found.map(|(name, text)| Source::new(Path::new(name), text))

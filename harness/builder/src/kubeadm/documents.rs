@@ -1,10 +1,11 @@
 //! Merges the user's patches into the generated kubeadm documents, and serializes the result for one
 //! release of Kubernetes. Until then, all documents have the shape of v1beta4.
 
-use quorate_model::{Kubeadm, Release, Role};
+use quorate_model::{Release, Role};
 use serde_json::{Map, Value as Json, json};
 
 use crate::provisioner::Result;
+use crate::recipe::Kubeadm;
 
 /// Merges `patch` into `base`. Mappings are merged by key and `extraArgs` lists by name. Any other
 /// value, including any other list, is replaced. A `null` patch changes nothing.

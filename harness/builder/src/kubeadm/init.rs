@@ -38,7 +38,7 @@ pub(crate) async fn init(provisioner: &Provisioner, driver: &str) -> Result<Stri
             &only_certificates(&kubeconfig)?,
         )?;
         if provisioner.cluster.has_local_balancers() {
-            let server = (machine.ip, provisioner.cluster.api_port());
+            let server = (machine.ip, provisioner.cluster.api_port);
             provisioner.access.use_server(server.into())?;
         }
         if !provisioner.cluster.external_etcd() {

@@ -16,7 +16,7 @@ pub(super) async fn create(provisioner: &Provisioner) -> Result {
     let members = provisioner
         .cluster
         .members()
-        .filter(|_| provisioner.etcd_disk);
+        .filter(|_| provisioner.recipe.etcd_disk);
     try_join_all(members.map(|machine| create_on(provisioner, machine)))
         .await
         .map(drop)

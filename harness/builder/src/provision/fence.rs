@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use ipnet::Ipv4Net;
 use minijinja::context;
 use minijinja::value::Serde;
-use quorate_model::fence::Destination;
+use quorate_providers::machine::fence::Destination;
 use quorate_remote::template::render;
 
 use crate::provisioner::{Provisioner, Result};
@@ -37,7 +37,7 @@ pub(super) async fn raise(provisioner: &Provisioner) -> Result {
     let values = context! {
         host => cluster.host_address().to_string(),
         services => services.to_string(),
-        rules => Serde(rules(cluster.allowed_egress(), &inside)),
+        rules => Serde(rules(&provisioner.recipe.allowed_egress, &inside)),
     };
     let rules = render(include_str!("fence.nft"), values)?;
     let files = [rules.as_str(), include_str!("fence.service")];

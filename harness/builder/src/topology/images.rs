@@ -2,26 +2,26 @@
 
 use std::path::Path;
 
+use quorate_model::ImageName;
 use quorate_model::problem::Problem;
 use quorate_model::source::{Placed, may_read};
 use quorate_model::text::quoted;
-use quorate_model::{ImageName, LocalImage};
-use quorate_providers::artifact::images::archive;
+use quorate_providers::artifact::images::{LocalImage, archive};
 use quorate_syntax::{Node, Problems, list, text, text_schema};
 use serde_json::{Value as Json, json};
 
-use super::options::LoadOptions;
+use super::LoadOptions;
 
 /// How the names of archives end. Compressed ones are refused with a fix.
 const ARCHIVES: [&str; 6] = [".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.zst", ".oci"];
 
 /// The schema of `images`.
-pub fn schema() -> Json {
+pub(super) fn schema() -> Json {
     json!({ "type": "array", "items": text_schema() })
 }
 
 /// Reads `images`.
-pub fn decode(
+pub(super) fn decode(
     node: &Node,
     options: &LoadOptions,
     problems: &mut Problems,

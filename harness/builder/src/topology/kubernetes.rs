@@ -3,13 +3,14 @@
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
+use quorate_model::NetworkPlugin;
 use quorate_model::source::Place;
-use quorate_model::{Kubernetes, NetworkPlugin};
 use quorate_syntax::{Field, Node, Problems, Table, network, version};
 
+use super::LoadOptions;
 use super::network_plugin;
-use super::options::LoadOptions;
 use crate::kubeadm::patch;
+use crate::recipe::Kubernetes;
 
 pub(super) static KUBERNETES: Table = Table {
     what: "`kubernetes`",

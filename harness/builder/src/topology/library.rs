@@ -151,12 +151,12 @@ fn move_addresses(base: &mut Node, network: Ipv4Net) {
 }
 
 /// Whether a topology with this name ships with Quorate.
-pub fn has(name: &str) -> bool {
+pub(super) fn has(name: &str) -> bool {
     TOPOLOGIES.shipped(name).is_some()
 }
 
 /// The file of the default topology.
-pub fn default() -> Option<Arc<Source>> {
+pub(super) fn default() -> Option<Arc<Source>> {
     TOPOLOGIES.shipped(DEFAULT)
 }
 

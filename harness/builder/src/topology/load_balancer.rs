@@ -7,7 +7,7 @@ use std::sync::Arc;
 use minijinja::context;
 use quorate_model::source::Source;
 use quorate_model::text::quoted;
-use quorate_model::{Cluster, KeepalivedFile, LoadBalancer, Role, Service};
+use quorate_model::{Cluster, Role, Service};
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, Value, Words, at_most, duration, file, number,
     number_schema, overrides, text, text_schema,
@@ -16,6 +16,7 @@ use serde_json::{Value as Json, json};
 
 use super::kube_vip;
 use crate::balancer::{self, TemplateError};
+use crate::recipe::{KeepalivedFile, LoadBalancer};
 
 /// The most files of keepalived.
 const MOST_FILES: usize = 16;
@@ -269,10 +270,12 @@ fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<Keepali
 }
 
 /// Reports settings and templates that cannot work in the topology.
-pub(super) fn validate(node: &Node, cluster: &Cluster, problems: &mut Problems) {
-    let Some(settings) = cluster.recipe().map(|recipe| &recipe.load_balancer) else {
-        return;
-    };
+pub(super) fn validate(
+    node: &Node,
+    cluster: &Cluster,
+    settings: &LoadBalancer,
+    problems: &mut Problems,
+) {
     if let Some((key, problem, fix)) = misfit(cluster, settings) {
         let place = &node.get(key).unwrap_or(node).place;
         problems.error(place, problem).fix(fix);
@@ -290,7 +293,7 @@ fn misfit(
 ) -> Option<(&'static str, String, &'static str)> {
     const LOCAL: &str = "extend `stacked-3-local-balancers`, or remove `on`";
     let has = |role| cluster.of_role(role).next().is_some();
-    let has_address = cluster.virtual_address().is_some();
+    let has_address = cluster.virtual_address.is_some();
     let files = settings.keepalived.len();
     let balancers = cluster.balancers().count();
     if settings.on_workers && (has_address || has(Role::Balancer)) {

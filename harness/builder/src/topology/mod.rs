@@ -1,24 +1,29 @@
-//! Topologies: the machines of a cluster and what runs on them.
+//! Reads topologies, and plans their clusters. [`LoadOptions`] is the entry point.
 
-pub mod images;
+mod images;
 mod kube_vip;
 mod kubernetes;
-pub mod library;
+mod library;
 mod load_balancer;
 mod network_plugin;
-mod options;
+mod resolver;
 mod roles;
+mod versions;
+
+use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 use library::MergedTopology;
-pub use options::LoadOptions;
-use quorate_model::fence::Destination;
 use quorate_model::source::Place;
-use quorate_model::{Cluster, DEFAULT_NETWORK, Layout, Origin, Recipe, WorkloadPart};
+use quorate_model::{Cluster, DEFAULT_NETWORK, Origin, WorkloadPart};
+use quorate_providers::machine::fence::Destination;
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, Value, list, machine, name, network, text_schema, workload,
 };
+pub use resolver::LoadOptions;
 use serde_json::{Value as Json, json};
+
+use crate::recipe::Recipe;
 
 static TOPOLOGY: Table = Table {
     what: "a topology",
@@ -83,7 +88,7 @@ static TOPOLOGY: Table = Table {
 };
 
 /// Reads a topology, or the name or path of one. Adds what scenarios can refer to.
-pub fn decode(
+fn decode(
     node: &Node,
     options: &LoadOptions,
     scope: &mut Scope,
@@ -151,14 +156,12 @@ pub fn decode(
     // A base that was not found may have another workload.
     scope.workload = workload.clone().filter(|_| complete);
     let recipe = Recipe {
-        any_network: fields.get("network").is_none(),
         domain,
         kubernetes: kubernetes?,
         load_balancer: load_balancer?,
-        virtual_address: virtual_address.map(|(address, _)| address),
         images: images.unwrap_or_default(),
         allowed_egress: allowed_egress.unwrap_or_default(),
-        workload: workload?,
+        etcd_disk: false,
     };
     let file = || {
         node.place
@@ -169,15 +172,20 @@ pub fn decode(
             .to_string_lossy()
             .into_owned()
     };
+    let origin = Origin::Built(Arc::new(recipe.clone()));
     let mut cluster = Cluster {
-        name: name.unwrap_or_else(file),
-        network: network?,
-        machines: machines?,
-        layout: Layout::KUBEADM,
-        origin: Origin::Built(recipe),
+        any_network: fields.get("network").is_none(),
+        virtual_address: virtual_address.map(|(address, _)| address),
+        balancer: Some(recipe.load_balancer.kind()),
+        network_plugin: Some(recipe.kubernetes.network_plugin.clone()),
+        pod_subnet: Some(recipe.kubernetes.pod_subnet),
+        lease_period: recipe.kubernetes.kubeadm.lease_renewal(),
+        shutdown_grace: recipe.kubernetes.kubeadm.shutdown_grace(),
+        workload: workload?,
+        disposable: true,
+        ..Cluster::new(name.unwrap_or_else(file), network?, machines?, origin)
     };
     relocate(&mut cluster, options, problems);
-    let recipe = cluster.recipe()?;
     let subnet = fields
         .get("kubernetes")
         .and_then(|node| node.get("pod-subnet"));
@@ -188,7 +196,7 @@ pub fn decode(
         problems,
     );
     if recipe.kubernetes.network_plugin.is_workload()
-        && recipe
+        && cluster
             .workload
             .parts
             .first()
@@ -199,7 +207,7 @@ pub fn decode(
             .fix("list its manifest or chart first in `workload`, or remove `network-plugin: workload`");
     }
     let balancer = fields.get("load-balancer").unwrap_or(defaults);
-    load_balancer::validate(balancer, &cluster, problems);
+    load_balancer::validate(balancer, &cluster, &recipe.load_balancer, problems);
     Some(cluster)
 }
 
@@ -263,12 +271,6 @@ fn check_pod_subnet(cluster: &Cluster, subnet: Ipv4Net, place: &Place, problems:
     }
 }
 
-/// Whether a file is a topology, not a scenario.
-pub fn is_topology(node: &Node) -> bool {
-    let has = |key| node.get(key).is_some();
-    !has("steps") && (has("machines") || has("extends") || has("network"))
-}
-
 /// The JSON Schema of a topology. With `extends`, no other key is required.
 pub fn schema() -> Json {
     let mut schema = TOPOLOGY.schema();
@@ -277,9 +279,4 @@ pub fn schema() -> Json {
     schema["else"] =
         json!({ "required": required, "properties": { "machines": machine::schema(false) } });
     schema
-}
-
-/// The JSON Schema of `topology` in a scenario.
-pub fn reference_schema() -> Json {
-    json!({ "oneOf": [text_schema(), schema()] })
 }

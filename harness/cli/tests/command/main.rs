@@ -7,6 +7,7 @@ mod circles;
 mod cluster;
 mod common;
 mod compare;
+mod dependencies;
 mod doctor;
 mod documentation;
 mod fetch;

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use quorate_engine::scenario::Scenario;
-use quorate_syntax::overrides::Override;
 use quorate_syntax::{Node, Problems, Value, command, flow};
 
 use crate::diary::Diary;
@@ -33,16 +32,11 @@ pub(super) fn text(scenario: &Scenario, diary: &Diary, folder: &Path) -> String 
 }
 
 /// Writes what the command line has changed into the topology.
-fn add_options(cluster: &mut Node, scenario: &Scenario) {
-    let options = &scenario.options;
-    let version = options.kubernetes_version.as_ref().map(|version| Override {
-        key: "kubernetes.version".to_owned(),
-        value: version.to_string(),
-    });
-    for change in options.overrides.iter().cloned().chain(version) {
-        *cluster = cluster.or_value_of("extends");
+fn add_options(topology: &mut Node, scenario: &Scenario) {
+    for change in &scenario.overrides {
+        *topology = topology.or_value_of("extends");
         // The saved file is checked as a whole.
-        change.apply(cluster, &mut Problems::default());
+        change.apply(topology, &mut Problems::default());
     }
 }
 

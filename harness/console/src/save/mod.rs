@@ -11,7 +11,6 @@ mod targets;
 
 use std::path::Path;
 
-use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
 use quorate_engine::scenario::Scenario;
 use quorate_model::history::History;
@@ -91,17 +90,9 @@ pub(crate) fn write(
     if diary.clients_follow_command {
         warnings += "warning: its clients start before the first step. If they need what a `run` step has created, move that to `workload`.\n";
     }
-    let cluster = scenario.options.cluster.clone();
-    let option = cluster
-        .as_ref()
-        .map(|it| format!(" --cluster {}", it.display()));
-    match plan::load(
-        path,
-        &LoadOptions {
-            cluster,
-            ..LoadOptions::default()
-        },
-    ) {
+    let existing = scenario.cluster.attachment();
+    let option = existing.map(|attachment| format!(" --cluster {}", attachment.file.display()));
+    match plan::load(path, scenario.resolver.as_ref()) {
         Ok(_) => Ok(format!(
             "{text}{warnings}Saved. To run it, quit and type `quorate run {name}{}`.",
             option.unwrap_or_default()

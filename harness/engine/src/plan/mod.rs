@@ -1,19 +1,17 @@
 //! Goes through the steps of a scenario. Before any machine starts, it refuses steps that cannot
 //! work, such as `kill` of a machine that is off.
 
-pub mod outline;
 pub mod walk;
 
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_builder::topology::LoadOptions;
 use quorate_model::Cluster;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_steps::fault;
 use quorate_steps::fault::Fault;
-use quorate_syntax::Problems;
+use quorate_syntax::{Problems, Resolver};
 use walk::Walk;
 
 use crate::scenario;
@@ -43,8 +41,8 @@ pub fn check(scenario: &Scenario) -> Problems {
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load(file: &Path, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
-    checked(scenario::load(file, options)?)
+pub fn load(file: &Path, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
+    checked(scenario::load(file, resolver)?)
 }
 
 /// Checks the steps of a scenario that was read.
@@ -88,7 +86,7 @@ fn check_after(mut walk: Walk<'_>, cluster: &Cluster, next: &Step) -> Result<(),
 
 impl Step {
     /// The longest that it may take.
-    pub(crate) fn deadline(&self) -> Duration {
+    pub fn deadline(&self) -> Duration {
         match &self.action {
             Action::Expect { within, .. } => *within,
             Action::Hold { time, .. } => *time,

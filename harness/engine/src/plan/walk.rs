@@ -8,8 +8,8 @@ use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Cluster, Except, FaultAction, MachineName, Peers, Role, Service,
-    Target,
+    BalancerKind, ChoiceArgument, ChoiceRule, Cluster, Except, FaultAction, MachineName, Peers,
+    Role, Service, Target,
 };
 use quorate_steps::check::{Check, CheckSpec, Requirement};
 use quorate_steps::fault;
@@ -188,7 +188,7 @@ impl<'a> Walk<'a> {
 
     /// Fails if Quorate cannot upgrade Kubernetes on these machines.
     fn can_upgrade(&self, on: Option<&Target>) -> Result<(), Problem> {
-        if self.cluster.attachment().is_some() {
+        if !self.cluster.disposable {
             let fix = "upgrade yours the usual way, in a `run` step";
             return invalid("Quorate upgrades only clusters that it built", fix);
         }
@@ -251,14 +251,14 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Fails if Quorate builds the cluster without HAProxy or nginx.
+    /// Fails if the cluster is known to have neither HAProxy nor nginx.
     fn has_proxy(&self) -> Result<(), Problem> {
-        match self.cluster.recipe().map(|recipe| &recipe.load_balancer) {
-            Some(balancer) if balancer.kube_vip.is_some() => invalid(
+        match self.cluster.balancer {
+            Some(BalancerKind::KubeVip) => invalid(
                 "this cluster has kube-vip instead of HAProxy",
                 "use `kill-process` with `name: kube-vip`",
             ),
-            Some(balancer) if balancer.program.is_none() => invalid(
+            Some(BalancerKind::Keepalived) => invalid(
                 "this cluster has keepalived without a proxy",
                 "write `service: kube-apiserver`, or name the file of your proxy with `haproxy` or `nginx` under `load-balancer`",
             ),
@@ -267,7 +267,7 @@ impl<'a> Walk<'a> {
     }
 
     fn has_virtual_address(&self) -> Result<(), Problem> {
-        match self.cluster.virtual_address() {
+        match self.cluster.virtual_address {
             Some(_) => Ok(()),
             None => invalid(
                 "the cluster has no virtual address",

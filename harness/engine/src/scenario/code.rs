@@ -5,12 +5,11 @@ use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_builder::topology::LoadOptions;
 use quorate_model::source::{Place, Source};
 use quorate_model::text::format_duration;
 use quorate_observers::client::{Factory, Kind};
 use quorate_steps::constructors::{Check, Clients, factory_of, json_of, merged};
-use quorate_syntax::{MapEntry, Node, Problems, Value, finish, known_failure};
+use quorate_syntax::{MapEntry, Node, Problems, Resolver, Value, finish, known_failure};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
@@ -72,10 +71,10 @@ impl TestDeclaration {
     ///
     /// # Errors
     /// All errors and warnings about the test and its topology.
-    pub fn load(&self, name: &str, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
+    pub fn load(&self, name: &str, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
         let node = self.node();
         let decode =
-            |problems: &mut Problems| decode_scenario(&node, StepSource::Test, options, problems);
+            |problems: &mut Problems| decode_scenario(&node, StepSource::Test, resolver, problems);
         let (mut scenario, warnings) = finish(decode)?;
         name.clone_into(&mut scenario.name);
         for (spec, written) in scenario.clients.iter_mut().zip(&self.clients) {

@@ -1,23 +1,23 @@
-//! Scenario and topology files as a whole.
+//! Reads scenario files. A [`Resolver`] turns their topologies into clusters.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_builder::topology::{self, LoadOptions, images, library};
-use quorate_model::source::{Place, Source};
-use quorate_model::{Cluster, DEFAULT_NETWORK, Machine, Origin, Role, relocate};
+use quorate_model::source::Source;
+use quorate_model::{Cluster, Requirements};
 use quorate_steps::check::{Invariant, invariant};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
 use quorate_syntax::table::Words;
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, Value, at_most, cluster_file, file, finish, foreign, name,
-    overrides, target, text, text_schema, workload, yaml,
+    Field, Node, Problems, Resolver, Scope, Table, at_most, cluster_file, finish, foreign, name,
+    target, text, text_schema, workload, yaml,
 };
+use serde_json::{Value as Json, json};
 
-use super::{Action, Scenario, StepSource, shipped, step, versions};
+use super::{Action, Scenario, StepSource, shipped, step};
 
 const MOST_INVARIANTS: usize = 100;
 
@@ -39,7 +39,7 @@ pub static SCENARIO: Table = Table {
             "topology: stacked-3",
             "Cluster to test: the name of a topology, the path of its file relative to this one, or the topology \
              itself",
-            topology::reference_schema,
+            || json!({ "oneOf": [text_schema(), { "type": "object" }] }),
         ),
         Field::optional(
             "workload: shop.yaml",
@@ -49,7 +49,7 @@ pub static SCENARIO: Table = Table {
         Field::optional(
             "images: [shop:dev]",
             "Images that no registry has, besides those of the topology: names in Docker on this host, or paths of archives",
-            images::schema,
+            || json!({ "type": "array", "items": text_schema() }),
         ),
         Field::optional(
             "clients: { db: { postgres: \"postgres://app@db-rw.default.svc/app\", from: workers } }",
@@ -84,6 +84,13 @@ pub static SCENARIO: Table = Table {
     ],
 };
 
+/// The JSON Schema of a scenario file, given the builder's schema of an inline topology.
+pub fn schema(topology: Json) -> Json {
+    let mut schema = SCENARIO.schema();
+    schema["properties"]["topology"]["oneOf"][1] = topology;
+    schema
+}
+
 static PER_MASTER: Words<()> = Words {
     what: "`per-master`",
     words: &[("per-master", ())],
@@ -102,8 +109,8 @@ pub struct LoadedScenario {
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load(path: &Path, options: &LoadOptions) -> Result<LoadedScenario, Problems> {
-    match validate(path, options)? {
+pub fn load(path: &Path, resolver: &dyn Resolver) -> Result<LoadedScenario, Problems> {
+    match validate(path, resolver)? {
         (Some(scenario), warnings) => Ok(LoadedScenario { scenario, warnings }),
         (None, mut problems) => {
             problems
@@ -123,14 +130,14 @@ pub fn load_text(
     text: &str,
     path: &Path,
     folder: &Path,
-    options: &LoadOptions,
+    resolver: &dyn Resolver,
 ) -> Result<LoadedScenario, Problems> {
     let source = Source::new(path, text).in_folder(folder);
     let (scenario, warnings) = finish(|problems| {
         decode_scenario(
             &yaml::parse(&source, problems)?,
             StepSource::File,
-            options,
+            resolver,
             problems,
         )
     })?;
@@ -141,13 +148,12 @@ pub fn load_text(
 ///
 /// # Errors
 /// All errors and warnings about the files.
-pub fn load_topology(path: Option<&Path>, options: &LoadOptions) -> Result<Cluster, Problems> {
-    let read = |problems: &mut Problems| match path {
-        Some(path) => shipped::read(path, problems),
-        None => library::default(),
-    };
-    finish(|problems| decode(&read(problems)?, options, problems))
-        .map(|((_, topology), _)| topology)
+pub fn load_topology(path: Option<&Path>, resolver: &dyn Resolver) -> Result<Cluster, Problems> {
+    let decoded = finish(|problems| match path {
+        Some(path) => Some(decode(&shipped::read(path, problems)?, resolver, problems)?.1),
+        None => resolver.resolve_topology(None, problems),
+    });
+    decoded.map(|(cluster, _)| cluster)
 }
 
 /// Checks a scenario or a topology. Returns the scenario, if it is one, and the warnings.
@@ -156,16 +162,22 @@ pub fn load_topology(path: Option<&Path>, options: &LoadOptions) -> Result<Clust
 /// All errors and warnings about the files.
 pub fn validate(
     path: &Path,
-    options: &LoadOptions,
+    resolver: &dyn Resolver,
 ) -> Result<(Option<Scenario>, Problems), Problems> {
-    let decoded = finish(|problems| decode(&shipped::read(path, problems)?, options, problems));
+    let decoded = finish(|problems| decode(&shipped::read(path, problems)?, resolver, problems));
     decoded.map(|((scenario, _), warnings)| (scenario, warnings))
+}
+
+/// Whether a file is a topology, not a scenario.
+pub fn is_topology(node: &Node) -> bool {
+    let has = |key| node.get(key).is_some();
+    !has("steps") && (has("machines") || has("extends") || has("network"))
 }
 
 /// Reads a file of any kind: its topology, and the scenario if it is one.
 fn decode(
     source: &Arc<Source>,
-    options: &LoadOptions,
+    resolver: &dyn Resolver,
     problems: &mut Problems,
 ) -> Option<(Option<Scenario>, Cluster)> {
     let node = foreign::parse(source, problems)?;
@@ -179,15 +191,12 @@ fn decode(
             None,
             cluster_file::decode(&node, &mut Scope::default(), problems)?,
         ))
-    } else if topology::is_topology(&node) {
-        Some((
-            None,
-            topology::decode(&node, options, &mut Scope::default(), problems)?,
-        ))
+    } else if is_topology(&node) {
+        Some((None, resolver.resolve_topology(Some(&node), problems)?))
     } else {
-        let scenario = decode_scenario(&node, StepSource::File, options, problems)?;
-        let topology = scenario.cluster.clone();
-        Some((Some(scenario), topology))
+        let scenario = decode_scenario(&node, StepSource::File, resolver, problems)?;
+        let cluster = scenario.cluster.clone();
+        Some((Some(scenario), cluster))
     }
 }
 
@@ -195,51 +204,23 @@ fn decode(
 pub fn decode_scenario(
     node: &Node,
     steps_from: StepSource,
-    options: &LoadOptions,
+    resolver: &dyn Resolver,
     problems: &mut Problems,
 ) -> Option<Scenario> {
     let mut node = node.clone();
-    let mut options = options.clone();
+    let mut overrides = resolver.overrides();
     if node.get("workload").is_some() {
-        for change in options
-            .overrides
-            .extract_if(.., |it| it.is_about_workload())
-        {
+        for change in overrides.extract_if(.., |change| change.is_about_workload()) {
             change.apply(&mut node, problems)?;
         }
     }
-    let options = &options;
     let fields = SCENARIO.open(&node, problems)?;
     let name = fields.read("name", problems, |n, p| {
         name::decode_label(n, "a scenario", p)
     });
     fields.read("description", problems, text);
     let mut scope = Scope::default();
-    let mut topology = fields.read("topology", problems, |node, problems| {
-        // Another topology takes the changes of the command line.
-        let unchanged = LoadOptions::default();
-        let is_replaced = options.topology.is_some();
-        let options = if is_replaced { &unchanged } else { options };
-        let mut topology = topology::decode(node, options, &mut scope, problems)?;
-        if node.entries().is_some() && node.get("name").is_none() {
-            topology.name.clone_from(name.as_ref()?);
-        }
-        Some(topology)
-    });
-    if options.cluster.is_some() || options.topology.is_some() {
-        scope = Scope::default();
-        let found = replacement(options, &mut scope, problems);
-        // The topology says what the scenario needs.
-        if let (Some(wanted), Some(found), Some(node)) = (&topology, &found, fields.get("topology"))
-        {
-            check_size(wanted, found, &node.place, problems)?;
-        }
-        topology = found;
-    }
-    let images = fields.read("images", problems, |n, p| images::decode(n, options, p));
-    if let Some(Origin::Built(recipe)) = topology.as_mut().map(|it| &mut it.origin) {
-        recipe.images.extend(images.unwrap_or_default());
-    }
+    let cluster = resolver.resolve_scenario(&node, &mut scope, problems);
     let own = fields.read("workload", problems, |node, problems| {
         workload::decode_own(node, &scope, problems)
     });
@@ -266,7 +247,7 @@ pub fn decode_scenario(
     let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));
     let repeat = fields.read("repeat", problems, |n, p| PER_MASTER.decode(n, p));
     let rounds = repeat
-        .and(topology.as_ref())
+        .and(cluster.as_ref())
         .map_or(1, |it| it.masters().count());
     let steps = steps.map(|it| vec![it; rounds].concat());
     let finally = fields.read("finally", problems, |n, p| {
@@ -277,7 +258,7 @@ pub fn decode_scenario(
         name: name?,
         path: shipped::as_written(&source.path),
         text: source.text.clone(),
-        cluster: topology?,
+        cluster: cluster?,
         workload: own,
         clients: clients.unwrap_or_default(),
         load: load.unwrap_or_default(),
@@ -286,48 +267,16 @@ pub fn decode_scenario(
         finally: finally.unwrap_or_default(),
         steps_from,
         written: node.clone(),
-        options: options.clone(),
+        overrides,
+        resolver: resolver.without_overrides(),
         scope,
     };
     if let Some(node) = fields.get("clients").filter(|_| !problems.has_errors()) {
         warn_of_unjudged(node, &scenario, problems);
     }
-    versions::choose(&mut scenario, options, problems);
-    if let Some((machine, address)) = fixed_address(&scenario) {
-        if options.network.is_some() && machine.ip != address {
-            let name = &machine.name;
-            let ip = machine.ip;
-            problems
-                .warning(&node.place, format!("the scenario names {address}, but the address of {name} is now {ip}"))
-                .fix("name the machine instead; scripts have its address in a variable, such as `$IP_MASTER1`");
-        }
-        if let Origin::Built(recipe) = &mut scenario.cluster.origin {
-            recipe.any_network = false;
-        }
-    }
+    let requirements = requirements(&scenario);
+    resolver.require(&mut scenario.cluster, &requirements, problems);
     Some(scenario)
-}
-
-/// The cluster or the topology that the command line names.
-fn replacement(
-    options: &LoadOptions,
-    scope: &mut Scope,
-    problems: &mut Problems,
-) -> Option<Cluster> {
-    if let Some(cluster) = &options.cluster {
-        return cluster_file::decode_file(cluster, scope, problems).map(cluster_file::resolve_api);
-    }
-    let path = options.topology.as_ref()?;
-    let written = path.display().to_string();
-    let node = if written.contains(['/', '.']) {
-        foreign::parse(&file::read(path, problems)?, problems)?
-    } else {
-        Node {
-            place: overrides::command_line(&written).line(0),
-            value: Value::Scalar(written),
-        }
-    };
-    topology::decode(&node, options, scope, problems)
 }
 
 /// Warns of each application whose lost writes would not change the verdict.
@@ -355,11 +304,22 @@ fn has_commands(step: &Node) -> bool {
     step.get("run").or(step.get("fault")).is_some()
 }
 
-/// A machine whose default address is repeated where Quorate cannot change it: in a URL, a command
-/// or a manifest.
-fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
-    let topology = &scenario.cluster;
-    topology.recipe()?;
+/// What the builder must prepare for a scenario.
+fn requirements(scenario: &Scenario) -> Requirements {
+    let upgrades = scenario
+        .steps
+        .iter()
+        .filter_map(|step| Some(step.place.with(step.upgrade()?.to.clone())));
+    Requirements {
+        scenario: scenario.written.place.with(scenario.name.clone()),
+        etcd_disk: scenario.fills_disk(),
+        upgrades: upgrades.collect(),
+        addresses: literal_addresses(scenario),
+    }
+}
+
+/// The addresses in the URLs, commands and manifests of a scenario.
+fn literal_addresses(scenario: &Scenario) -> BTreeSet<Ipv4Addr> {
     let mut addresses: BTreeSet<_> = scenario
         .apps()
         .iter()
@@ -386,45 +346,17 @@ fn fixed_address(scenario: &Scenario) -> Option<(&Machine, Ipv4Addr)> {
             addresses.extend(addresses_in(&script.text));
         }
     }
-    for part in scenario.workloads().flat_map(|workload| &workload.parts) {
+    for part in scenario.workload_parts() {
         addresses.extend(
             part.manifest()
                 .into_iter()
                 .flat_map(|it| addresses_in(&it.text)),
         );
     }
-    let mut machines = topology
-        .machines
-        .values()
-        .map(|machine| (machine, relocate(machine.ip, DEFAULT_NETWORK)));
-    machines.find(|(_, address)| addresses.contains(address))
+    addresses
 }
 
 fn addresses_in(text: &str) -> impl Iterator<Item = Ipv4Addr> {
     text.split(|c: char| !c.is_ascii_digit() && c != '.')
         .filter_map(|word| word.parse().ok())
-}
-
-/// Reports a cluster that is too small for a scenario.
-fn check_size(
-    wanted: &Cluster,
-    found: &Cluster,
-    place: &Place,
-    problems: &mut Problems,
-) -> Option<()> {
-    for role in [Role::Master, Role::Worker, Role::Etcd] {
-        let [wanted, found] = [wanted, found].map(|topology| topology.of_role(role).count());
-        // The owner of a cluster with fewer than three masters should see it fail.
-        let is_usual = role == Role::Master && wanted <= 3;
-        if found < wanted && !is_usual {
-            let problem = format!(
-                "this scenario needs {wanted} {}, but the cluster has {found}",
-                role.plural()
-            );
-            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-each-master`, which fits any number of masters";
-            problems.error(place, problem).fix(fix);
-            return None;
-        }
-    }
-    Some(())
 }

@@ -1,5 +1,5 @@
 //! Reads scenarios, from a file or from a Rust test. The crate `steps` has the keys of each step,
-//! and the crate `cluster` those of topologies.
+//! and a [`Resolver`] reads the topology.
 //!
 //! [`crate::plan`] checks afterwards whether the steps make sense in their order.
 
@@ -8,23 +8,25 @@ mod file;
 mod shipped;
 mod step;
 mod template;
-mod versions;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use code::place;
 pub use code::{TestDeclaration, Written, WrittenClients};
 pub use file::{
-    LoadedScenario, SCENARIO, decode_scenario, load, load_text, load_topology, validate,
+    LoadedScenario, SCENARIO, decode_scenario, is_topology, load, load_text, load_topology, schema,
+    validate,
 };
-use quorate_builder::topology::LoadOptions;
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, ChoiceRule, Cluster, CustomFault, FaultAction, Origin, Target, Workload};
+use quorate_model::{
+    App, ChoiceRule, Cluster, CustomFault, FaultAction, Target, Workload, WorkloadPart,
+};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
 use quorate_remote::capability::Capability;
@@ -32,12 +34,13 @@ use quorate_steps::check::{Always, Check, Invariant, Requirement};
 use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
-use quorate_syntax::{Node, Scope};
+use quorate_syntax::overrides::Override;
+use quorate_syntax::{Node, Resolver, Scope};
 pub use shipped::{SCENARIOS, ShippedScenario, read};
 pub(crate) use step::next as next_step;
 pub use template::Template;
 
-/// A scenario and its topology.
+/// A scenario and its cluster.
 #[derive(Debug, Clone)]
 pub struct Scenario {
     /// Its name in reports and baselines.
@@ -65,8 +68,10 @@ pub struct Scenario {
     pub steps_from: StepSource,
     /// The file as a tree.
     pub written: Node,
-    /// What the command line has changed in it.
-    pub options: LoadOptions,
+    /// What the command line has changed in its topology.
+    pub overrides: Vec<Override>,
+    /// The resolver for a copy of the scenario that has these changes written into it.
+    pub resolver: Arc<dyn Resolver>,
     /// What steps that arrive later can refer to.
     pub scope: Scope,
 }
@@ -130,9 +135,7 @@ impl Scenario {
     /// Keeps only what `quorate up` builds: the cluster and its workload.
     #[must_use]
     pub fn into_cluster(mut self) -> Self {
-        if let Origin::Built(recipe) = &mut self.cluster.origin {
-            recipe.workload.parts.append(&mut self.workload.parts);
-        }
+        self.cluster.workload.parts.append(&mut self.workload.parts);
         Self {
             name: "up".to_owned(),
             steps_from: StepSource::Nowhere,
@@ -178,10 +181,10 @@ impl Scenario {
         in_steps.chain(in_invariants)
     }
 
-    /// The workloads of its topology and its own.
-    pub fn workloads(&self) -> impl Iterator<Item = &Workload> {
-        let shared = self.cluster.recipe().map(|recipe| &recipe.workload);
-        shared.into_iter().chain([&self.workload])
+    /// The parts of the cluster's workload, followed by its own.
+    pub fn workload_parts(&self) -> impl Iterator<Item = &WorkloadPart> {
+        let shared = self.cluster.workload.parts.iter();
+        shared.chain(&self.workload.parts)
     }
 
     /// Whether the machines revert all of its faults by themselves if Quorate is gone.
@@ -290,7 +293,7 @@ impl Scenario {
 
     /// Whether it has a command or a workload of the user's. Those can claim volumes and scale applications.
     pub fn runs_user_code(&self) -> bool {
-        let mut parts = self.workloads().flat_map(|workload| &workload.parts);
+        let mut parts = self.workload_parts();
         self.has_procedure() || parts.any(|part| !part.is_shipped())
     }
 }

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use quorate_builder::topology::LoadOptions;
 use quorate_steps::check::registry as check;
 use quorate_steps::fault;
 use quorate_steps::fault::{Changes, FaultActionExt};
@@ -239,7 +240,7 @@ fn changes(_: &str) -> String {
             key.field.example
         );
         let here = Path::new(".");
-        let loaded = super::load_text(&text, here, here, &Default::default()).unwrap();
+        let loaded = super::load_text(&text, here, here, &LoadOptions::default()).unwrap();
         let verb = &loaded.scenario.steps[0].fault().unwrap().verb;
         let Some(changes) = verb.spec().changes else {
             continue;

@@ -3,7 +3,6 @@
 use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
 use quorate_model::slowness::slowness;
-use quorate_model::{Attachment, Origin};
 
 use super::world::Timeline;
 use super::world::Trouble::*;
@@ -79,17 +78,7 @@ fn a_check_that_is_first_seen_to_be_true_after_a_stall_may_have_been_too_late() 
 #[test]
 fn a_cluster_that_somebody_else_built_gets_less_time_only_before_the_first_step() {
     let mut scenario = scenario("steps: [{ hold: 1s }]").unwrap();
-    scenario.cluster.origin = Origin::Attached(Attachment {
-        file: "cluster.yaml".into(),
-        text: String::new(),
-        may_be_broken: true,
-        resolved_api: None,
-        api: None,
-        api_port: 6443,
-        kubeconfig: None,
-        vagrant: ".".into(),
-        handles: [].into(),
-    });
+    scenario.cluster.disposable = false;
     let unwell = Unwell(Inspection::Workload);
     assert_eq!(play(&scenario, &[(0.0..70.0, unwell)]).verdict, Passed);
     let reason = play(&scenario, &[(-1.0..EVER, unwell)]).reason;

@@ -703,7 +703,7 @@ impl<'a> Script<'a> {
         }));
         let running = cluster
             .address_candidates()
-            .filter(|it| cluster.virtual_address().is_some() && !self.is_off(&it.name));
+            .filter(|it| cluster.virtual_address.is_some() && !self.is_off(&it.name));
         states.extend(
             (0..)
                 .zip(running)

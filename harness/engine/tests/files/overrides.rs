@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Scenario, Template, load_text};
 use quorate_syntax::Rendering;
@@ -30,11 +31,15 @@ fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, St
         .map_err(|problems| problems.render(Rendering::Plain))
 }
 
+fn recipe(scenario: &Scenario) -> &Recipe {
+    Recipe::of(&scenario.cluster).unwrap()
+}
+
 #[test]
 fn a_value_is_added_to_the_users_own_kubeadm_file() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: kubeadm.yaml } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
-    let cluster = &scenario.cluster.kubeadm().unwrap().cluster;
+    let cluster = &recipe(&scenario).kubernetes.kubeadm.cluster;
     let flags = &cluster["controllerManager"]["extraArgs"];
     assert_eq!(flags[0]["name"], "concurrent-gc-syncs", "{flags}");
     assert_eq!(flags[1]["value"], "20s", "{flags}");
@@ -45,7 +50,7 @@ fn a_flag_of_the_control_plane_stays_out_of_the_document_for_kubelet() {
     let keys = "topology: { extends: stacked-3, kubernetes: { kubeadm: { kind: KubeletConfiguration, maxPods: 50 } } }";
     let scenario = load(keys, None, &[GRACE]).unwrap();
     load(keys, None, &["kubernetes.kubeadm.shutdownGracePeriod=30s"]).unwrap();
-    let kubeadm = scenario.cluster.kubeadm().unwrap();
+    let kubeadm = &recipe(&scenario).kubernetes.kubeadm;
     assert!(kubeadm.kubelet.get("controllerManager").is_none());
     assert!(kubeadm.cluster.get("controllerManager").is_some());
 }
@@ -73,7 +78,7 @@ fn shutdown_sessions_follows_the_health_check_unless_it_is_set() {
         ("stacked-3-readyz", &[off], false),
     ] {
         let scenario = load(&format!("topology: {topology}"), None, set).unwrap();
-        let settings = &scenario.cluster.recipe().unwrap().load_balancer.settings;
+        let settings = &recipe(&scenario).load_balancer.settings;
         let is_set = settings.get_attr("shutdown_sessions").unwrap().is_true();
         assert_eq!(is_set, expected, "{topology} {set:?}");
     }

@@ -4,10 +4,11 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use quorate_builder::balancer::Balancer;
+use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan::load;
 use quorate_engine::scenario::LoadedScenario;
-use quorate_model::{Recipe, Service};
+use quorate_model::{Cluster, Service};
 use quorate_syntax::{Problems, Rendering};
 
 /// A folder with the files of a user.
@@ -38,11 +39,15 @@ impl Folder {
         load(&path, &LoadOptions::default())
     }
 
-    /// The recipe of a topology that has no errors and no warnings.
     fn recipe(&self, keys: &str) -> Recipe {
+        Recipe::of(&self.cluster(keys)).unwrap().clone()
+    }
+
+    /// The cluster of a topology that has no errors and no warnings.
+    fn cluster(&self, keys: &str) -> Cluster {
         let loaded = self.load(keys, STEP).unwrap();
         assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
-        loaded.scenario.cluster.recipe().unwrap().clone()
+        loaded.scenario.cluster
     }
 
     fn errors(&self, keys: &str) -> Problems {
@@ -84,8 +89,9 @@ fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
         ),
         ("", Some(Service::Haproxy), 8443),
     ] {
-        let topology = folder.load(keys, STEP).unwrap().scenario.cluster;
-        let balancer = Balancer::of(&topology, &topology.recipe().unwrap().load_balancer).unwrap();
+        let cluster = folder.load(keys, STEP).unwrap().scenario.cluster;
+        let balancer =
+            Balancer::of(&cluster, &Recipe::of(&cluster).unwrap().load_balancer).unwrap();
         assert_eq!((balancer.program, balancer.port), (program, port), "{keys}");
     }
 }
@@ -165,7 +171,7 @@ fn a_folder_is_installed_with_its_subfolders() {
         .with("app/setup/c.yaml", definition)
         .with("app/.github/check.yml", "on: push");
     symlink("..", folder.0.path().join("app/db/circle")).unwrap();
-    let workload = folder.recipe("workload: app").workload;
+    let workload = folder.cluster("workload: app").workload;
     let objects = &workload.parts[0].manifest().unwrap().objects;
     assert_eq!(
         objects.iter().map(|it| &it.name).collect::<Vec<_>>(),
@@ -188,7 +194,7 @@ fn subfolders_that_cannot_be_applied_together_must_be_listed() {
             .with("app/a.yaml", object("a"))
             .with(file, object("a"));
         assert_one(&folder.errors("workload: app"), message);
-        folder.recipe("workload: app/b");
+        folder.cluster("workload: app/b");
     }
 }
 

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
+use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Action, load, load_text, load_topology, validate};
 use quorate_model::Target;
@@ -91,7 +92,7 @@ fn a_network_that_is_asked_for_moves_every_machine() {
         addresses,
         ["10.9.8.200", "10.9.8.10", "10.9.8.20", "10.9.8.30"]
     );
-    let recipe = topology.recipe().unwrap();
+    let recipe = Recipe::of(&topology).unwrap();
     assert_eq!(recipe.kubernetes.version, "1.30.2".parse().ok());
     assert_eq!(
         recipe.kubernetes.network_plugin.to_string(),
@@ -151,13 +152,8 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
             ),
         );
         let load = |options| load(&folder.path().join("x.yaml"), &options).unwrap();
-        let recipe = load(LoadOptions::default())
-            .scenario
-            .cluster
-            .recipe()
-            .unwrap()
-            .clone();
-        assert_eq!(recipe.any_network, may_move, "{topology}{more}");
+        let cluster = load(LoadOptions::default()).scenario.cluster;
+        assert_eq!(cluster.any_network, may_move, "{topology}{more}");
         let elsewhere = LoadOptions {
             network: Some("10.9.8.0/24".parse().unwrap()),
             ..LoadOptions::default()
@@ -260,7 +256,7 @@ fn a_topology_says_only_what_differs_from_the_one_that_it_extends() {
             "worker1 172.27.11.40 1024",
         ]
     );
-    insta::assert_debug_snapshot!(topology.recipe().unwrap().load_balancer);
+    insta::assert_debug_snapshot!(Recipe::of(&topology).unwrap().load_balancer);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::slowness::slowness;
 use crate::{Cluster, Doubt, Judgement, Moment, Obstacle, Service};
 
 /// How often a kubelet syncs the status of its pods, and by default renews its Lease.
-const PERIOD: Duration = Duration::from_secs(10);
+const PERIOD: Duration = crate::DEFAULT_LEASE_PERIOD;
 /// A Lease that has not been renewed for this many periods confirms nothing.
 const EXPIRED: u32 = 2;
 /// A renewal is overdue after this many periods.
@@ -164,8 +164,7 @@ fn silence(since: Moment, machine: &str, cluster: &Cluster, history: &History) -
 
 /// The time between two renewals. The user's kubelet settings can make it longer than the default.
 fn period(cluster: &Cluster) -> Duration {
-    let kubeadm = cluster.kubeadm();
-    kubeadm.map_or(PERIOD, |kubeadm| kubeadm.lease_renewal().max(PERIOD))
+    cluster.lease_period.max(PERIOD)
 }
 
 fn renewals<'a>(machine: &str, history: &'a History) -> &'a [(Moment, Timestamp)] {

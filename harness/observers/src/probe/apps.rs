@@ -122,7 +122,7 @@ impl AppClients {
                 pod::in_cluster(&self.connector, relay.clone())
             }
             Some(relay) => {
-                let own_balancer = (Ipv4Addr::LOCALHOST, cluster.api_port());
+                let own_balancer = (Ipv4Addr::LOCALHOST, cluster.api_port);
                 relay.carry(&self.connector.at(own_balancer.into()))
             }
         }

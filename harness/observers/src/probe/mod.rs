@@ -222,7 +222,7 @@ impl Observers {
         for app in subjects.apps.into_iter().chain(&usual) {
             clients.start(app, cluster, fleet)?;
         }
-        if let Some(address) = cluster.virtual_address() {
+        if let Some(address) = cluster.virtual_address {
             for machine in cluster.address_candidates() {
                 let watch = virtual_address::watch(
                     address,

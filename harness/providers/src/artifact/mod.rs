@@ -22,12 +22,13 @@ mod tests;
 pub(crate) mod tools;
 mod upgrade;
 pub(crate) mod vagrant;
+mod written;
 
 use std::path::PathBuf;
 
 use quorate_model::event::{Artifact, EventKind};
 use quorate_model::record::Recorder;
-use quorate_model::{CalicoRelease, ImageName, KubernetesVersion, WrittenVersions};
+use quorate_model::{CalicoRelease, ImageName, KubernetesVersion};
 use semver::Version;
 pub use sources::Sources;
 use tokio_util::sync::CancellationToken;
@@ -48,6 +49,7 @@ pub use self::script::check_root;
 pub use self::source::SoftwareSource;
 use self::source::{RememberedMiss, obtain, obtain_if_available};
 pub use self::upgrade::Upgrade;
+pub use self::written::WrittenVersions;
 
 /// The default sources for a certain version of Kubernetes.
 const KUBERNETES_SOURCES: &[SoftwareSource] = &[

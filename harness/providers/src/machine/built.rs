@@ -19,6 +19,7 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
 use super::driver::Switch;
+use super::fence::Destination;
 use super::provider::Provider;
 use super::site::MachineSite;
 use super::vagrant::{self, Vagrant};
@@ -58,10 +59,12 @@ impl BuiltMachines {
         self.provider.name() == "docker"
     }
 
-    /// Creates and starts all machines, and connects `fleet` to them.
+    /// Creates and starts all machines, and connects `fleet` to them. Outside of the cluster,
+    /// containers can reach only `allowed_egress`.
     pub async fn create(
         &self,
         fleet: &Fleet,
+        allowed_egress: &[Destination],
         recorder: &Recorder,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
@@ -74,7 +77,7 @@ impl BuiltMachines {
             .await
             .map_err(cannot("create an ssh key"))?;
         if self.in_containers() {
-            docker::fence::raise(site, fleet.cluster().allowed_egress()).await?;
+            docker::fence::raise(site, allowed_egress).await?;
         }
         let warning = provider
             .prepare(site, cancel)

@@ -12,6 +12,7 @@ pub mod disk;
 mod docker;
 pub mod doctor;
 pub mod driver;
+pub mod fence;
 pub mod finding;
 pub mod host;
 pub mod libvirt;

@@ -53,12 +53,11 @@ pub async fn reserve(
     provider: &dyn Provider,
     cluster: &mut Cluster,
 ) -> Option<Reservation> {
-    let recipe = cluster.recipe()?;
-    if !recipe.any_network {
+    let pods = cluster.pod_subnet.filter(|_| cluster.disposable)?;
+    if !cluster.any_network {
         return Reservation::of(cluster.network);
     }
     let routes = routes(host).await.ok()?;
-    let pods = recipe.kubernetes.pod_subnet;
     let is_usable = |network: &Ipv4Net| {
         !is_free(&routes, *network).blocks()
             && !overlap(*network, pods)

@@ -71,7 +71,7 @@ pub(crate) async fn api(cluster: &Cluster, attachment: &Attachment) -> std::io::
         None => {
             let servers = cluster
                 .masters()
-                .map(|master| (master.ip, attachment.api_port).into());
+                .map(|master| (master.ip, cluster.api_port).into());
             Ok(format!(
                 "https://{}",
                 balancer::start(servers.collect()).await?

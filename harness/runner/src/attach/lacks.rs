@@ -69,7 +69,7 @@ pub(crate) async fn lacks(
             for machine in cluster.masters().chain(cluster.members()) {
                 fleet.connect_to(&machine.name, LOGIN, cancel).await?;
             }
-            let access = Access::new(temp.path().to_owned(), cluster.api_port());
+            let access = Access::new(temp.path().to_owned(), cluster.api_port);
             credentials(&fleet, &access, cluster, attachment).await?;
             let client = access.through_balancer().await?;
             for (kind, name) in needs.workloads {

@@ -151,26 +151,18 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         .collect();
     let file = PathBuf::new();
     let vagrant = vagrant.to_owned();
-    let api_port = API_PORT;
     let attachment = Attachment {
         file,
         text: String::new(),
         may_be_broken: false,
-        resolved_api: None,
         api: None,
-        api_port,
         kubeconfig: None,
         vagrant,
         handles,
     };
     let attached = AttachedMachines::new(&attachment, Ipv4Net::default())?;
-    let cluster = Cluster {
-        name: String::new(),
-        network: Ipv4Net::default(),
-        machines,
-        layout: Layout::KUBEADM,
-        origin: Origin::Attached(attachment),
-    };
+    let origin = Origin::Attached(attachment);
+    let cluster = Cluster::new(String::new(), Ipv4Net::default(), machines, origin);
     Ok(visited(attached, &cluster, temp)?)
 }
 

@@ -16,16 +16,14 @@ use crate::support::unsupported;
 fn lacks_dns(testbed: &Testbed) -> bool {
     let history = testbed.monitor.history();
     let mut pods = history.pods.values().chain(history.deleted_pods());
-    testbed.fleet.is_built() && !pods.any(|it| it.owner == "deployment/kube-system/coredns")
+    testbed.scenario.cluster.disposable
+        && !pods.any(|it| it.owner == "deployment/kube-system/coredns")
 }
 
 /// Fails if the cluster was not built for a step, or its machines do not support it.
 pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
     let Testbed {
-        scenario,
-        fleet,
-        cancel,
-        ..
+        scenario, cancel, ..
     } = testbed;
     let mut alone = scenario.clone();
     alone.steps = vec![step.clone()];
@@ -33,7 +31,7 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
     let is_announced_upgrade =
         |it: &Step| it.upgrade().map(|it| &it.to) == step.upgrade().map(|it| &it.to);
     let lacks_upgrade = alone.upgrades() && !scenario.steps.iter().any(is_announced_upgrade);
-    let lacks_disk = alone.fills_disk() && fleet.is_built() && !scenario.fills_disk();
+    let lacks_disk = alone.fills_disk() && scenario.cluster.disposable && !scenario.fills_disk();
     if lacks_upgrade || lacks_disk {
         let fix = match (scenario.steps_from, lacks_disk) {
             (StepSource::Test, true) => "pass the same fault to `prepare_for`, before `run`",

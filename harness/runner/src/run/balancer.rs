@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use futures::future::try_join_all;
+use quorate_builder::recipe::Recipe;
 use quorate_engine::failure::{Result, broken, stopped};
 
 use super::testbed::Testbed;
@@ -13,9 +14,7 @@ use crate::attach;
 pub(super) async fn revive(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
     let cluster = &testbed.scenario.cluster;
-    let is_own = cluster
-        .recipe()
-        .is_some_and(|it| !it.load_balancer.keepalived.is_empty());
+    let is_own = Recipe::of(cluster).is_some_and(|it| !it.load_balancer.keepalived.is_empty());
     let each = cluster.balancers().filter(|_| is_own).map(async |machine| {
         let ssh = fleet.ssh(&machine.name).map_err(broken)?;
         let start = ssh.command(["systemctl", "start", "keepalived"]);
@@ -47,8 +46,6 @@ pub(super) fn use_first_master(testbed: &Testbed) -> Result<()> {
 /// The API servers, if this host has no balancer in front of them.
 pub(super) fn servers(testbed: &Testbed) -> Option<Vec<SocketAddr>> {
     let cluster = &testbed.scenario.cluster;
-    let servers = cluster
-        .masters()
-        .map(|it| (it.ip, cluster.api_port()).into());
+    let servers = cluster.masters().map(|it| (it.ip, cluster.api_port).into());
     cluster.has_local_balancers().then(|| servers.collect())
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use quorate_builder::balancer::Balancer;
 use quorate_builder::provisioner::{Provisioner, Secrets};
+use quorate_builder::recipe::Recipe;
 use quorate_engine::failure::{Result, broken, end, stopped};
-use quorate_model::Recipe;
 use quorate_model::event::Phase;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::built::BuiltMachines;
@@ -17,8 +17,8 @@ use super::testbed::Testbed;
 
 /// Builds the cluster.
 pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -> Result<()> {
-    prepare(testbed)?;
-    start(testbed).await?;
+    prepare(testbed, &recipe)?;
+    start(testbed, &recipe).await?;
     let cluster = testbed.scenario.cluster.clone();
     let balancer = Balancer::of(&cluster, &recipe.load_balancer).map_err(broken)?;
     let provisioner = Provisioner {
@@ -31,7 +31,6 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
         access: testbed.access.clone(),
         secrets: Secrets::random(),
         recorder: testbed.recorder.clone(),
-        etcd_disk: testbed.scenario.fills_disk(),
         cancel: testbed.cancel.clone(),
         folder: testbed.folder.path().to_owned(),
     };
@@ -43,7 +42,7 @@ pub(super) async fn build(testbed: &Testbed, recipe: Recipe, image: NodeImage) -
 }
 
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
-fn prepare(testbed: &Testbed) -> Result<()> {
+fn prepare(testbed: &Testbed, recipe: &Recipe) -> Result<()> {
     let Testbed {
         folder, recorder, ..
     } = testbed;
@@ -54,18 +53,24 @@ fn prepare(testbed: &Testbed) -> Result<()> {
         provider: provider.name().to_owned(),
     };
     folder.enter(&machines).map_err(broken)?;
-    let vagrantfile = vagrant::render(cluster, site, provider.name()).map_err(broken)?;
+    let vagrantfile =
+        vagrant::render(cluster, &recipe.domain, site, provider.name()).map_err(broken)?;
     recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
     let path = folder.path().join("vagrant/Vagrantfile");
     std::fs::write(&path, vagrantfile)
         .map_err(|error| broken(format!("cannot write {}: {error}", path.display())))
 }
 
-async fn start(testbed: &Testbed) -> Result<()> {
+async fn start(testbed: &Testbed, recipe: &Recipe) -> Result<()> {
     let span = testbed.recorder.span(Phase::BringUp, "start the machines");
     let started = testbed
         .built()?
-        .create(&testbed.fleet, &testbed.recorder, &testbed.cancel)
+        .create(
+            &testbed.fleet,
+            &recipe.allowed_egress,
+            &testbed.recorder,
+            &testbed.cancel,
+        )
         .await;
     if started.is_err() {
         // The state of each machine helps to find out why.
@@ -83,7 +88,7 @@ async fn start(testbed: &Testbed) -> Result<()> {
 /// configuration and the state of pods would be empty. A cluster in use is older than that.
 pub(super) async fn flush(testbed: &Testbed) -> Result<()> {
     let Testbed { fleet, cancel, .. } = testbed;
-    if !fleet.is_built() {
+    if !fleet.cluster().disposable {
         return Ok(());
     }
     let span = testbed

@@ -72,7 +72,7 @@ pub(super) async fn start(
             let endpoint = endpoint(testbed, api, spec, &span).await?;
             let writers = writers(testbed, api, spec, &endpoint).await?;
             let readers = readers(testbed, api, spec, &span).await?;
-            if !testbed.fleet.is_built() {
+            if !testbed.scenario.cluster.disposable {
                 let entry = Entry::Writes {
                     application: spec.name.clone(),
                     advice: spec.leftover(testbed.folder.run()),
@@ -176,7 +176,7 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
         .into_inner()
         .into_iter()
         .filter_map(Rc::into_inner);
-    for application in applications.filter(|_| !testbed.fleet.is_built()) {
+    for application in applications.filter(|_| !testbed.scenario.cluster.disposable) {
         let title = format!("delete the writes to {}", application.name);
         let span = testbed.recorder.span(Phase::CleanUp, title);
         let entry = Entry::WritesDeleted {

@@ -122,9 +122,8 @@ fn needs(scenario: &Scenario) -> String {
         cluster.network.prefix_len(),
     ));
     format!(
-        "{} {} {:?} {cluster:?}",
+        "{} {:?} {cluster:?}",
         scenario.upgrades(),
-        scenario.fills_disk(),
         scenario.load.database
     )
 }

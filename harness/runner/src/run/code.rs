@@ -168,7 +168,7 @@ async fn delete(api: &Client, name: &str) -> kube::Result<bool> {
 /// gone. In other clusters, the next test does that.
 pub(super) async fn clean_up(testbed: &Testbed) -> Result<()> {
     if testbed.scenario.steps_from != StepSource::Test
-        || testbed.fleet.is_built()
+        || testbed.scenario.cluster.disposable
         || !testbed.was_healthy()
     {
         return Ok(());

@@ -47,7 +47,7 @@ type MaskedCopy = fn(&File, &Path, Timestamp) -> io::Result<()>;
 pub(super) async fn collect(testbed: &Testbed) {
     let span = testbed.recorder.span(Phase::CleanUp, "collect logs");
     let mut namespaces = visible_namespaces(testbed);
-    if testbed.fleet.is_built() && !secrets::learn(testbed).await {
+    if testbed.scenario.cluster.disposable && !secrets::learn(testbed).await {
         if testbed.was_healthy() {
             testbed.recorder.notice("no API server answers, so Secrets that were created during the steps are not masked in the logs");
         } else {
@@ -83,9 +83,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
     match observed.state {
         State::Running => {}
         // Nobody else needs it, and its logs may say why it died.
-        State::Stopped
-            if testbed.was_healthy() && testbed.scenario.cluster.attachment().is_none() =>
-        {
+        State::Stopped if testbed.was_healthy() && testbed.scenario.cluster.disposable => {
             fleet.start(name, &cancel).await?;
         }
         State::Absent => {
@@ -138,7 +136,7 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
 /// The patterns of the namespaces whose logs and objects become evidence. Somebody's own cluster also
 /// has pods that are none of Quorate's business.
 pub(super) fn visible_namespaces(testbed: &Testbed) -> BTreeSet<&str> {
-    if testbed.fleet.is_built() {
+    if testbed.scenario.cluster.disposable {
         return BTreeSet::from(["*"]);
     }
     let objects = testbed
@@ -156,7 +154,7 @@ pub(super) fn visible_namespaces(testbed: &Testbed) -> BTreeSet<&str> {
 /// The patterns of the files to collect. Other people's manifests have secrets that Quorate does not know.
 fn pod_files(testbed: &Testbed, namespaces: &BTreeSet<&str>) -> Vec<String> {
     let mut files = Vec::new();
-    if testbed.fleet.is_built() {
+    if testbed.scenario.cluster.disposable {
         files.extend(STATIC_PODS.map(|pod| format!("etc/kubernetes/manifests/{pod}.yaml")));
     }
     for namespace in namespaces {

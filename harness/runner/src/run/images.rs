@@ -20,7 +20,7 @@ const USED: &str = "images.json";
 pub(super) fn serve(images: &Images, testbed: &Testbed, folder: &RunFolder) -> Registry {
     let fleet = &testbed.fleet;
     let nodes = testbed.scenario.cluster.nodes();
-    let nodes = nodes.filter(|_| fleet.is_built());
+    let nodes = nodes.filter(|_| fleet.cluster().disposable);
     Registry::start(
         images,
         nodes.map(|node| node.name.as_str()),

@@ -44,7 +44,7 @@ pub(super) async fn clocks(testbed: &Testbed) -> Result<()> {
 async fn clock(testbed: &Testbed, machine: &MachineName) -> Result<(), Error> {
     let Testbed { fleet, cancel, .. } = testbed;
     let mut clock = fleet.clock(machine, cancel).await?;
-    if clock.is_wrong(SKEW) && fleet.is_built() {
+    if clock.is_wrong(SKEW) && fleet.cluster().disposable {
         let message = format!("the clock of {machine} was {clock}, so Quorate has set it");
         testbed.recorder.record(EventKind::Caveat { message });
         Clock::set(&fleet.ssh(machine)?, cancel).await?;
@@ -118,7 +118,7 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
         .and_then(|status| status.ready_replicas)
         .unwrap_or_default();
     if ready != wanted {
-        if testbed.fleet.is_built()
+        if testbed.scenario.cluster.disposable
             && !testbed.was_healthy()
             && let Err(error) = hurry_dns(api).await
         {

@@ -4,7 +4,7 @@
 use futures::future::join_all;
 use quorate_engine::failure::{Result, broken, unseen};
 use quorate_model::problem::Problem;
-use quorate_model::{Direction, FaultAction, MachineName, Obstacle};
+use quorate_model::{Direction, FaultAction, MachineName, NetworkPlugin, Obstacle};
 use quorate_observers::Relay;
 use quorate_steps::check::reach;
 use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
@@ -25,8 +25,7 @@ pub(super) async fn verify(
     on: &[MachineName],
     inject: impl Future<Output = Result<()>>,
 ) -> Result<()> {
-    let recipe = testbed.scenario.cluster.recipe();
-    let has_own_plugin = recipe.is_some_and(|it| it.kubernetes.network_plugin.is_workload());
+    let has_own_plugin = testbed.scenario.cluster.network_plugin == Some(NetworkPlugin::Workload);
     let paths = if has_own_plugin {
         affected(testbed, verb, on)
     } else {

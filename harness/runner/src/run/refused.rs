@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt;
+use quorate_builder::recipe::Recipe;
 use quorate_model::MachineName;
 use quorate_model::event::EventKind;
 use serde::Deserialize;
@@ -43,7 +44,7 @@ struct FenceReport {
 pub(super) async fn report(testbed: &Testbed) {
     let fleet = &testbed.fleet;
     let note = |message| testbed.recorder.record(EventKind::Caveat { message });
-    let machines = fleet.machines().filter(|_| fleet.is_built());
+    let machines = fleet.machines().filter(|_| fleet.cluster().disposable);
     let each = machines.map(async |it| Some((&it.name, ask(testbed, &it.name).await?)));
     let built = testbed.built.as_ref();
     let in_containers = built.is_some_and(|built| built.in_containers());
@@ -107,7 +108,7 @@ pub(super) async fn report(testbed: &Testbed) {
 
 /// Whether an address is in the range of Services. The fence drops such packets without an answer.
 fn is_for_services(testbed: &Testbed, address: Ipv4Addr) -> bool {
-    let recipe = testbed.scenario.cluster.recipe();
+    let recipe = Recipe::of(&testbed.scenario.cluster);
     recipe.is_some_and(|it| it.kubernetes.kubeadm.service_subnet().contains(&address))
 }
 

@@ -100,7 +100,7 @@ impl<'a> Restoration<'a> {
             Recorder::unwritten(),
         );
         Ok(Some(Self {
-            access: Access::new(folder.credentials(), cluster.api_port()),
+            access: Access::new(folder.credentials(), cluster.api_port),
             cancel: CancellationToken::new(),
             folder,
             ledger,

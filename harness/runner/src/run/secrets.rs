@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// Remembers the values of all Secrets, even if the balancer is down. Returns whether it could read them.
 pub(super) async fn learn(testbed: &Testbed) -> bool {
-    if !testbed.fleet.is_built() {
+    if !testbed.scenario.cluster.disposable {
         return false;
     }
     let secrets = testbed.list::<Secret>(&selector()).await;
@@ -39,7 +39,7 @@ pub(super) async fn learn(testbed: &Testbed) -> bool {
 /// Awaits `work`, and meanwhile remembers each new value. It may be gone before the next [`learn`].
 /// Each API server has its own watch, because faults hit them and the balancer.
 pub(super) async fn watch_during<T>(testbed: &Testbed, work: impl Future<Output = T>) -> T {
-    if !testbed.fleet.is_built() {
+    if !testbed.scenario.cluster.disposable {
         return work.await;
     }
     let masters = testbed.scenario.cluster.masters();

@@ -4,42 +4,32 @@
 use std::collections::BTreeMap;
 
 use quorate_builder::balancer;
+use quorate_builder::recipe::{Kubeadm, Kubernetes, Recipe};
 use quorate_engine::scenario::Scenario;
+use quorate_model::Machine;
 use quorate_model::text::format_size;
-use quorate_model::{Cluster, Kubeadm, Kubernetes, Machine, Origin, Recipe};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
 /// The settings of a scenario on this host. Addresses are left out: they do not influence
 /// measurements.
 pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
-    // Without `..`, so that the compiler reports new settings here.
-    let Cluster {
-        name,
-        network: _,
-        machines,
-        layout,
-        origin,
-    } = &scenario.cluster;
+    let cluster = &scenario.cluster;
     let mut settings = BTreeMap::from([
         ("scenario.sha256".to_owned(), digest(&scenario.text)),
-        ("topology".to_owned(), name.clone()),
+        ("topology".to_owned(), cluster.name.clone()),
     ]);
     if let Ok(cpus) = std::thread::available_parallelism() {
         settings.insert("host.cpus".to_owned(), cpus.to_string());
     }
     let load = scenario.load.to_string();
     settings.extend((!load.is_empty()).then(|| ("load".to_owned(), load)));
-    if scenario
-        .cluster
-        .attachment()
-        .is_some_and(|it| it.api.is_none())
-    {
+    if cluster.attachment().is_some_and(|it| it.api.is_none()) {
         settings.insert("api".to_owned(), "masters".to_owned());
     }
-    let Origin::Built(recipe) = origin else {
-        settings.insert("distribution".to_owned(), layout.name.to_owned());
-        settings.extend(machines.values().map(|machine| {
+    let Some(recipe) = Recipe::of(cluster) else {
+        settings.insert("distribution".to_owned(), cluster.layout.name.to_owned());
+        settings.extend(cluster.machines.values().map(|machine| {
             (
                 format!("machines.{}", machine.name),
                 machine.role.to_string(),
@@ -47,16 +37,14 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         }));
         return settings;
     };
+    // Without `..`, so that the compiler reports new settings here.
     let Recipe {
-        any_network: _,
-        virtual_address: _,
         domain: _,
         kubernetes,
         load_balancer,
         images: _,
         allowed_egress,
-        // It is known once it has been rendered.
-        workload: _,
+        etcd_disk: _,
     } = recipe;
     let Kubernetes {
         version: _,
@@ -74,7 +62,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         cpus,
         labels,
         taints,
-    } in machines.values()
+    } in cluster.machines.values()
     {
         set(
             &format!("machines.{name}"),

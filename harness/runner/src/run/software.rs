@@ -1,7 +1,7 @@
 //! The software that a run needs, so that commands can prepare it before the run starts.
 
+use quorate_builder::recipe::{Kubernetes, Recipe};
 use quorate_engine::scenario::Scenario;
-use quorate_model::Kubernetes;
 use quorate_providers::artifact::{SoftwareRequest, Sources, Upgrade};
 
 use super::Options;
@@ -25,7 +25,7 @@ pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) 
 /// The software for the cluster that a run will create. `None` if the run uses an existing
 /// cluster, or the persistent cluster of `quorate up`.
 pub fn request_for_new_cluster(scenario: &Scenario, options: &Options) -> Option<SoftwareRequest> {
-    let recipe = scenario.cluster.recipe()?;
+    let recipe = Recipe::of(&scenario.cluster)?;
     // The run itself reports a persistent cluster that cannot be read.
     let persistent = Standing::find().ok().flatten();
     let uses_persistent = options.uses_standing

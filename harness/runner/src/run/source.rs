@@ -1,8 +1,9 @@
 //! Where a run gets its cluster, and what it owes the cluster at its end.
 
 use futures::FutureExt;
+use quorate_builder::recipe::Recipe;
 use quorate_engine::failure::{Failure, Result};
-use quorate_model::{Attachment, Recipe};
+use quorate_model::Attachment;
 use quorate_providers::artifact::NodeImage;
 
 use super::session::{Outcome, Session};
@@ -23,10 +24,7 @@ pub(super) enum ClusterSource<'a> {
     /// The run in this folder has left one.
     Left(&'a RunFolder),
     /// `quorate up` has built one.
-    Standing {
-        recipe: &'a Recipe,
-        taken: &'a BorrowedCluster,
-    },
+    Standing(&'a BorrowedCluster),
     /// Somebody else has built one.
     Attached(&'a Attachment),
 }
@@ -54,7 +52,7 @@ impl<'a> ClusterSource<'a> {
         match self {
             Self::New { .. } | Self::Attached(_) => &session.own.folder,
             Self::Left(folder) => folder,
-            Self::Standing { taken, .. } => taken.folder(),
+            Self::Standing(taken) => taken.folder(),
         }
     }
 
@@ -63,7 +61,7 @@ impl<'a> ClusterSource<'a> {
         match self {
             Self::New { .. } => None,
             Self::Left(_) => Some("left by an earlier run"),
-            Self::Standing { .. } => Some("of `quorate up`"),
+            Self::Standing(_) => Some("of `quorate up`"),
             Self::Attached(_) => Some("attached"),
         }
     }
@@ -71,7 +69,7 @@ impl<'a> ClusterSource<'a> {
     /// Present if the cluster stays until `quorate down`.
     pub(super) fn standing(self, session: &'a Session) -> Option<StandingCluster> {
         let objects = match self {
-            Self::Standing { taken, .. } => taken.record.owned.objects.clone(),
+            Self::Standing(taken) => taken.record.owned.objects.clone(),
             Self::New { .. } if session.options.ending == Ending::Stand => Vec::new(),
             _ => return None,
         };
@@ -85,9 +83,7 @@ impl<'a> ClusterSource<'a> {
     pub(super) async fn acquire(self, testbed: &Testbed, session: &'a Session) -> Result<()> {
         let options = &session.options;
         let is_up = options.ending == Ending::Stand;
-        let update = |recipe, record| {
-            standing::apply(testbed, recipe, record, self.folder(session)).boxed_local()
-        };
+        let update = |record| standing::apply(testbed, record, self.folder(session)).boxed_local();
         match self {
             Self::New {
                 recipe,
@@ -98,27 +94,21 @@ impl<'a> ClusterSource<'a> {
                     .boxed_local()
                     .await?;
                 if is_up {
-                    return update(
-                        recipe,
-                        ClusterRecord::new(testbed, options, provider, image),
-                    )
-                    .await;
+                    return update(ClusterRecord::new(testbed, options, provider, image)).await;
                 }
-                workload::install_shared(testbed, recipe, &[])
-                    .boxed_local()
-                    .await
+                workload::install_shared(testbed, &[]).boxed_local().await
             }
             Self::Left(_) => {
                 reuse::reuse(testbed).await?;
                 workload::prepare_reuse(testbed).boxed_local().await
             }
-            Self::Standing { recipe, taken } => {
+            Self::Standing(taken) => {
                 reuse::reuse(testbed).await?;
                 standing::renew_images(testbed, &session.images, taken.folder())
                     .boxed_local()
                     .await?;
                 if is_up {
-                    update(recipe, taken.record.clone().with_command(options)).await?;
+                    update(taken.record.clone().with_command(options)).await?;
                 }
                 Ok(())
             }
@@ -147,7 +137,7 @@ impl<'a> ClusterSource<'a> {
         ended: &Result<()>,
     ) -> bool {
         let stays = match (self, ending) {
-            (Self::Standing { .. }, _) | (_, Ending::Stand) => true,
+            (Self::Standing(_), _) | (_, Ending::Stand) => true,
             (_, Ending::Leave) => is_as_built(testbed, ended),
             (_, Ending::Remove | Ending::Restore) => false,
         };

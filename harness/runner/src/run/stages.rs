@@ -5,12 +5,13 @@ use std::io::IsTerminal;
 use std::sync::Arc;
 
 use futures::FutureExt;
+use quorate_builder::recipe::{Kubernetes, Recipe};
 use quorate_engine::failure::{Failure, Result, broken, end, stopped};
 use quorate_engine::scenario::StepSource;
 use quorate_engine::{Engine, Monitor};
 use quorate_model::event::{EventKind, FileRole, Phase, REMOVE_MACHINES};
 use quorate_model::problem::Problem;
-use quorate_model::{Attachment, Kubernetes, Origin, Recipe, event};
+use quorate_model::{Attachment, event};
 use quorate_observers::probe::Observers;
 use quorate_providers::artifact;
 use quorate_providers::artifact::{NodeImage, Programs};
@@ -51,10 +52,12 @@ impl Session {
     /// Gets a cluster and runs the scenario on it.
     pub(super) async fn stages(&mut self) -> Result<Outcome> {
         // Without `dyn`, the futures of callers are nested more deeply than the compiler allows.
-        match self.scenario.cluster.origin.clone() {
-            Origin::Built(recipe) => self.build_or_reuse(recipe).boxed_local().await,
-            Origin::Attached(attachment) => self.attach(attachment).boxed_local().await,
+        if let Some(attachment) = self.scenario.cluster.attachment().cloned() {
+            return self.attach(attachment).boxed_local().await;
         }
+        let recipe = Recipe::of(&self.scenario.cluster).cloned();
+        let recipe = recipe.ok_or_else(|| broken("bug: the cluster has no recipe"))?;
+        self.build_or_reuse(recipe).boxed_local().await
     }
 
     /// Runs the scenario on a cluster that somebody else built.
@@ -109,10 +112,7 @@ impl Session {
         if let Some(standing) = standing
             && self.take_standing(standing, &image).await?
         {
-            return self
-                .run_on_standing(provider.name(), &recipe)
-                .boxed_local()
-                .await;
+            return self.run_on_standing(provider.name()).boxed_local().await;
         }
         let vm_box = VmBox::new(self.options.vm_box.as_deref(), &image);
         self.own.fingerprint = fingerprint(
@@ -122,7 +122,7 @@ impl Session {
             &self.workloads,
             &self.options,
         );
-        let chosen = (!recipe.any_network).then_some(self.scenario.cluster.network);
+        let chosen = (!self.scenario.cluster.any_network).then_some(self.scenario.cluster.network);
         if self.left.is_none()
             && self.options.test.is_some()
             && self.options.ending == Ending::Leave
@@ -268,13 +268,13 @@ impl Session {
         Ok(true)
     }
 
-    async fn run_on_standing(&self, provider: &str, recipe: &Recipe) -> Result<Outcome> {
+    async fn run_on_standing(&self, provider: &str) -> Result<Outcome> {
         let taken = self
             .standing
             .as_ref()
             .ok_or_else(|| broken("bug: the cluster was not taken"))?;
         let fleet = self.fleet(provider, taken.folder(), VmBox::default())?;
-        self.run_on(fleet, ClusterSource::Standing { recipe, taken })
+        self.run_on(fleet, ClusterSource::Standing(taken))
             .await
             .into_outcome()
     }
@@ -328,10 +328,7 @@ impl Session {
 
     /// Renders the workloads, for this Kubernetes if Quorate builds the cluster.
     async fn render(&mut self, kubernetes: Option<&Programs>) -> Result<()> {
-        let mut parts = self
-            .scenario
-            .workloads()
-            .flat_map(|workload| &workload.parts);
+        let mut parts = self.scenario.workload_parts();
         let takes_time = parts.any(|part| !part.is_shipped());
         let span = takes_time.then(|| self.recorder.span(Phase::Prepare, "render the workload"));
         let rendered = Workloads::render(&self.scenario, kubernetes, &self.cancel).await;
@@ -413,7 +410,7 @@ impl Session {
             standing,
             scenario: scenario.clone(),
             folder: self.own.folder.clone(),
-            access: Access::new(folder.credentials(), cluster.api_port()),
+            access: Access::new(folder.credentials(), cluster.api_port),
             active,
             fleet: Arc::new(fleet),
             built,
@@ -458,14 +455,14 @@ impl Session {
         let applications = Applications::new();
         let masters = scenario.cluster.masters().map(|it| it.ip).collect();
         let volumes = Volumes::new(folder, &testbed.access, masters);
-        let needs_volumes =
-            testbed.fleet.is_built() && (testbed.standing.is_some() || scenario.runs_user_code());
+        let needs_volumes = scenario.cluster.disposable
+            && (testbed.standing.is_some() || scenario.runs_user_code());
         let ended = tokio::select! {
             ended = on_cluster(testbed, self, &applications, source).boxed_local() => ended,
             never = Box::pin(volumes.provide()), if needs_volumes => match never {},
         };
         let ended = images::blame(ended, registry.problem().or(volumes.problem()));
-        if matches!(source, ClusterSource::Standing { .. })
+        if matches!(source, ClusterSource::Standing(_))
             && matches!(ended, Err(Failure::Failed(_) | Failure::Broken(_)))
             && !testbed.was_healthy()
         {

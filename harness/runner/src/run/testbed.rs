@@ -92,7 +92,7 @@ impl Testbed {
     pub(super) fn ledger(&self) -> Option<&RunFolder> {
         match &self.standing {
             Some(standing) => Some(&standing.folder),
-            None => (!self.fleet.is_built()).then_some(&self.folder),
+            None => (!self.fleet.cluster().disposable).then_some(&self.folder),
         }
     }
 

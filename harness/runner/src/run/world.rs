@@ -258,15 +258,10 @@ impl World for RealWorld<'_> {
         {
             inspections.push(Inspection::Clocks);
         }
-        if fleet.is_built() {
+        if fleet.cluster().disposable {
             inspections.push(Inspection::Dns);
         }
-        if self
-            .testbed
-            .scenario
-            .workloads()
-            .any(|it| !it.parts.is_empty())
-        {
+        if self.testbed.scenario.workload_parts().next().is_some() {
             inspections.push(Inspection::Workload);
         }
         inspections

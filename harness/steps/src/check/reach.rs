@@ -88,7 +88,7 @@ pub fn network_checks(cluster: &Cluster) -> Vec<Check> {
         of: POD_NETWORK.to_owned(),
         port: PORT,
     });
-    match cluster.recipe().map(|it| &it.kubernetes.network_plugin) {
+    match &cluster.network_plugin {
         None | Some(NetworkPlugin::Bridge) => Vec::new(),
         Some(NetworkPlugin::Calico(_)) => vec![on_every_node("kube-system/calico-node")],
         Some(NetworkPlugin::Workload) if cluster.nodes().count() == 1 => {

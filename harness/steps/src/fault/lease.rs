@@ -67,7 +67,7 @@ impl FaultContext<'_> {
     /// Does nothing in a cluster that Quorate built. Unlike other scripts, this one never waits for
     /// another.
     async fn lease(&self, machine: &MachineName, args: &[&str]) -> Result<()> {
-        if self.fleet.is_built() {
+        if self.fleet.cluster().disposable {
             return Ok(());
         }
         let command = self

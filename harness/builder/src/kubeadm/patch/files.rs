@@ -3,12 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_model::UploadedFile;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
 use quorate_syntax::{Node, Problems, file, listed, text, yaml};
 
 use super::address;
+use crate::recipe::UploadedFile;
 
 /// The directory that kubeadm mounts into the API server without an extra volume.
 const PKI: &str = "/etc/kubernetes/pki";

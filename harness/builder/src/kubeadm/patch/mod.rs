@@ -11,15 +11,16 @@ mod reserved;
 mod tests;
 
 use ipnet::Ipv4Net;
+use quorate_model::KubernetesVersion;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
-use quorate_model::{Kubeadm, KubernetesVersion};
 use quorate_syntax::{
     MapEntry, Node, Problems, Value, file, foreign, list, listed, network, text, text_schema, yaml,
 };
 use serde_json::{Map, Value as Json, json};
 
 use super::documents::{is_flag_list, merge};
+use crate::recipe::Kubeadm;
 
 /// The kinds of document that can be patched. The first is the default.
 const KINDS: [&str; 5] = [

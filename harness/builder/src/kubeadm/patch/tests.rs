@@ -1,7 +1,9 @@
 use quorate_engine::scenario::load;
-use quorate_model::Kubernetes;
 use quorate_syntax::{Problems, Rendering};
 use serde_json::json;
+
+use crate::recipe::{Kubernetes, Recipe};
+use crate::topology::LoadOptions;
 
 /// Loads a topology with these extra keys in `kubernetes`, these patches, and other files next to them.
 fn load_patches(keys: &str, patches: &str, files: &[(&str, &str)]) -> Result<Kubernetes, Problems> {
@@ -14,8 +16,8 @@ fn load_patches(keys: &str, patches: &str, files: &[(&str, &str)]) -> Result<Kub
     for (name, text) in files.iter().chain(&own) {
         std::fs::write(folder.path().join(name), text).unwrap();
     }
-    let loaded = load(&folder.path().join("a.yaml"), &Default::default())?;
-    let recipe = loaded.scenario.cluster.recipe().unwrap();
+    let loaded = load(&folder.path().join("a.yaml"), &LoadOptions::default())?;
+    let recipe = Recipe::of(&loaded.scenario.cluster).unwrap();
     Ok(recipe.kubernetes.clone())
 }
 

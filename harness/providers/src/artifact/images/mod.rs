@@ -15,7 +15,7 @@ use futures::{StreamExt, TryStreamExt};
 use quorate_model::event::{Artifact, EventKind};
 use quorate_model::record::Recorder;
 use quorate_model::source::{Place, Placed};
-use quorate_model::{ImageName, LocalImage, digits_of};
+use quorate_model::{ImageName, digits_of};
 use quorate_remote::process::Command;
 use skopeo::Origin;
 use store::Store;
@@ -33,6 +33,15 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(45);
 const SAVE_TIMEOUT: Duration = Duration::from_secs(1800);
 /// How many images are downloaded at once.
 const PARALLEL: usize = 4;
+
+/// An entry of `images` in a topology.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LocalImage {
+    /// An image that Docker has on this host.
+    Docker(ImageName),
+    /// All images in an archive.
+    Archive(PathBuf),
+}
 
 /// The digests of images, by their full names.
 pub type Digests = BTreeMap<String, String>;

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use minijinja::context;
 use minijinja::value::Serde;
-use quorate_model::fence::Destination;
 use quorate_remote::error::{MachineError, cannot};
 use quorate_remote::template::render;
 
 use super::network::Network;
+use crate::machine::fence::Destination;
 use crate::machine::site::MachineSite;
 use crate::root;
 

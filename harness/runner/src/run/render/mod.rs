@@ -51,12 +51,8 @@ impl Workloads {
         cancel: &CancellationToken,
     ) -> Result<Self, Error> {
         let renderer = Renderer { kubernetes, cancel };
-        let recipe = scenario.cluster.recipe();
         let workloads = Self {
-            shared: match recipe {
-                Some(recipe) => renderer.all(&recipe.workload).await?,
-                None => Vec::new(),
-            },
+            shared: renderer.all(&scenario.cluster.workload).await?,
             own: renderer.all(&scenario.workload).await?,
             programs: kubernetes.and_then(|programs| programs.folder.clone()),
         };

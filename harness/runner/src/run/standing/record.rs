@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use ipnet::Ipv4Net;
+use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Scenario, load_topology};
 use quorate_model::event::EventKind;
@@ -176,8 +177,8 @@ impl ClusterRecord {
         {
             return Some(format!("runs on {}", self.provider));
         }
-        let may_move = cluster.recipe()?.any_network
-            && cluster.network.prefix_len() == self.network.prefix_len();
+        let may_move =
+            cluster.any_network && cluster.network.prefix_len() == self.network.prefix_len();
         if !may_move && cluster.network != self.network {
             return Some(format!("has the network {}", self.network));
         }
@@ -240,7 +241,7 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
     all.retain(|name, _| {
         !["scenario.sha256", "topology", "load", "host.cpus"].contains(&name.as_str())
     });
-    let Some(recipe) = cluster.recipe() else {
+    let Some(recipe) = Recipe::of(cluster) else {
         return all;
     };
     let kubeadm = &recipe.kubernetes.kubeadm;
@@ -248,11 +249,11 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
         .machines
         .values()
         .map(|it| it.ip)
-        .chain(recipe.virtual_address);
+        .chain(cluster.virtual_address);
     let more = [
         ("quorate", env!("CARGO_PKG_VERSION").to_owned()),
         ("--box", format!("{:?}", options.vm_box)),
-        ("fill-disk", scenario.fills_disk().to_string()),
+        ("fill-disk", recipe.etcd_disk.to_string()),
         ("load.database", format!("{:?}", scenario.load.database)),
         ("domain", recipe.domain.clone()),
         (

@@ -9,7 +9,7 @@ use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken, end, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
-use quorate_model::{ImageName, Object, Recipe};
+use quorate_model::{ImageName, Object};
 use quorate_providers::artifact::images::Images;
 use quorate_remote::access::Recipient;
 
@@ -24,7 +24,6 @@ use crate::run::{images, workload};
 /// this deletes no object that the workload has dropped; runs report those as changes to the cluster.
 pub(in crate::run) async fn apply(
     testbed: &Testbed,
-    recipe: &Recipe,
     mut record: ClusterRecord,
     folder: &RunFolder,
 ) -> Result<()> {
@@ -65,7 +64,6 @@ pub(in crate::run) async fn apply(
     }
     workload::install_shared(
         testbed,
-        recipe,
         &Vec::from_iter(record.parts.keys().map(String::as_str)),
     )
     .await?;

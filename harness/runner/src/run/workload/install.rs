@@ -256,14 +256,14 @@ impl<'a> Installer<'a> {
         let Testbed {
             fleet, scenario, ..
         } = self.testbed;
-        if !fleet.is_built() {
+        if !scenario.cluster.disposable {
             return Ok(self.on_host(render::kubectl(None)).args(arguments));
         }
         let cluster = &scenario.cluster;
         let kubectl = [
             "kubectl".to_owned(),
             format!("--kubeconfig={}", cluster.layout.kubeconfig),
-            format!("--server=https://{}:{}", self.master.ip, cluster.api_port()),
+            format!("--server=https://{}:{}", self.master.ip, cluster.api_port),
         ];
         let ssh = fleet.ssh(&self.master.name).map_err(broken)?;
         Ok(ssh.command(kubectl.into_iter().chain(arguments)))
@@ -308,8 +308,7 @@ impl<'a> Installer<'a> {
 
     async fn await_ready(&self, rendered: &RenderedPart, span: &Span) -> Result<()> {
         // The health check waits for these pods while it checks the rest of the cluster.
-        let recipe = self.testbed.scenario.cluster.recipe();
-        if !self.testbed.was_healthy() && recipe.is_some_and(|it| it.workload.is_default()) {
+        if !self.testbed.was_healthy() && self.testbed.scenario.cluster.workload.is_default() {
             return Ok(());
         }
         let pods = Pods::of(self.testbed, rendered);

@@ -24,7 +24,7 @@ use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result, broken, within};
 use quorate_model::event::{Phase, Verdict};
-use quorate_model::{Recipe, WorkloadSource};
+use quorate_model::{NetworkPlugin, WorkloadSource};
 use ready::Pods;
 
 use super::testbed::Testbed;
@@ -38,14 +38,11 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Installs the workload of the topology on a cluster that has the parts with these digests. Of
 /// those, it applies the manifests again, but runs no chart or command twice.
-pub(super) async fn install_shared(
-    testbed: &Testbed,
-    recipe: &Recipe,
-    installed: &[&str],
-) -> Result<()> {
+pub(super) async fn install_shared(testbed: &Testbed, installed: &[&str]) -> Result<()> {
     let installer = Installer::new(testbed).await?;
     storage::provide(&installer).await?;
-    let has_own_plugin = recipe.kubernetes.network_plugin.is_workload();
+    let cluster = &testbed.scenario.cluster;
+    let has_own_plugin = cluster.network_plugin == Some(NetworkPlugin::Workload);
     for (index, rendered) in testbed.workloads.shared.iter().enumerate() {
         let runs = matches!(
             rendered.part.source,
@@ -56,7 +53,7 @@ pub(super) async fn install_shared(
         }
         // No node is ready without a network plugin, and the default workload runs on all anyway.
         let is_plugin = index == 0 && has_own_plugin;
-        if !is_plugin && !recipe.workload.is_default() {
+        if !is_plugin && !cluster.workload.is_default() {
             await_nodes(&installer).await;
         }
         let name = format!("workload-{}", index + 1);

@@ -37,21 +37,21 @@ pub(super) async fn create(testbed: &Testbed, client: &Client) -> Result<()> {
 /// Makes sure that every node of a healthy cluster has its pod. If somebody else's cluster does not
 /// let them start, the run goes on without them unless a step needs them.
 pub(in crate::run) async fn provide(testbed: &Testbed, client: &Client) -> Result<()> {
-    let is_built = testbed.fleet.is_built();
+    let disposable = testbed.scenario.cluster.disposable;
     let attempt = async || {
-        if !is_built {
+        if !disposable {
             apply(testbed, client).await?;
         }
         check_ready(testbed, client).await
     };
     let start = async {
-        if !is_built {
+        if !disposable {
             require_perl(testbed).await?;
         }
         repeat(testbed, "start the pods of the observers", attempt).await
     };
     match start.await {
-        Err(Failure::Broken(reason)) if !is_built && !are_needed(&testbed.scenario) => {
+        Err(Failure::Broken(reason)) if !disposable && !are_needed(&testbed.scenario) => {
             testbed.recorder.notice(reason);
             delete(client, namespace(testbed)).await.map_err(broken)
         }
@@ -121,7 +121,7 @@ async fn repeat(
 }
 
 fn namespace(testbed: &Testbed) -> &'static str {
-    if testbed.fleet.is_built() {
+    if testbed.scenario.cluster.disposable {
         "kube-system"
     } else {
         probe::NAMESPACE
@@ -129,7 +129,7 @@ fn namespace(testbed: &Testbed) -> &'static str {
 }
 
 async fn apply(testbed: &Testbed, client: &Client) -> Result<(), Error> {
-    let manifest = if testbed.fleet.is_built() {
+    let manifest = if testbed.scenario.cluster.disposable {
         manifest(WEB_SERVER_IMAGE, &[])?
     } else {
         let nodes: Api<Node> = Api::all(client.clone());

@@ -35,7 +35,7 @@ impl Pods {
     pub(super) fn of(testbed: &Testbed, rendered: &RenderedPart) -> Self {
         if !rendered.has_unknown_pods() {
             Self::OfObjects
-        } else if testbed.fleet.is_built() {
+        } else if testbed.scenario.cluster.disposable {
             Self::All
         } else {
             Self::New(testbed.folder.started().unwrap_or_default())

@@ -49,7 +49,7 @@ const KINDS: [(&str, &str); 11] = [
 /// Remembers the state of a new cluster that has passed the health check, or compares a reused one with it.
 /// People work with the cluster of `quorate up`, so a change there is only a note under the verdict.
 pub(in crate::run) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Result<()> {
-    if !testbed.fleet.is_built() {
+    if !testbed.scenario.cluster.disposable {
         return Ok(());
     }
     if !file(testbed).exists() {

@@ -197,8 +197,8 @@ impl<'a> Trial<'a> {
 
     /// The DaemonSet of Quorate's own pods. A cluster of somebody else may not let them start.
     async fn observers(&self) -> PartResult<Option<DaemonSet>> {
-        let is_built = self.context.fleet.is_built();
-        let namespace = if is_built { "kube-system" } else { NAMESPACE };
+        let disposable = self.context.cluster.disposable;
+        let namespace = if disposable { "kube-system" } else { NAMESPACE };
         let api = Api::namespaced(self.context.observers.balancer().clone(), namespace);
         match ask(
             "a request to the API failed",
@@ -206,7 +206,7 @@ impl<'a> Trial<'a> {
         )
         .await?
         {
-            None if is_built => Err(Judgement::unknown(
+            None if disposable => Err(Judgement::unknown(
                 Obstacle::Quorate,
                 "the DaemonSet quorate-observer was deleted",
             )),
@@ -242,7 +242,7 @@ impl<'a> Trial<'a> {
         )
         .await?;
         // On somebody else's cluster, the new pod has no server. Its refusal shows that it was reached.
-        let may_refuse = *to != Destination::Api && !self.context.fleet.is_built();
+        let may_refuse = *to != Destination::Api && !self.context.cluster.disposable;
         match errors.iter().find(|it| !(may_refuse && it.is_refusal())) {
             Some(error) => Err(Judgement::False(format!(
                 "a pod on {node} does not reach {what}: {error}"

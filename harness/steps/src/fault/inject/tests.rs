@@ -102,7 +102,7 @@ machines:
             path.to_owned(),
             recorder.clone(),
         ),
-        access: &Access::new(path.to_owned(), cluster.api_port()),
+        access: &Access::new(path.to_owned(), cluster.api_port),
         recorder: &recorder,
         cancel,
         step: Some(0),

@@ -1,32 +1,24 @@
 //! The two versions of Kubernetes that a scenario with the step `upgrade` needs.
 
-use quorate_builder::topology::LoadOptions;
-use quorate_model::Origin;
+use quorate_model::Requirements;
 use quorate_model::problem::Problem;
 use quorate_syntax::Problems;
 
-use super::Scenario;
+use super::LoadOptions;
+use crate::recipe::Kubernetes;
 
-/// Writes both versions into the topology, as far as they are known before a run. Options of the
-/// command line override the file.
-pub(super) fn choose(scenario: &mut Scenario, options: &LoadOptions, problems: &mut Problems) {
-    if options.upgraded_from.is_some() && !scenario.upgrades() {
-        let problem = format!(
-            "`--from` is for upgrades, but {} has no step `upgrade`",
-            scenario.name
-        );
-        problems
-            .option_error(problem)
-            .fix("use `--kubernetes-version`");
-    }
-    let Origin::Built(recipe) = &mut scenario.cluster.origin else {
-        return;
-    };
-    let kubernetes = &mut recipe.kubernetes;
-    let mut named = scenario
-        .steps
+/// Sets both versions, as far as they are known before a run. Options of the command line override
+/// the file.
+pub(super) fn choose(
+    kubernetes: &mut Kubernetes,
+    requirements: &Requirements,
+    options: &LoadOptions,
+    problems: &mut Problems,
+) {
+    let mut named = requirements
+        .upgrades
         .iter()
-        .filter_map(|step| Some((step, step.upgrade()?.to.as_ref()?)));
+        .filter_map(|step| Some((step, step.value.as_ref()?)));
     let first = named
         .next()
         .filter(|_| options.kubernetes_version.is_none());
@@ -34,7 +26,7 @@ pub(super) fn choose(scenario: &mut Scenario, options: &LoadOptions, problems: &
         if let Some((other, _)) = named.find(|(_, version)| *version != to) {
             let problem = format!(
                 "a scenario can only upgrade to one version, and line {} names {to}",
-                step.line()
+                step.place.line_number()
             );
             problems
                 .error(&other.place, problem)
@@ -64,9 +56,10 @@ pub(super) fn choose(scenario: &mut Scenario, options: &LoadOptions, problems: &
 
 #[cfg(test)]
 mod tests {
-    use quorate_builder::topology::LoadOptions;
+    use quorate_engine::scenario::load;
 
-    use crate::scenario::load;
+    use super::LoadOptions;
+    use crate::recipe::Recipe;
 
     #[test]
     fn the_file_and_the_options_choose_both_versions() {
@@ -130,7 +123,10 @@ mod tests {
                 },
             ) {
                 Ok(loaded) => {
-                    let chosen = loaded.scenario.cluster.recipe().unwrap().kubernetes.clone();
+                    let chosen = Recipe::of(&loaded.scenario.cluster)
+                        .unwrap()
+                        .kubernetes
+                        .clone();
                     [chosen.upgraded_from, chosen.version]
                         .map(|it| it.map(|it| it.to_string()).unwrap_or_default())
                         .join(" to ")

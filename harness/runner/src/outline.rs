@@ -3,12 +3,11 @@
 use std::fmt;
 
 use quorate_builder::balancer;
+use quorate_builder::recipe::{LoadBalancer, Recipe};
+use quorate_engine::scenario::{Action, Scenario, Step};
 use quorate_model::text::{format_duration, format_size};
-use quorate_model::{Cluster, LoadBalancer, Recipe};
 use quorate_steps::fault;
 use quorate_steps::fault::{Changes, FaultActionExt};
-
-use crate::scenario::{Action, Scenario, Step};
 
 /// Describes the machines, invariants and steps of a run.
 pub struct Outline<'a> {
@@ -32,7 +31,7 @@ impl<'a> Outline<'a> {
     /// Returns the requested Kubernetes version, or `None` if the run uses the default version or an
     /// existing cluster.
     pub fn kubernetes_version(&self) -> Option<String> {
-        let kubernetes = &self.scenario.cluster.recipe()?.kubernetes;
+        let kubernetes = &Recipe::of(&self.scenario.cluster)?.kubernetes;
         let version = kubernetes.first_choice(self.scenario.upgrades());
         version.as_ref().map(ToString::to_string)
     }
@@ -40,7 +39,7 @@ impl<'a> Outline<'a> {
     fn write_machines(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cluster = &self.scenario.cluster;
         write!(f, "machines ({}, network {}", cluster.name, cluster.network)?;
-        if let Some(Recipe { kubernetes, .. }) = cluster.recipe() {
+        if let Some(Recipe { kubernetes, .. }) = Recipe::of(cluster) {
             write!(f, ", ")?;
             match &kubernetes.upgraded_from {
                 _ if !self.scenario.upgrades() => {}
@@ -58,7 +57,7 @@ impl<'a> Outline<'a> {
             let name = machine.name.to_string();
             let role = machine.role.to_string();
             write!(f, "  {name:<12} {role:<9} {:<15}", machine.ip)?;
-            if cluster.recipe().is_some() {
+            if cluster.disposable {
                 let unit = if machine.cpus == 1 { "CPU" } else { "CPUs" };
                 let memory = format_size(machine.memory);
                 write!(f, " {} {unit}, {memory}", machine.cpus)?;
@@ -70,11 +69,11 @@ impl<'a> Outline<'a> {
 
     fn write_recipe(&self, f: &mut fmt::Formatter<'_>, recipe: &Recipe) -> fmt::Result {
         writeln!(f, "load balancer: {}", load_balancer(&recipe.load_balancer))?;
-        write!(f, "workload: {}", recipe.workload)?;
+        write!(f, "workload: {}", self.scenario.cluster.workload)?;
         if !self.scenario.workload.parts.is_empty() {
             write!(f, ", and for this scenario {}", self.scenario.workload)?;
         }
-        let fence = fence(&self.scenario.cluster);
+        let fence = fence(recipe);
         writeln!(f, "\nfence: {fence}{}", self.firewall_note)
     }
 
@@ -93,7 +92,7 @@ impl<'a> Outline<'a> {
         writeln!(f, ")")?;
         let changes = step.fault().and_then(|fault| fault.verb.spec().changes);
         if let Some(Changes { how, ends_itself }) = changes
-            && self.scenario.cluster.attachment().is_some()
+            && !self.scenario.cluster.disposable
         {
             let fate = match ends_itself {
                 true => format!(
@@ -108,8 +107,8 @@ impl<'a> Outline<'a> {
     }
 }
 
-fn fence(cluster: &Cluster) -> String {
-    let allowed = Vec::from_iter(cluster.allowed_egress().iter().map(ToString::to_string));
+fn fence(recipe: &Recipe) -> String {
+    let allowed = Vec::from_iter(recipe.allowed_egress.iter().map(ToString::to_string));
     if allowed.is_empty() {
         "machines and pods reach nothing outside of the cluster".to_owned()
     } else {
@@ -138,7 +137,7 @@ impl fmt::Display for Outline<'_> {
         let scenario = self.scenario;
         writeln!(f, "{}\n", scenario.name)?;
         self.write_machines(f)?;
-        if let Some(recipe) = scenario.cluster.recipe() {
+        if let Some(recipe) = Recipe::of(&scenario.cluster) {
             self.write_recipe(f, recipe)?;
         }
         let load = scenario.load.to_string();
@@ -176,9 +175,9 @@ mod tests {
     use std::path::Path;
 
     use quorate_builder::topology::LoadOptions;
+    use quorate_engine::scenario::load;
 
     use super::*;
-    use crate::scenario::load;
 
     #[test]
     fn the_outline_of_a_shipped_scenario_stays_the_same() {

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use ipnet::Ipv4Net;
 use jiff::SignedDuration;
-use semver::Version;
+use quorate_model::Role;
+use quorate_providers::artifact::WrittenVersions;
 use serde_json::Value as Json;
-
-use crate::{KubernetesVersion, Role};
 
 /// Patches for the generated kubeadm configuration, merged by kind. Each has the shape of v1beta4,
 /// or is `null` if the user wrote none.
@@ -32,45 +31,6 @@ pub struct Kubeadm {
     pub versions: WrittenVersions,
 }
 
-/// The versions in a kubeadm configuration. A run that cannot get them uses others, and says so.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct WrittenVersions {
-    /// Such as `1.33.4` or `1.33`.
-    pub kubernetes: Option<String>,
-    /// The version in the tag of etcd's image.
-    pub etcd: Option<Version>,
-}
-
-impl WrittenVersions {
-    /// The version of Kubernetes, if Quorate supports it.
-    pub fn supported(&self) -> Option<KubernetesVersion> {
-        self.kubernetes.as_ref()?.parse().ok()
-    }
-
-    /// The versions of Kubernetes to try before the `chosen` one or the default, best first. A
-    /// cluster that `upgrades` starts with the written version, so it needs the release after that.
-    pub fn candidates(
-        &self,
-        chosen: Option<&KubernetesVersion>,
-        upgrades: bool,
-    ) -> Vec<KubernetesVersion> {
-        let Some(written) = self.supported() else {
-            return Vec::new();
-        };
-        let any_patch = KubernetesVersion {
-            release: written.release,
-            exact: None,
-        };
-        match chosen {
-            None if upgrades => written.upgrade(None).into_iter().collect(),
-            None if written == any_patch => vec![written],
-            None => vec![written, any_patch],
-            Some(chosen) if !upgrades && chosen.includes(&written) => vec![written],
-            Some(_) => Vec::new(),
-        }
-    }
-}
-
 /// A user's file that is copied to machines. It may contain keys.
 #[derive(Debug, Clone)]
 pub struct UploadedFile {
@@ -83,7 +43,7 @@ pub struct UploadedFile {
 impl Kubeadm {
     /// The InitConfiguration or JoinConfiguration of a node. Without one of their own, workers get
     /// that of the masters.
-    pub fn node(&self, role: Role) -> &Json {
+    pub(crate) fn node(&self, role: Role) -> &Json {
         if role == Role::Worker && !self.workers.is_null() {
             &self.workers
         } else {
@@ -104,7 +64,7 @@ impl Kubeadm {
     }
 
     /// The DNS domain of Services.
-    pub fn dns_domain(&self) -> &str {
+    pub(crate) fn dns_domain(&self) -> &str {
         let domain = self.cluster["networking"]["dnsDomain"].as_str();
         domain.unwrap_or("cluster.local")
     }
@@ -117,13 +77,13 @@ impl Kubeadm {
     }
 
     /// How often a kubelet renews its lease: four times within its duration.
-    pub fn lease_renewal(&self) -> Duration {
+    pub(crate) fn lease_renewal(&self) -> Duration {
         let seconds = self.kubelet["nodeLeaseDurationSeconds"].as_u64();
         Duration::from_secs(seconds.filter(|seconds| *seconds > 0).unwrap_or(40)) / 4
     }
 
     /// How long kubelet delays the shutdown of its machine to stop the pods, if it does.
-    pub fn shutdown_grace(&self) -> Option<Duration> {
+    pub(crate) fn shutdown_grace(&self) -> Option<Duration> {
         let whole = self.kubelet["shutdownGracePeriod"].as_str();
         let parts = self.kubelet["shutdownGracePeriodByPodPriority"].as_array();
         let parts = parts.into_iter().flatten();

@@ -1,0 +1,252 @@
+//! The builder's [`Resolver`]: plans the cluster of a scenario, with the changes from the command line.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ipnet::Ipv4Net;
+use quorate_model::source::Place;
+use quorate_model::{Cluster, DEFAULT_NETWORK, KubernetesVersion, Requirements, Role, relocate};
+use quorate_syntax::overrides::{self, Override};
+use quorate_syntax::{Node, Problems, Resolver, Scope, Value, cluster_file, file, foreign};
+
+use super::{decode, images, library, versions};
+use crate::recipe::Recipe;
+
+/// The command-line options that change or replace a topology. Pass them wherever the engine takes
+/// a [`Resolver`].
+#[derive(Debug, Clone, Default)]
+pub struct LoadOptions {
+    /// Moves all machines to another network of the same size.
+    pub network: Option<Ipv4Net>,
+    /// Replaces the Kubernetes version of the topology.
+    pub kubernetes_version: Option<KubernetesVersion>,
+    /// The Kubernetes version before an upgrade.
+    pub upgraded_from: Option<KubernetesVersion>,
+    /// The file of a cluster that somebody else built, to run on instead of the topology.
+    pub cluster: Option<PathBuf>,
+    /// The name or the file of a topology, to run on instead of the scenario's.
+    pub topology: Option<PathBuf>,
+    /// Changes values of the topology, or of the scenario's own workload if it has one.
+    pub overrides: Vec<Override>,
+}
+
+impl Resolver for LoadOptions {
+    fn resolve_topology(&self, file: Option<&Node>, problems: &mut Problems) -> Option<Cluster> {
+        let node = match file {
+            Some(node) => node,
+            None => &foreign::parse(&library::default()?, problems)?,
+        };
+        decode(node, self, &mut Scope::default(), problems)
+    }
+
+    fn resolve_scenario(
+        &self,
+        scenario: &Node,
+        scope: &mut Scope,
+        problems: &mut Problems,
+    ) -> Option<Cluster> {
+        let mut options = self.clone();
+        if scenario.get("workload").is_some() {
+            // These change the scenario's own workload instead.
+            options
+                .overrides
+                .retain(|change| !change.is_about_workload());
+        }
+        let mut cluster = options.written(scenario, scope, problems);
+        if self.cluster.is_some() || self.topology.is_some() {
+            *scope = Scope::default();
+            let found = options.replacement(scope, problems);
+            // The scenario's own topology says how many machines it needs.
+            if let (Some(wanted), Some(found), Some(node)) =
+                (&cluster, &found, scenario.get("topology"))
+                && check_size(wanted, found, &node.place, problems).is_none()
+            {
+                // Steps that name the missing machines would only repeat the error.
+                *scope = Scope::default();
+                return None;
+            }
+            cluster = found;
+        }
+        let images = scenario.get("images");
+        let images = images.and_then(|node| images::decode(node, self, problems));
+        let mut cluster = cluster?;
+        if let Some(images) = images {
+            Recipe::edit(&mut cluster, |recipe| recipe.images.extend(images));
+        }
+        Some(cluster)
+    }
+
+    fn require(&self, cluster: &mut Cluster, requirements: &Requirements, problems: &mut Problems) {
+        if self.upgraded_from.is_some() && requirements.upgrades.is_empty() {
+            let problem = format!(
+                "`--from` is for upgrades, but {} has no step `upgrade`",
+                requirements.scenario.value
+            );
+            problems
+                .option_error(problem)
+                .fix("use `--kubernetes-version`");
+        }
+        Recipe::edit(cluster, |recipe| {
+            recipe.etcd_disk = requirements.etcd_disk;
+            versions::choose(&mut recipe.kubernetes, requirements, self, problems);
+        });
+        if cluster.disposable {
+            self.pin_addresses(cluster, requirements, problems);
+        }
+    }
+
+    fn ships(&self, name: &str) -> bool {
+        library::has(name)
+    }
+
+    fn overrides(&self) -> Vec<Override> {
+        let version = self.kubernetes_version.as_ref().map(|version| Override {
+            key: "kubernetes.version".to_owned(),
+            value: version.to_string(),
+        });
+        self.overrides.iter().cloned().chain(version).collect()
+    }
+
+    fn without_overrides(&self) -> Arc<dyn Resolver> {
+        Arc::new(Self {
+            cluster: self.cluster.clone(),
+            ..Self::default()
+        })
+    }
+}
+
+impl LoadOptions {
+    /// Plans the topology that the scenario names or contains.
+    fn written(
+        &self,
+        scenario: &Node,
+        scope: &mut Scope,
+        problems: &mut Problems,
+    ) -> Option<Cluster> {
+        let node = scenario.get("topology")?;
+        // With `--topology`, the other options apply to the replacement.
+        let unchanged = Self::default();
+        let options = if self.topology.is_some() {
+            &unchanged
+        } else {
+            self
+        };
+        let mut cluster = decode(node, options, scope, problems)?;
+        if node.entries().is_some() && node.get("name").is_none() {
+            scenario
+                .get("name")?
+                .scalar()?
+                .clone_into(&mut cluster.name);
+        }
+        Some(cluster)
+    }
+
+    /// Reads the cluster file or the topology that the command line names.
+    fn replacement(&self, scope: &mut Scope, problems: &mut Problems) -> Option<Cluster> {
+        if let Some(path) = &self.cluster {
+            return cluster_file::decode_file(path, scope, problems);
+        }
+        let path = self.topology.as_ref()?;
+        let written = path.display().to_string();
+        let node = if written.contains(['/', '.']) {
+            foreign::parse(&file::read(path, problems)?, problems)?
+        } else {
+            Node {
+                place: overrides::command_line(&written).line(0),
+                value: Value::Scalar(written),
+            }
+        };
+        decode(&node, self, scope, problems)
+    }
+
+    /// Keeps the machines on their network if the scenario repeats the default address of one.
+    fn pin_addresses(
+        &self,
+        cluster: &mut Cluster,
+        requirements: &Requirements,
+        problems: &mut Problems,
+    ) {
+        let named = cluster
+            .machines
+            .values()
+            .map(|machine| (machine, relocate(machine.ip, DEFAULT_NETWORK)))
+            .find(|(_, address)| requirements.addresses.contains(address));
+        let Some((machine, address)) = named else {
+            return;
+        };
+        if self.network.is_some() && machine.ip != address {
+            let problem = format!(
+                "the scenario names {address}, but the address of {} is now {}",
+                machine.name, machine.ip
+            );
+            let fix = "name the machine instead; scripts have its address in a variable, such as `$IP_MASTER1`";
+            problems
+                .warning(&requirements.scenario.place, problem)
+                .fix(fix);
+        }
+        cluster.any_network = false;
+    }
+}
+
+/// Reports a cluster that is too small for a scenario.
+fn check_size(
+    wanted: &Cluster,
+    found: &Cluster,
+    place: &Place,
+    problems: &mut Problems,
+) -> Option<()> {
+    for role in [Role::Master, Role::Worker, Role::Etcd] {
+        let [wanted, found] = [wanted, found].map(|cluster| cluster.of_role(role).count());
+        // The owner of a cluster with fewer than three masters should see it fail.
+        let is_usual = role == Role::Master && wanted <= 3;
+        if found < wanted && !is_usual {
+            let problem = format!(
+                "this scenario needs {wanted} {}, but the cluster has {found}",
+                role.plural()
+            );
+            let fix = "name a smaller topology, such as `stacked-3`, or run `kill-each-master`, which fits any number of masters";
+            problems.error(place, problem).fix(fix);
+            return None;
+        }
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use quorate_engine::scenario::load;
+
+    use super::*;
+
+    fn plan(scenario: &str, options: &LoadOptions) -> Cluster {
+        load(Path::new(scenario), options).unwrap().scenario.cluster
+    }
+
+    #[test]
+    fn require_adds_an_etcd_disk_only_for_scenarios_that_fill_it() {
+        for (scenario, expected) in [("full-disk", true), ("kill-master2", false)] {
+            let cluster = plan(scenario, &LoadOptions::default());
+            assert!(cluster.disposable);
+            assert_eq!(Recipe::of(&cluster).unwrap().etcd_disk, expected);
+        }
+    }
+
+    #[test]
+    fn cluster_file_yields_a_cluster_that_is_not_disposable() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "name: lab\nmay-be-broken: true\ndistribution: kubeadm\n\
+                    api: https://192.0.2.100:6443\nnetwork: 192.0.2.0/24\n\
+                    machines: { master1: { role: master, ip: 192.0.2.11, ssh: master1 } }";
+        std::fs::write(&file, text).unwrap();
+        let options = LoadOptions {
+            cluster: Some(file.path().to_owned()),
+            ..LoadOptions::default()
+        };
+        let cluster = plan("kill-each-master", &options);
+        assert!(!cluster.disposable);
+        assert!(Recipe::of(&cluster).is_none());
+        assert_eq!(cluster.virtual_address, Some([192, 0, 2, 100].into()));
+    }
+}
