@@ -13,7 +13,7 @@ use quorate_engine::scenario::load;
 use quorate_model::event::Verdict;
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::providers;
-use quorate_runner::run::can_share_cluster;
+use quorate_runner::cluster::can_share_cluster;
 use quorate_runner::support::unsupported as unsupported_steps;
 use quorate_scenarios::shared::Cluster;
 use quorate_scenarios::trials::ProviderTests;
@@ -60,9 +60,13 @@ fn scenarios() -> Vec<PathBuf> {
 async fn unsupported(provider: &dyn Provider, file: &Path) -> Option<String> {
     // An invalid file must fail its test instead of being ignored.
     let loaded = load(file, &LoadOptions::default()).ok()?;
-    let problems = unsupported_steps(&loaded.scenario, Some(provider), &CancellationToken::new())
-        .await
-        .unwrap();
+    let problems = unsupported_steps(
+        &loaded.scenario,
+        Some(provider.name()),
+        &CancellationToken::new(),
+    )
+    .await
+    .unwrap();
     problems.first_error()
 }
 

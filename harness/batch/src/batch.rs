@@ -12,8 +12,9 @@ use quorate_model::output;
 use quorate_reports::report::html::PAGE;
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_reports::report::{junit, regression};
+use quorate_runner::Session;
+use quorate_runner::cluster::HeldCluster;
 use quorate_runner::results::{Baselines, Conclusion, Finished};
-use quorate_runner::run::{HeldCluster, Session};
 use tokio_util::sync::CancellationToken;
 
 use crate::ledger::Ledger;

@@ -17,7 +17,8 @@ use quorate_providers::machine::providers;
 use quorate_providers::root::SudoSession;
 use quorate_remote::process::Signals;
 use quorate_reports::report::terminal::{Mode, Terminal};
-use quorate_runner::run::{Options, software};
+use quorate_runner::Options;
+use quorate_runner::cluster::software;
 use tokio_util::sync::CancellationToken;
 
 /// The options that `quorate run` and `quorate setup fetch` share, apart from `--provider`.

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 
 use quorate_model::{output, paths};
-use quorate_runner::run::standing::Standing;
+use quorate_runner::cluster::persistent::Standing;
 
 use crate::Exit;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_runner::run::retention;
-use quorate_runner::run::retention::Retention;
-use quorate_runner::run::standing::Standing;
-use quorate_runner::run::store::{Owner, RunFolder, StoreError};
+use quorate_runner::cluster::persistent::Standing;
+use quorate_runner::state::retention;
+use quorate_runner::state::retention::Retention;
+use quorate_runner::state::{Owner, RunFolder, StoreError};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Exit, fail};

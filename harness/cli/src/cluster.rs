@@ -8,8 +8,8 @@ use ipnet::Ipv4Net;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::Scenario;
 use quorate_model::problem::Problem;
-use quorate_runner::run::standing::Standing;
-use quorate_runner::run::{Ending, Options};
+use quorate_runner::cluster::persistent::Standing;
+use quorate_runner::{Ending, Options};
 use quorate_syntax::overrides::Override;
 
 use crate::print_problems;

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use quorate_runner::run::{Ending, clean_up_killed_consoles};
+use quorate_runner::Ending;
+use quorate_runner::cluster::clean_up_killed_consoles;
 
 use crate::cluster::{CLUSTER, Subject};
 use crate::{Exit, driver};

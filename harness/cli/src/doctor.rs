@@ -10,7 +10,7 @@ use quorate_providers::artifact::SoftwareRequest;
 use quorate_providers::machine::doctor;
 use quorate_providers::machine::finding::Finding;
 use quorate_providers::machine::host::Host;
-use quorate_runner::run::store::{Owner, RunFolder};
+use quorate_runner::state::{Owner, RunFolder};
 use tokio_util::sync::CancellationToken;
 
 use crate::Exit;

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use quorate_model::output;
-use quorate_runner::run::standing::Standing;
+use quorate_runner::cluster::persistent::Standing;
 
 use crate::{Exit, driver};
 

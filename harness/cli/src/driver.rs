@@ -15,8 +15,9 @@ use quorate_model::output;
 use quorate_model::record::Recorder;
 use quorate_remote::process::Signals;
 use quorate_reports::report::terminal::Mode;
-use quorate_runner::run::retention::Retention;
-use quorate_runner::run::{Options, Session, clean_up_killed_consoles};
+use quorate_runner::cluster::clean_up_killed_consoles;
+use quorate_runner::state::retention::Retention;
+use quorate_runner::{Options, Session};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

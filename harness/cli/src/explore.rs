@@ -12,7 +12,7 @@ use quorate_engine::scenario::{Action, LoadedScenario, Scenario, Template};
 use quorate_engine::{plan, scenario};
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_runner::run::Ending;
+use quorate_runner::Ending;
 use quorate_runner::support::unsupported;
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
@@ -62,7 +62,7 @@ pub(crate) struct Args {
 
 /// Parses `--for`.
 fn time_limit(text: &str) -> Result<Duration, &'static str> {
-    let limit = quorate_runner::run::retention::age(text).ok();
+    let limit = quorate_runner::state::retention::age(text).ok();
     limit
         .filter(|limit| !limit.is_zero() && *limit != Duration::MAX)
         .ok_or("write it as `30m` or `8h`")

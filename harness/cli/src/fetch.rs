@@ -18,7 +18,7 @@ use quorate_providers::artifact::{
 use quorate_providers::machine::site::VmBox;
 use quorate_providers::machine::{providers, vagrant};
 use quorate_reports::report::terminal::Mode;
-use quorate_runner::run::software;
+use quorate_runner::cluster::software;
 
 use crate::boxes::Builder;
 use crate::software::SoftwareArgs;

@@ -81,7 +81,7 @@ async fn outline<'a>(
 ) -> Result<Outline<'a>, Box<dyn Error>> {
     let machines = providers::by_name(provider.unwrap_or("docker"))?;
     let is_chosen = provider.is_some() || scenario.cluster.attachment().is_some();
-    match unsupported(scenario, Some(machines.as_ref()), &CancellationToken::new()).await {
+    match unsupported(scenario, Some(machines.name()), &CancellationToken::new()).await {
         Ok(problems) if !problems.has_errors() => crate::print_problems(&problems),
         Ok(problems) if is_chosen => return Err(problems.into()),
         // The run may use another provider.
@@ -102,7 +102,7 @@ async fn outline<'a>(
         outline.firewall_note = FENCE_OF_VMS;
     }
     if scenario.cluster.attachment().is_some() {
-        outline.creates = quorate_runner::run::changes(scenario)
+        outline.creates = quorate_runner::cluster::changes(scenario)
             .await
             .map_err(|error| error.to_string())?;
     }

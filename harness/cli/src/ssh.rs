@@ -2,7 +2,7 @@
 
 use quorate_model::problem::Problem;
 use quorate_remote::process::Command;
-use quorate_runner::run::store::{Owner, RunFolder};
+use quorate_runner::state::{Owner, RunFolder};
 
 use crate::Exit;
 

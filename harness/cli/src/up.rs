@@ -7,8 +7,9 @@ use std::process::ExitCode;
 
 use quorate_model::problem::Problem;
 use quorate_model::{output, paths};
-use quorate_runner::run::standing::Standing;
-use quorate_runner::run::{Ending, clean_up_killed_consoles};
+use quorate_runner::Ending;
+use quorate_runner::cluster::clean_up_killed_consoles;
+use quorate_runner::cluster::persistent::Standing;
 
 use crate::cluster::Subject;
 use crate::{Exit, driver, print_text};

@@ -11,7 +11,7 @@ use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
-use quorate_runner::run::store::{RunFolder, StoreError};
+use quorate_runner::state::{RunFolder, StoreError};
 
 /// Finds the folder of a run, or of the newest run of a scenario.
 pub(super) fn find(run: &str) -> Result<PathBuf, Box<dyn Error>> {

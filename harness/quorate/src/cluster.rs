@@ -12,7 +12,7 @@ use quorate_engine::scenario::Written;
 use quorate_engine::{OwnStep, PassedStep, TestRequest};
 use quorate_model::event::Verdict;
 use quorate_model::slowness::slowness;
-use quorate_runner::run::Ready;
+use quorate_runner::Ready;
 use quorate_steps::constructors::{Check, Fault, Procedure};
 use tokio::sync::{mpsc, oneshot, watch};
 

@@ -7,8 +7,8 @@ use std::str::FromStr;
 use quorate_builder::topology::LoadOptions;
 use quorate_model::slowness;
 use quorate_providers::artifact::Sources;
-use quorate_runner::run::Options;
-use quorate_runner::run::retention::Retention;
+use quorate_runner::Options;
+use quorate_runner::state::retention::Retention;
 
 use crate::error::{Error, Result};
 

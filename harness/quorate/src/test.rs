@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use quorate_engine::TestRequest;
 use quorate_engine::scenario::{TestDeclaration, Written, WrittenClients};
-use quorate_runner::run::{Link, Ready};
+use quorate_runner::{Link, Ready};
 use quorate_steps::constructors::{Clients, Fault, Invariant, Load, Procedure, kind};
 use tokio::sync::{mpsc, oneshot};
 

@@ -5,7 +5,7 @@ use quorate_engine::scenario::{Scenario, Step};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Direction, FaultAction, MachineName, Service};
 use quorate_providers::machine::attached::AttachedMachines;
-use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::providers;
 use quorate_remote::capability::Capability;
 use quorate_remote::power::Power;
 use quorate_steps::check::Check;
@@ -31,14 +31,16 @@ struct FaultStepNeeds<'a> {
     needed: Vec<&'static str>,
 }
 
-/// The steps that the machines do not support, with the reason and a fix. `provider` creates the
+/// The steps that the machines do not support, with the reason and a fix. `provider` names the creator of the
 /// machines, unless somebody else built the cluster. In that case, this logs in to the machines,
 /// but changes nothing. Steps that work, but are kinder than in reality, get a warning.
 pub async fn unsupported(
     scenario: &Scenario,
-    provider: Option<&dyn Provider>,
+    provider: Option<&str>,
     cancel: &CancellationToken,
 ) -> Result<Problems> {
+    let provider = provider.map(providers::by_name).transpose()?;
+    let provider = provider.as_deref();
     let attached = scenario
         .cluster
         .attachment()

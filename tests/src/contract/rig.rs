@@ -21,7 +21,7 @@ use quorate_remote::error::MachineError;
 use quorate_remote::fleet::Fleet;
 use quorate_remote::process::{Command, ProcessError};
 use quorate_remote::ssh::Ssh;
-use quorate_runner::run::store::{Entry, RunFolder, RunLock};
+use quorate_runner::state::{Entry, RunFolder, RunLock};
 use quorate_syntax::Rendering;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;

@@ -128,3 +128,18 @@ fn violations_include_indirect_dependencies_but_not_dev_dependencies() {
         ]
     );
 }
+
+/// The runner depends on the builder, so Cargo cannot enforce this.
+#[test]
+fn runner_executes_scenarios_without_the_builder() {
+    for module in ["execute", "testbed", "workload", "artifacts"] {
+        for entry in fs::read_dir(format!("../runner/src/{module}")).unwrap() {
+            let path = entry.unwrap().path();
+            let source = fs::read_to_string(&path).unwrap_or_default();
+            for name in BUILDER {
+                let imports = source.contains(&name.replace('-', "_"));
+                assert!(!imports, "{} uses {name}", path.display());
+            }
+        }
+    }
+}

@@ -354,8 +354,8 @@ fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
             .scenario
     };
     let [one, same, other] = ["pidof haproxy", "pidof haproxy", "true"].map(with_script);
-    assert!(quorate_runner::run::can_share_cluster(&one, &same));
-    assert!(!quorate_runner::run::can_share_cluster(&one, &other));
+    assert!(quorate_runner::cluster::can_share_cluster(&one, &same));
+    assert!(!quorate_runner::cluster::can_share_cluster(&one, &other));
 }
 
 #[test]

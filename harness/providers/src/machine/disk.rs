@@ -48,11 +48,6 @@ impl Disk {
     }
 }
 
-/// Writes all files of a machine to its disks.
-pub fn flush(machine: &Ssh) -> Command {
-    machine.script(include_str!("flush.sh"), &[])
-}
-
 /// Gives the space of deleted files back to the host. Otherwise, the disks of a machine only grow.
 pub fn trim(machine: &Ssh) -> Command {
     machine.script(include_str!("trim.sh"), &[])

@@ -16,7 +16,8 @@ use quorate_reports::report::html::PAGE;
 use quorate_reports::report::terminal::Terminal;
 use quorate_reports::report::{Summary, html, json, markdown};
 
-use crate::run::{HeldCluster, Session};
+use crate::Session;
+use crate::cluster::HeldCluster;
 
 /// A run that has ended.
 #[derive(Debug)]

@@ -79,7 +79,7 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
             &format!("#!/bin/sh\ncd {at}\n{script}\n"),
         );
     }
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/run/crashed.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/artifacts/crashed.sh");
     let output = common::bash([&script, folder.path()], &folder.path().join("bin"))
         .run()
         .unwrap();

@@ -42,7 +42,7 @@ fn peers(stuck: usize) -> (Output, usize) {
 }
 
 fn run(folder: &Path) -> Output {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/run/peers.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/execute/peers.sh");
     common::bash([script], folder).run().unwrap()
 }
 

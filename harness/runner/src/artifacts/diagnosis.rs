@@ -1,0 +1,261 @@
+//! Looks for the reason why a run did not pass: containers that keep crashing, and problems that
+//! Kubernetes has reported. This must happen before faults are reverted and `finally` runs, because
+//! both may repair what went wrong.
+
+use std::time::Duration;
+
+use futures::future::{join_all, join3, select_ok, try_join};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Event, Pod};
+use kube::api::ListParams;
+use kube::{Api, Client};
+use quorate_engine::failure::{Failure, Result};
+use quorate_model::Moment;
+use quorate_model::event::{Crash, EventKind, Phase, UNHEALTHY, Verdict};
+use quorate_model::problem::Error;
+use quorate_model::{MachineName, State};
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::snapshot;
+use crate::testbed::{Testbed, secrets};
+
+/// The time limit for asking the API. It is short, because the faults are still active.
+const API_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Records the warnings of Kubernetes, and crashes if the run has failed or is broken. What cannot
+/// be found out does not fail the run.
+pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
+    if matches!(ended, Ok(()) | Err(Failure::Interrupted)) || testbed.cancel.is_cancelled() {
+        return record_warnings(testbed).await;
+    }
+    let span = testbed.recorder.span(Phase::CleanUp, "look for the cause");
+    let deadline = snapshot::deadline(testbed);
+    let machines = testbed
+        .scenario
+        .cluster
+        .machines
+        .keys()
+        .map(|name| async move {
+            let recorded = timeout_at(deadline, record_crashes(testbed, name, deadline)).await;
+            let error = recorded
+                .unwrap_or_else(|_| Err("it did not answer in time".into()))
+                .err()?;
+            Some(format!("cannot look for crashes on {name}: {error}"))
+        });
+    let state = async {
+        if !matches!(ended, Err(Failure::Broken(reason)) if !reason.contains(UNHEALTHY)) {
+            Box::pin(snapshot::record(testbed, deadline)).await;
+        }
+    };
+    secrets::learn(testbed).await;
+    let (gaps, (), ()) = join3(join_all(machines), record_warnings(testbed), state).await;
+    for message in gaps.into_iter().flatten() {
+        testbed.recorder.record(EventKind::Caveat { message });
+    }
+    span.end(Verdict::Passed, None);
+}
+
+async fn record_crashes(
+    testbed: &Testbed,
+    name: &MachineName,
+    deadline: Instant,
+) -> Result<(), Error> {
+    let fleet = &testbed.fleet;
+    let cancel = CancellationToken::new();
+    if fleet.state(name, &cancel).await?.state != State::Running {
+        return Ok(());
+    }
+    let session = fleet
+        .connect_to(name, deadline - Instant::now(), &cancel)
+        .await?;
+    let command = session
+        .script(include_str!("crashed.sh"), &[])
+        .label(format!("finding crashes on {name}"));
+    let found = command.run_async(&cancel).await?.stdout;
+    for crash in found
+        .split("\n\n")
+        .filter_map(|paragraph| crash(name.as_str(), paragraph))
+    {
+        // A scenario restarts static pods, so one may be missing for a moment without any error.
+        let is_starting =
+            testbed.was_healthy() && crash.restarts.is_none() && crash.message.lines().count() == 1;
+        if !is_starting {
+            testbed.recorder.record(EventKind::Crash(crash));
+        }
+    }
+    Ok(())
+}
+
+/// Reads a paragraph of `crashed.sh`.
+fn crash(machine: &str, paragraph: &str) -> Option<Crash> {
+    let (head, message) = paragraph.trim().split_once('\n')?;
+    let [name, pod, ended, started, restarts] =
+        head.split(' ').collect::<Vec<_>>().try_into().ok()?;
+    Some(Crash {
+        machine: machine.to_owned(),
+        name: name.to_owned(),
+        pod: (pod != "-").then(|| pod.to_owned()),
+        started: started.parse().ok(),
+        since: ended.parse().ok()?,
+        restarts: restarts.parse().ok(),
+        message: message.to_owned(),
+    })
+}
+
+async fn record_warnings(testbed: &Testbed) {
+    let started = Timestamp::now() - (testbed.recorder.now() - Moment::START);
+    match ask_any_server(testbed).await {
+        Ok((events, pending)) => {
+            for warning in events
+                .into_iter()
+                .filter_map(|event| warning(event, &pending, started))
+            {
+                testbed.recorder.record(warning);
+            }
+        }
+        Err(error) if testbed.was_healthy() => {
+            testbed
+                .recorder
+                .notice(format!("the events of Kubernetes are missing: {error}"));
+        }
+        // The cluster may never have had an API.
+        Err(_) => {}
+    }
+}
+
+/// Asks all API servers and the balancer, and takes the first answer: a fault may affect any of
+/// them.
+async fn ask_any_server(testbed: &Testbed) -> Result<(Vec<Event>, Vec<Pod>), Error> {
+    let mut clients = vec![testbed.access.through_balancer().await?];
+    for master in testbed.scenario.cluster.masters() {
+        clients.extend(testbed.access.directly(master.ip).await.ok());
+    }
+    let first = select_ok(
+        clients
+            .into_iter()
+            .map(|client| Box::pin(warnings_and_pending_pods(client))),
+    );
+    let (answer, _) = tokio::time::timeout(testbed.fleet.timeout(API_TIMEOUT), first).await??;
+    Ok(answer)
+}
+
+async fn warnings_and_pending_pods(client: Client) -> kube::Result<(Vec<Event>, Vec<Pod>)> {
+    let events: Api<Event> = Api::all(client.clone());
+    let pods: Api<Pod> = Api::all(client);
+    let warnings = ListParams::default().fields("type=Warning");
+    let pending = ListParams::default().fields("status.phase=Pending");
+    let (events, pods) = try_join(events.list(&warnings), pods.list(&pending)).await?;
+    Ok((events.items, pods.items))
+}
+
+/// A problem that Kubernetes has reported since the run `started`, or that still keeps one of the
+/// `pending` pods from starting.
+fn warning(event: Event, pending: &[Pod], started: Timestamp) -> Option<EventKind> {
+    let Event {
+        involved_object: object,
+        reason,
+        message,
+        last_timestamp,
+        event_time,
+        series,
+        ..
+    } = event;
+    let repeated = series
+        .and_then(|series| series.last_observed_time)
+        .map(|time| time.0);
+    let since = repeated
+        .or(last_timestamp.map(|time| time.0))
+        .or(event_time.map(|time| time.0))?;
+    let reason = reason.unwrap_or_default();
+    let pod = pending.iter().find(|pod| pod.metadata.uid == object.uid);
+    let is_scheduled = |pod: &Pod| {
+        pod.spec
+            .as_ref()
+            .is_some_and(|spec| spec.node_name.is_some())
+    };
+    let pending = pod.is_some_and(|pod| reason != "FailedScheduling" || !is_scheduled(pod));
+    let object = format!(
+        "{} {}",
+        object.kind.unwrap_or_default(),
+        object.name.unwrap_or_default()
+    );
+    let message = message.unwrap_or_default();
+    (pending || since >= started).then_some(EventKind::Warning {
+        object,
+        reason,
+        message,
+        since,
+        pending,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn paragraphs_of_the_script_are_read() {
+        let found = crash(
+            "worker1",
+            "shop shop-a 2026-12-23T16:26:13Z 2026-12-23T17:26:11.5+01:00 3\nexited:\nno key\n",
+        );
+        let Crash {
+            name,
+            pod,
+            started,
+            restarts,
+            message,
+            ..
+        } = found.unwrap();
+        assert_eq!(
+            (name.as_str(), pod.as_deref(), restarts),
+            ("shop", Some("shop-a"), Some(3))
+        );
+        assert_eq!(
+            (started, message.as_str()),
+            ("2026-12-23T16:26:11.5Z".parse().ok(), "exited:\nno key")
+        );
+        let kubelet = crash(
+            "worker1",
+            "kubelet - 2026-12-23T16:26:13Z - -\nkubelet keeps stopping:",
+        )
+        .unwrap();
+        assert_eq!(
+            (kubelet.pod, kubelet.started, kubelet.restarts),
+            (None, None, None)
+        );
+        assert_eq!(crash("worker1", "something else\nentirely"), None);
+    }
+
+    #[test]
+    fn an_old_warning_is_kept_only_if_its_pod_still_has_the_problem() {
+        let pending: Vec<Pod> = from_value(json!([
+            { "metadata": { "uid": "unscheduled" }, "spec": { "containers": [] } },
+            { "metadata": { "uid": "scheduled" }, "spec": { "containers": [], "nodeName": "worker1" } },
+        ]))
+        .unwrap();
+        for (uid, reason, is_kept) in [
+            ("unscheduled", "FailedScheduling", true),
+            ("scheduled", "FailedScheduling", false),
+            ("scheduled", "FailedMount", true),
+            ("running", "FailedMount", false),
+        ] {
+            let event = json!({ "metadata": {}, "involvedObject": { "uid": uid }, "reason": reason,
+                "lastTimestamp": "2026-12-23T16:00:00Z" });
+            let found = warning(
+                from_value(event).unwrap(),
+                &pending,
+                "2026-12-23T16:10:00Z".parse().unwrap(),
+            );
+            assert_eq!(
+                matches!(found, Some(EventKind::Warning { pending: true, .. })),
+                is_kept,
+                "{uid} {reason}"
+            );
+            assert_eq!(found.is_some(), is_kept, "{uid} {reason}");
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Records the state of the cluster for a diagnosis.
+
+use std::time::Duration;
+
+use quorate_inspect::{Activity, Inspection, Machines};
+use quorate_model::event::{EventKind, FileRole};
+use quorate_model::snapshot::Snapshot;
+use quorate_model::{Moment, secret};
+use quorate_remote::access::Access;
+use tokio::time::Instant;
+
+use super::logs::visible_namespaces;
+use crate::testbed::Testbed;
+
+/// The time limit for reading the state.
+const LIMIT: Duration = Duration::from_secs(19);
+
+/// When Quorate stops reading, if it begins now.
+pub(crate) fn deadline(testbed: &Testbed) -> Instant {
+    Instant::now() + testbed.fleet.timeout(LIMIT)
+}
+
+/// Records the objects, and the settings and units of all machines, before the first fault.
+pub(crate) async fn record_first(testbed: &Testbed) {
+    let snapshot = read(testbed, "logs/objects-before.json", None, deadline(testbed)).await;
+    testbed
+        .recorder
+        .record(EventKind::FirstSnapshot(snapshot.into()));
+}
+
+/// Also records the logs and the unanswered connections of the machines.
+pub(crate) async fn record(testbed: &Testbed, deadline: Instant) {
+    let activity = {
+        let history = testbed.monitor.history();
+        let active = history.injected().find(|fault| fault.over.is_none());
+        let fault = active.or(history.injected().last());
+        Activity {
+            age_of_fault: testbed.recorder.now() - fault.map_or(Moment::START, |fault| fault.begun),
+            is_active: active.is_some(),
+            namespaces: visible_namespaces(testbed),
+        }
+    };
+    let snapshot = read(testbed, "logs/objects.json", Some(activity), deadline).await;
+    testbed
+        .recorder
+        .record(EventKind::Snapshot(snapshot.into()));
+}
+
+/// Reads a snapshot, and saves the API objects in `file` in the run directory.
+async fn read(
+    testbed: &Testbed,
+    file: &str,
+    activity: Option<Activity<'_>>,
+    deadline: Instant,
+) -> Snapshot {
+    let all = testbed.fleet.machines().map(|machine| {
+        let name = &machine.name;
+        let is_running = testbed.monitor.history().halted(name.as_str()).is_none();
+        (machine, testbed.fleet.ssh(name).ok().filter(|_| is_running))
+    });
+    let machines = Machines {
+        all: all.collect(),
+        layout: testbed.scenario.cluster.layout,
+        activity,
+        deadline,
+        cancel: &testbed.cancel,
+    };
+    let inspection = Inspection {
+        url: Access::server(&testbed.access.identity()).unwrap_or_default(),
+        api: testbed.api_servers().await,
+        namespaces: visible_namespaces(testbed),
+        machines: Some(machines),
+    };
+    let (snapshot, objects) = inspection.read().await;
+    let text = format!("{objects:#}\n");
+    match std::fs::write(testbed.folder.path().join(file), secret::mask_output(&text)) {
+        Ok(()) => testbed.recorder.log_file(file, FileRole::Log, None),
+        Err(error) => tracing::debug!(%error, "the objects were not saved"),
+    }
+    snapshot
+}

@@ -1,0 +1,139 @@
+//! Runs a scenario on a new cluster: starts machines with Vagrant, and provisions them.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use quorate_builder::balancer::Balancer;
+use quorate_builder::provisioner::{Provisioner, Secrets};
+use quorate_builder::recipe::Recipe;
+use quorate_engine::failure::{Result, broken, end, stopped};
+use quorate_model::event::Phase;
+use quorate_providers::artifact::NodeImage;
+use quorate_providers::machine::built::BuiltMachines;
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::site::VmBox;
+use quorate_providers::machine::{network, vagrant};
+use tokio_util::sync::CancellationToken;
+
+use super::disposable::DisposableCluster;
+use super::persistent::{self, ClusterRecord};
+use super::{Context, Outcome};
+use crate::state::Entry;
+use crate::testbed::{StandingCluster, Testbed};
+use crate::{Ending, workload};
+
+pub(super) async fn run(
+    context: &mut Context,
+    provider: &dyn Provider,
+    recipe: &Recipe,
+    image: &NodeImage,
+) -> Result<Outcome> {
+    // Moves the machines to a free network, unless the user has chosen one.
+    let before = context.scenario.cluster.network;
+    let _reservation =
+        network::reserve(&Host::here(), provider, &mut context.scenario.cluster).await;
+    let network = context.scenario.cluster.network;
+    context.own.network = network;
+    if network != before {
+        context.recorder.notice(format!(
+            "the machines use the network {network}, because {before} is not available"
+        ));
+    }
+    context.record_settings(None);
+
+    let options = &context.options;
+    let folder = context.folder();
+    let standing = (options.ending == Ending::Stand).then(|| StandingCluster {
+        folder: folder.clone(),
+        objects: Vec::new(),
+    });
+    let vm_box = VmBox::new(options.vm_box.as_deref(), image);
+    let cluster = DisposableCluster::new(context, folder, provider.name(), vm_box, standing)?;
+    let machines = &cluster.machines;
+    let testbed = &cluster.testbed;
+    let bring_up = async {
+        prepare(testbed, machines, recipe)?;
+        start(testbed, machines, recipe).boxed_local().await?;
+        provision(testbed, machines, recipe, image)
+            .boxed_local()
+            .await?;
+        if testbed.standing.is_some() {
+            let record = ClusterRecord::new(testbed, options, provider.name(), image);
+            return persistent::apply(testbed, record, folder)
+                .boxed_local()
+                .await;
+        }
+        workload::install_shared(testbed, &[]).boxed_local().await
+    };
+    Ok(cluster.run(bring_up.boxed_local()).await)
+}
+
+/// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
+fn prepare(testbed: &Testbed, machines: &BuiltMachines, recipe: &Recipe) -> Result<()> {
+    let Testbed {
+        folder, recorder, ..
+    } = testbed;
+    let BuiltMachines { provider, site, .. } = machines;
+    let cluster = &testbed.scenario.cluster;
+    folder.create_sockets().map_err(broken)?;
+    let entry = Entry::Machines {
+        provider: provider.name().to_owned(),
+    };
+    folder.enter(&entry).map_err(broken)?;
+    let vagrantfile =
+        vagrant::render(cluster, &recipe.domain, site, provider.name()).map_err(broken)?;
+    recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
+    let path = folder.path().join("vagrant/Vagrantfile");
+    std::fs::write(&path, vagrantfile)
+        .map_err(|error| broken(format!("cannot write {}: {error}", path.display())))
+}
+
+async fn start(testbed: &Testbed, machines: &BuiltMachines, recipe: &Recipe) -> Result<()> {
+    let span = testbed.recorder.span(Phase::BringUp, "start the machines");
+    let started = machines
+        .create(
+            &testbed.fleet,
+            &recipe.allowed_egress,
+            &testbed.recorder,
+            &testbed.cancel,
+        )
+        .await;
+    if started.is_err() {
+        // The state of each machine helps to find out why.
+        testbed.fleet.record_states(&CancellationToken::new()).await;
+    }
+    end(
+        &span,
+        started.map_err(|error| stopped(&error, &testbed.cancel)),
+    )
+}
+
+/// Installs Kubernetes and the load balancers on the running machines.
+async fn provision(
+    testbed: &Testbed,
+    machines: &BuiltMachines,
+    recipe: &Recipe,
+    image: &NodeImage,
+) -> Result<()> {
+    let cluster = testbed.scenario.cluster.clone();
+    let balancer = Balancer::of(&cluster, &recipe.load_balancer).map_err(broken)?;
+    let provisioner = Provisioner {
+        cluster,
+        balancer,
+        recipe: recipe.clone(),
+        fleet: Arc::clone(&testbed.fleet),
+        in_containers: machines.in_containers(),
+        image: image.clone(),
+        access: testbed.access.clone(),
+        secrets: Secrets::random(),
+        recorder: testbed.recorder.clone(),
+        cancel: testbed.cancel.clone(),
+        folder: testbed.folder.path().to_owned(),
+    };
+    provisioner
+        .run()
+        .await
+        .map_err(|error| stopped(&error, &testbed.cancel))?;
+    Ok(())
+}

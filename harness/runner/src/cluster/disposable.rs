@@ -1,0 +1,181 @@
+//! Runs a scenario on a cluster that Quorate builds or has built. Meanwhile, this host serves the
+//! container images and the volumes of that cluster.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{LocalBoxFuture, try_join, try_join_all};
+use quorate_engine::failure::{Failure, Result, broken, end, within};
+use quorate_model::event::{FileRole, Phase};
+use quorate_providers::machine::built::BuiltMachines;
+use quorate_providers::machine::providers;
+use quorate_providers::machine::site::{MachineSite, VmBox};
+
+use super::volumes::Volumes;
+use super::{Context, Outcome, balancer, disk_space, images, refused};
+use crate::execute::Execution;
+use crate::state::RunFolder;
+use crate::testbed::{ClusterCondition, StandingCluster, Testbed, secrets};
+use crate::workload::clear::{ClearScope, clear_until_done};
+use crate::{Ending, workload};
+
+/// The output of Vagrant, in the run's directory.
+const VAGRANT_LOG: &str = "logs/vagrant.log";
+
+/// A cluster that Quorate builds or has built, as one run uses it.
+pub(super) struct DisposableCluster<'a> {
+    pub(super) machines: BuiltMachines,
+    pub(super) testbed: Testbed,
+    /// Whether the run builds a new cluster after a [`startup_failure`](Self::startup_failure).
+    pub(super) is_replaceable: bool,
+    context: &'a Context,
+    /// The directory of the run that builds or has built the cluster.
+    owner: &'a RunFolder,
+}
+
+impl<'a> DisposableCluster<'a> {
+    /// Describes the cluster of the run in `owner`, without touching its machines. `standing` is
+    /// present if the cluster stays until `quorate down`.
+    pub(super) fn new(
+        context: &'a Context,
+        owner: &'a RunFolder,
+        provider: &str,
+        vm_box: VmBox,
+        standing: Option<StandingCluster>,
+    ) -> Result<Self> {
+        let cluster = &context.scenario.cluster;
+        context.recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
+        let site = MachineSite {
+            run: owner.run().to_owned(),
+            folder: owner.path().to_owned(),
+            log: context.folder().path().join(VAGRANT_LOG),
+            network: cluster.network,
+            vm_box,
+        };
+        let machines = BuiltMachines::new(providers::by_name(provider).map_err(broken)?, site);
+        let fleet = machines.fleet(cluster, owner.sockets(), context.recorder.clone());
+        Ok(Self {
+            testbed: context.testbed(fleet, owner, Some(machines.provider.name()), standing),
+            machines,
+            is_replaceable: false,
+            context,
+            owner,
+        })
+    }
+
+    /// Awaits `bring_up` and runs the scenario. Reverts the faults and collects the logs even if
+    /// either fails.
+    pub(super) async fn run(&self, bring_up: LocalBoxFuture<'_, Result<()>>) -> Outcome {
+        secrets::watch_during(
+            &self.testbed,
+            self.serve_and_execute(bring_up).boxed_local(),
+        )
+        .await
+    }
+
+    async fn serve_and_execute(&self, bring_up: LocalBoxFuture<'_, Result<()>>) -> Outcome {
+        let testbed = &self.testbed;
+        let registry = images::serve(&self.context.images, testbed, self.owner);
+        let masters = testbed.scenario.cluster.masters().map(|master| master.ip);
+        let volumes = Volumes::new(self.owner, &testbed.access, masters.collect());
+        let needs_volumes = testbed.standing.is_some() || testbed.scenario.runs_user_code();
+
+        let execution = Execution::new(testbed);
+        let work = async {
+            let brought_up = bring_up.await;
+            secrets::learn(testbed).await;
+            brought_up?;
+            balancer::revive(testbed).await?;
+            balancer::use_all_masters(testbed).await?;
+            let host_full = disk_space::exhausted(self.machines.provider.as_ref());
+            execution.run(&self.context.input, host_full).await
+        };
+        let ended = tokio::select! {
+            ended = work.boxed_local() => ended,
+            never = Box::pin(volumes.provide()), if needs_volumes => match never {},
+        };
+        let ended = images::blame(ended, registry.problem().or(volumes.problem()));
+
+        if self.is_replaceable && self.startup_failure(&ended).is_some() {
+            // There is no fault to revert. This also skips the diagnosis, which would be about a
+            // cluster that does not decide the verdict.
+            testbed.reverted.get_or_init(|| Ok(()));
+        }
+        let reverted = execution.wind_down(&ended).await;
+        refused::report(testbed, self.machines.in_containers()).await;
+        let finished = execution.clean_up().await;
+        registry.stop().await;
+        let cleaned_up = reverted
+            .and(finished)
+            .and(balancer::use_first_master(testbed));
+        let is_intact =
+            cleaned_up.is_ok() && self.is_kept(&ended) && workload::remove_own(testbed).await;
+        testbed.fleet.close().await;
+        Outcome {
+            result: ended.and(cleaned_up),
+            is_intact,
+        }
+    }
+
+    /// Returns the reason if the run `ended` before the cluster passed its first health check,
+    /// unless the run was interrupted.
+    pub(super) fn startup_failure(&self, ended: &Result<()>) -> Option<String> {
+        match ended {
+            Err(Failure::Failed(reason) | Failure::Broken(reason))
+                if !self.testbed.was_healthy() =>
+            {
+                Some(reason.clone())
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether later runs will use the cluster, given that all faults were reverted.
+    fn is_kept(&self, ended: &Result<()>) -> bool {
+        let is_unchanged = match self.testbed.condition.get() {
+            ClusterCondition::Blameless => true,
+            ClusterCondition::Healthy => {
+                !matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted))
+            }
+            ClusterCondition::Unchecked | ClusterCondition::Changed => ended.is_ok(),
+        };
+        self.testbed.standing.is_some()
+            || (self.context.options.ending == Ending::Leave && is_unchanged)
+    }
+
+    /// Connects to machines that are already running, and deletes what the previous run wrote.
+    pub(super) async fn reconnect(&self, timeout: Duration) -> Result<()> {
+        let testbed = &self.testbed;
+        let fleet = &testbed.fleet;
+        let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
+        let work = async {
+            try_join(
+                self.machines.restore_fence(),
+                fleet.connect(&testbed.cancel),
+            )
+            .await
+            .map_err(broken)?;
+            forget_restarts(testbed).await?;
+            let client = testbed.access.through_balancer().await.map_err(broken)?;
+            clear_until_done(client, ClearScope::Writes, |error| span.progress(error))
+                .await
+                .map_err(broken)
+        };
+        end(
+            &span,
+            within(fleet.timeout(timeout), &span, &testbed.cancel, work).await,
+        )
+    }
+}
+
+/// Makes kubelet start a container that ends as quickly as in a new cluster.
+async fn forget_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
+    let each = fleet.machines().map(async |machine| {
+        let ssh = fleet.ssh(&machine.name).map_err(broken)?;
+        ssh.script(include_str!("forget-restarts.sh"), &[])
+            .output()
+            .await
+            .map_err(broken)
+    });
+    try_join_all(each).await.map(drop)
+}

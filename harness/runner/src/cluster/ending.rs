@@ -1,0 +1,79 @@
+//! Carries out the [`Ending`] of a run's cluster.
+
+use futures::FutureExt;
+use quorate_engine::failure::{Result, broken, end};
+use quorate_model::event::{FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict};
+
+use super::{BorrowedCluster, Context, images};
+use crate::Ending;
+use crate::state::{Entry, RunFolder};
+
+/// Removes, keeps or restores the cluster of a run, even if the run was interrupted. Returns the
+/// ending that applied, and whether it succeeded.
+pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, Result<()>) {
+    if let Some(borrowed) = context.borrowed.take() {
+        return (Ending::Stand, give_back(context, borrowed, is_intact).await);
+    }
+    let is_cancelled = context.cancel.is_cancelled();
+    let is_reusable =
+        is_intact && !context.scenario.upgrades() && context.recorder.failure().is_none();
+    let ending = match context.options.ending {
+        Ending::Stand if is_cancelled || context.folder().logins().is_empty() => Ending::Remove,
+        Ending::Leave if is_cancelled || !is_reusable => Ending::Remove,
+        wanted => wanted,
+    };
+    (ending, clean_up(context, ending).await)
+}
+
+/// Gives the cluster of `quorate up` back, without anything of this run in it.
+async fn give_back(context: &Context, taken: BorrowedCluster, is_intact: bool) -> Result<()> {
+    images::add(&context.images, taken.folder()).map_err(broken)?;
+    let span = context
+        .recorder
+        .span(Phase::CleanUp, "give the cluster back");
+    let given = taken.give_back(is_intact).boxed_local().await;
+    // The verdict is about the steps. The next command tries again.
+    span.end(Verdict::Passed, given.err().map(|error| error.to_string()));
+    context.own.folder.remove().await.map(drop).map_err(broken)
+}
+
+/// Carries out the ending.
+async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
+    let folder = &context.left.as_ref().unwrap_or(&context.own).folder;
+    match ending {
+        Ending::Leave => images::save(&context.images, folder).map_err(broken),
+        Ending::Remove => remove(context, folder, Phase::CleanUp, REMOVE_MACHINES).await,
+        // The cluster may be in use by another run.
+        Ending::Restore if !folder.has_changed_cluster() => {
+            folder.remove().await.map(drop).map_err(broken)
+        }
+        Ending::Restore => remove(context, folder, Phase::CleanUp, "restore the cluster").await,
+        Ending::Stand => {
+            images::save(&context.images, folder).map_err(broken)?;
+            folder.enter(&Entry::Up).map_err(broken)
+        }
+    }
+}
+
+/// Removes the machines of the run in `folder`, or restores the cluster that it attached to.
+pub(super) async fn remove(
+    context: &Context,
+    folder: &RunFolder,
+    phase: Phase,
+    title: &str,
+) -> Result<()> {
+    let span = context.recorder.span(phase, title);
+    let removed = folder.remove().await;
+    for note in removed.iter().flatten() {
+        context.recorder.notice(note);
+    }
+    if context.folder().path().join(REMOVAL_LOG).exists() {
+        context.recorder.log_file(REMOVAL_LOG, FileRole::Log, None);
+    }
+    end(
+        &span,
+        removed
+            .map(drop)
+            .map_err(|error| broken(format!("{error}\nto try again, run `quorate clean`"))),
+    )
+}

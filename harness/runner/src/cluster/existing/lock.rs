@@ -1,0 +1,238 @@
+//! The lock of a cluster that somebody else built, so that two runs never break it at once. Every
+//! machine has a copy, which expires unless its run renews it. See
+//! `docs/decisions/0028-cluster-lock.md`.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_model::problem::{Error, Problem};
+use quorate_model::{Machine, State};
+use quorate_remote::fleet::Fleet;
+use quorate_remote::ssh::Ssh;
+use quorate_steps::fault::LEASE;
+use tokio_util::sync::CancellationToken;
+
+use crate::state::host::HostId;
+
+const SCRIPT: &str = include_str!("lock.sh");
+/// The pause between two renewals.
+const RENEWAL: Duration = Duration::from_secs(20);
+/// The time limit for logging in to a machine that may be left out, and for `lock.sh`.
+const LIMIT: Duration = Duration::from_secs(10);
+
+/// A run's view of the lock of a cluster.
+pub(super) struct Lock {
+    /// The run and its host, for other runs to read.
+    holder: String,
+    /// The machines that answered, in the same order for every run.
+    machines: Vec<Ssh>,
+}
+
+impl Lock {
+    /// Connects to the machines that are running. Leaves out the others, because a run may have
+    /// switched them off or cut them off.
+    pub(super) async fn of(run: &str, fleet: &Fleet, cancel: &CancellationToken) -> Self {
+        let mut machines: Vec<&Machine> = fleet.machines().collect();
+        machines.sort_by_key(|machine| machine.ip);
+        let connect = async |machine: &Machine| {
+            fleet
+                .state(&machine.name, cancel)
+                .await
+                .ok()
+                .filter(|observed| observed.state == State::Running)?;
+            fleet.connect_to(&machine.name, LIMIT, cancel).await.ok()
+        };
+        let machines = join_all(machines.into_iter().map(connect))
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        Self {
+            holder: format!("run {run} on {}", HostId::here().name),
+            machines,
+        }
+    }
+
+    /// Fails if another run holds the lock. Changes nothing.
+    pub(super) async fn look(&self) -> Result<(), Problem> {
+        self.tell_all("look").await
+    }
+
+    /// Takes the lock on one machine after another, so that one of two runs that start together
+    /// gets it.
+    pub(super) async fn take(&self) -> Result<(), Error> {
+        for machine in &self.machines {
+            if let Some(held) = self.tell(machine, "take").await? {
+                return Err(held.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the lock to clean up after a run, at once if that run still holds it. A machine that
+    /// is shutting down need not answer.
+    pub(super) async fn take_back(&self) -> Result<(), Problem> {
+        self.look().await?;
+        self.tell_all("take").await
+    }
+
+    /// Renews the lock until `work` is done. Drops `work` if another run has taken the lock, for
+    /// example while this host slept.
+    pub(super) async fn keep_during<T>(&self, work: impl Future<Output = T>) -> Result<T, Problem> {
+        let lost = async {
+            loop {
+                tokio::time::sleep(RENEWAL).await;
+                if let Err(held) = self.tell_all("renew").await {
+                    return held;
+                }
+            }
+        };
+        tokio::select! {
+            done = work => Ok(done),
+            held = lost => Err(held),
+        }
+    }
+
+    /// Removes the lock, unless another run holds it. It expires on machines that do not answer.
+    pub(super) async fn release(&self) {
+        if let Err(held) = self.tell_all("release").await {
+            tracing::debug!(%held, "the lock was not released");
+        }
+    }
+
+    /// Fails if a machine says that another run holds the lock. Ignores machines that do not
+    /// answer.
+    async fn tell_all(&self, verb: &str) -> Result<(), Problem> {
+        for answer in join_all(self.machines.iter().map(|machine| self.tell(machine, verb))).await {
+            match answer {
+                Ok(Some(held)) => return Err(held),
+                Ok(None) => {}
+                Err(error) => tracing::debug!(%error, "a machine did not answer about the lock"),
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs `lock.sh`. Returns a problem if another run holds the lock.
+    async fn tell(&self, machine: &Ssh, verb: &str) -> Result<Option<Problem>, Error> {
+        let script = machine.script(SCRIPT, &[verb, &self.holder, &LEASE.as_secs().to_string()]);
+        let label = format!("{verb} the lock on {}", machine.machine());
+        let printed = script
+            .label(label)
+            .deadline(LIMIT * quorate_model::slowness::slowness())
+            .output()
+            .await?
+            .stdout;
+        Ok(printed.trim().split_once(' ').map(|(seconds, holder)| {
+            Problem::new(
+                format!("another run is using the cluster: {holder}"),
+                format!(
+                    "wait until it has ended. If it was killed, run `quorate clean` on its host, or wait {seconds} s until its \
+                     lock expires"
+                ),
+            )
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use quorate_remote::process::Command;
+    use tempfile::TempDir;
+
+    use super::*;
+
+    struct FakeMachine(TempDir);
+
+    impl FakeMachine {
+        fn new() -> Self {
+            let machine = Self(tempfile::tempdir().unwrap());
+            for folder in ["var/lib", "proc/sys/kernel/random"] {
+                fs::create_dir_all(machine.0.path().join(folder)).unwrap();
+            }
+            machine.at("first-boot", 1000);
+            machine
+        }
+
+        fn at(&self, boot: &str, uptime: u32) {
+            fs::write(
+                self.0.path().join("proc/sys/kernel/random/boot_id"),
+                format!("{boot}\n"),
+            )
+            .unwrap();
+            fs::write(
+                self.0.path().join("proc/uptime"),
+                format!("{uptime}.25 7.00\n"),
+            )
+            .unwrap();
+        }
+
+        fn tell(&self, verb: &str, holder: &str) -> String {
+            let script = Command::new("bash").args(["-c", SCRIPT, "bash", verb, holder, "300"]);
+            script
+                .env("FAKE_ROOT", self.0.path())
+                .run(&CancellationToken::new())
+                .unwrap()
+                .stdout
+                .trim()
+                .to_owned()
+        }
+
+        fn has_files(&self) -> bool {
+            fs::read_dir(self.0.path().join("var/lib"))
+                .unwrap()
+                .next()
+                .is_some()
+        }
+    }
+
+    #[test]
+    fn only_the_holder_can_take_renew_or_release_the_lock() {
+        let machine = FakeMachine::new();
+        assert_eq!(machine.tell("take", "run a"), "");
+        for verb in ["look", "take", "renew", "release", "look"] {
+            assert_eq!(machine.tell(verb, "run b"), "300 run a", "{verb}");
+        }
+        // As `quorate clean` does after the run was killed.
+        for verb in ["look", "take", "renew", "release"] {
+            assert_eq!(machine.tell(verb, "run a"), "", "{verb}");
+        }
+        assert_eq!(machine.tell("take", "run b"), "");
+    }
+
+    #[test]
+    fn the_lock_expires_unless_it_is_renewed() {
+        let machine = FakeMachine::new();
+        machine.tell("take", "run a");
+        machine.at("first-boot", 1200);
+        machine.tell("renew", "run a");
+        machine.at("first-boot", 1499);
+        assert_eq!(machine.tell("take", "run b"), "1 run a");
+        machine.at("first-boot", 1500);
+        assert_eq!(machine.tell("take", "run b"), "");
+        assert_eq!(machine.tell("renew", "run a"), "300 run b");
+    }
+
+    #[test]
+    fn the_lock_survives_a_reboot_and_expires_after_it() {
+        let machine = FakeMachine::new();
+        machine.tell("take", "run a");
+        machine.at("second-boot", 20);
+        assert_eq!(machine.tell("take", "run b"), "280 run a");
+        machine.at("second-boot", 300);
+        assert_eq!(machine.tell("take", "run b"), "");
+    }
+
+    #[test]
+    fn nothing_is_left_after_a_look_or_a_release() {
+        let machine = FakeMachine::new();
+        machine.tell("look", "run a");
+        assert!(!machine.has_files());
+        for verb in ["take", "release", "renew"] {
+            machine.tell(verb, "run a");
+        }
+        assert!(!machine.has_files());
+    }
+}

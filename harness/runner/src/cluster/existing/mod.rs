@@ -1,0 +1,182 @@
+//! Runs a scenario on a cluster that somebody else built. `restoration` leaves it as it was.
+//!
+//! The ledger of the run always has the active faults, so `quorate clean` can revert them even if
+//! the run was killed.
+
+mod lock;
+pub(super) mod restoration;
+
+use std::fs::File;
+use std::time::Duration;
+
+use futures::FutureExt;
+use lock::Lock;
+use quorate_engine::failure::{Result, broken, end, stopped, within};
+use quorate_engine::scenario::Scenario;
+use quorate_model::event::Phase;
+use quorate_model::problem::{Error, Problem};
+use quorate_model::{Attachment, Machine, State};
+use quorate_observers::probe::NAMESPACE;
+use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::vagrant;
+use quorate_remote::fleet::Fleet;
+use tokio_util::sync::CancellationToken;
+
+use super::{Context, Outcome, prepare};
+use crate::attach::credentials;
+use crate::execute::{Execution, require_support};
+use crate::render::Workloads;
+use crate::state::{Entry, RunFolder};
+use crate::testbed::Testbed;
+use crate::workload::clear::{ClearScope, clear_until_done};
+use crate::workload::owned;
+
+/// The time limit for connecting to the cluster, and for deleting what the observers created in it.
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// Locks the cluster and runs the scenario. Reverts the faults and collects the logs even if the
+/// scenario fails.
+pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Result<Outcome> {
+    prepare::render(context, None).await?;
+    let context = &*context;
+    let span = context.recorder.span(Phase::Prepare, "check the machines");
+    let (fleet, lock) = end(&span, check_and_lock(context, attachment).await)?;
+    context.record_settings(Some("attached"));
+    let testbed = &context.testbed(fleet, context.folder(), None, None);
+    let work = async {
+        let execution = Execution::new(testbed);
+        let scenario = async {
+            connect(testbed, attachment).boxed_local().await?;
+            execution.run(&context.input, std::future::pending()).await
+        };
+        let ended = scenario.boxed_local().await;
+        let reverted = execution.wind_down(&ended).await;
+        let finished = execution.clean_up().await;
+        testbed.fleet.close().await;
+        ended.and(reverted).and(finished)
+    };
+    Ok(Outcome {
+        result: lock.keep_during(work.boxed_local()).await.map_err(broken)?,
+        is_intact: false,
+    })
+}
+
+/// Checks the machines, and locks them for this run.
+async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(Fleet, Lock)> {
+    let folder = &context.own.folder;
+    let attached =
+        AttachedMachines::new(attachment, context.scenario.cluster.network).map_err(broken)?;
+    folder.create_sockets().map_err(broken)?;
+    let fleet = Fleet::new(
+        attached,
+        &context.scenario.cluster,
+        folder.path(),
+        folder.sockets(),
+        context.recorder.clone(),
+    );
+    let locked = async {
+        // First, because the faults of another run would explain all other problems.
+        Lock::of(folder.run(), &fleet, &context.cancel)
+            .await
+            .look()
+            .await
+            .map_err(broken)?;
+        require_support(&context.scenario, None, &context.recorder, &context.cancel).await?;
+        require_running(&fleet, &context.cancel).await?;
+        take_lock(folder, &fleet, attachment, &context.cancel).await
+    };
+    let locked = locked.await;
+    if locked.is_err() {
+        fleet.close().await;
+    }
+    Ok((fleet, locked?))
+}
+
+/// Fails if a machine is off, because logging in to it would only time out.
+async fn require_running(fleet: &Fleet, cancel: &CancellationToken) -> Result<()> {
+    for Machine { name, .. } in fleet.machines() {
+        let report = fleet.state(name, cancel).await;
+        let state = report.map_err(|error| stopped(&error, cancel))?.state;
+        if state != State::Running {
+            let fix = "start it, or remove it from the cluster file";
+            return Err(broken(Problem::new(format!("{name} is {state}"), fix)));
+        }
+    }
+    Ok(())
+}
+
+/// Connects to all machines, and locks them for the run in `folder`.
+async fn take_lock(
+    folder: &RunFolder,
+    fleet: &Fleet,
+    attachment: &Attachment,
+    cancel: &CancellationToken,
+) -> Result<Lock> {
+    fleet
+        .connect(cancel)
+        .await
+        .map_err(|error| stopped(&error, cancel))?;
+    let lock = Lock::of(folder.run(), fleet, cancel).await;
+    let copy = folder.cluster_file();
+    std::fs::write(&copy, &attachment.text)
+        .and_then(|()| File::open(&copy)?.sync_all())
+        .map_err(broken)?;
+    let created = vagrant::created(&attachment.vagrant).into_values();
+    folder
+        .enter(&Entry::Locked {
+            vagrant_ids: created.map(|(_, id)| id).collect(),
+            file: attachment.file.clone(),
+        })
+        .map_err(broken)?;
+    lock.take().await.map_err(broken)?;
+    Ok(lock)
+}
+
+/// Reads the credentials of the cluster, and deletes what an earlier run left in it.
+async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
+    let span = testbed
+        .recorder
+        .span(Phase::BringUp, "attach to the cluster");
+    let work = async {
+        if attachment.api.is_none() {
+            testbed
+                .recorder
+                .notice("the cluster has no balancer: Quorate uses any master that answers");
+        }
+        let cluster = &testbed.scenario.cluster;
+        if let Some(Machine { name, .. }) = cluster.sole_api() {
+            testbed.recorder.notice(format!(
+                "all requests go to {name}, because the cluster file has its address as `api`"
+            ));
+        }
+        credentials(&testbed.fleet, &testbed.access, cluster, attachment)
+            .await
+            .map_err(broken)?;
+        let client = testbed.access.through_balancer().await.map_err(broken)?;
+        // A killed run may have left its objects.
+        clear_until_done(client, ClearScope::Namespace, |error| {
+            span.progress(error);
+        })
+        .await
+        .map_err(broken)?;
+        // From here on, there can be something to remove from the cluster.
+        testbed
+            .folder
+            .enter(&Entry::Attached {
+                file: attachment.file.clone(),
+            })
+            .map_err(broken)
+    };
+    end(&span, within(LIMIT, &span, &testbed.cancel, work).await)
+}
+
+/// What a run would create in the cluster, and where it would write. This runs Helm and Kustomize.
+pub async fn changes(scenario: &Scenario) -> Result<Vec<String>, Error> {
+    let workloads = Workloads::render(scenario, None, &CancellationToken::new()).await?;
+    let mut changes = vec![format!(
+        "the Namespace `{NAMESPACE}`, with Quorate's own objects"
+    )];
+    changes.extend(workloads.own.iter().flat_map(owned::describe));
+    changes.extend(scenario.clients.iter().map(|it| it.destination("RUN")));
+    Ok(changes)
+}

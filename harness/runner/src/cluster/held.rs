@@ -1,0 +1,265 @@
+//! A cluster that one run leaves for the next. The ledger of the run that built it records whether
+//! another run has taken it.
+//!
+//! A run leaves its cluster if it has reverted all faults and has not changed the cluster for good.
+//! The next run reuses it if it would build an identical one, and if it passes the health check.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use ipnet::Ipv4Net;
+use quorate_engine::scenario::Scenario;
+use quorate_providers::machine::provider::Provider;
+use sha2::{Digest, Sha256};
+
+use crate::Options;
+use crate::render::Workloads;
+use crate::state::{Entry, RunFolder, RunLock, StoreError};
+
+/// A cluster that a run holds. The run that built it counts as alive until this is dropped.
+#[derive(Debug)]
+pub struct HeldCluster {
+    /// The folder of the run that built it.
+    pub(super) folder: RunFolder,
+    /// Identifies what the cluster was built from: see [`fingerprint`].
+    pub(super) fingerprint: String,
+    pub(super) network: Ipv4Net,
+    pub(super) _alive: RunLock,
+}
+
+/// How many times to try to lock a run, and the pause in between. `quorate runs --machines` and `quorate clean`
+/// lock runs briefly.
+const ATTEMPTS: u32 = 20;
+const PAUSE: Duration = Duration::from_millis(100);
+
+impl HeldCluster {
+    /// Takes a cluster that an earlier test left, if there is one on this network, or on any.
+    /// Prefers one with this fingerprint. Any other one has to make room.
+    pub(super) async fn find(
+        mut folders: Vec<RunFolder>,
+        wanted: &str,
+        network: Option<Ipv4Net>,
+    ) -> Result<Option<Self>, StoreError> {
+        // `quorate runs --machines` reports ledgers that cannot be read. They do not keep other clusters from
+        // being used.
+        let left = |folder: &RunFolder| match folder.ledger().ok()?.pop()? {
+            Entry::Left {
+                fingerprint,
+                network: its,
+            } if network.is_none_or(|it| it == its) => Some((fingerprint, its)),
+            _ => None,
+        };
+        folders.retain(|folder| left(folder).is_some());
+        folders.sort_by_cached_key(|folder| {
+            left(folder).is_none_or(|(fingerprint, _)| fingerprint != wanted)
+        });
+        for folder in folders {
+            for _ in 0..ATTEMPTS {
+                let Some(alive) = folder.hold()? else {
+                    tokio::time::sleep(PAUSE).await;
+                    continue;
+                };
+                // Another run may have taken it before the lock.
+                let Some((fingerprint, network)) = left(&folder) else {
+                    break;
+                };
+                folder.enter(&Entry::Taken)?;
+                return Ok(Some(Self {
+                    folder,
+                    fingerprint,
+                    network,
+                    _alive: alive,
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Leaves the cluster for a later test.
+    pub fn leave(self) -> Result<(), StoreError> {
+        self.folder.enter(&Entry::Left {
+            fingerprint: self.fingerprint,
+            network: self.network,
+        })
+    }
+
+    /// Removes its machines.
+    pub async fn remove(self) -> Result<(), StoreError> {
+        self.folder.remove().await.map(drop)
+    }
+
+    /// The run that built it.
+    pub fn run(&self) -> &str {
+        self.folder.run()
+    }
+}
+
+/// Identifies everything that a cluster is built from, except its network and its images. Clusters with equal
+/// fingerprints are interchangeable.
+pub(super) fn fingerprint(
+    scenario: &Scenario,
+    provider: &dyn Provider,
+    image: &str,
+
+    workloads: &Workloads,
+    options: &Options,
+) -> String {
+    let build = env!("CARGO_PKG_VERSION");
+    let vm_box = &options.vm_box;
+    let workloads = workloads.fingerprint();
+    let parts = format!(
+        "{build} {image}  {workloads} {vm_box:?} {}",
+        needs(scenario)
+    );
+    format!("{} {:x}", provider.name(), Sha256::digest(parts))
+}
+
+/// What a scenario needs from its cluster, except its network.
+fn needs(scenario: &Scenario) -> String {
+    let mut cluster = scenario.cluster.clone();
+    cluster.move_to(Ipv4Net::new_assert(
+        Ipv4Addr::UNSPECIFIED,
+        cluster.network.prefix_len(),
+    ));
+    format!(
+        "{} {:?} {cluster:?}",
+        scenario.upgrades(),
+        scenario.load.database
+    )
+}
+
+/// Whether two scenarios can run on the same cluster, as far as this is known before a run.
+pub fn can_share_cluster(one: &Scenario, other: &Scenario) -> bool {
+    needs(one) == needs(other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::trust::private_folder;
+    use crate::state::{LEDGER, Owner};
+
+    fn network(third: u8) -> Ipv4Net {
+        format!("172.27.{third}.0/24").parse().unwrap()
+    }
+
+    /// Creates runs that have left a cluster. The number of each run is also the number of its
+    /// network.
+    fn left(at: &std::path::Path, numbers: &[u8]) -> Vec<RunFolder> {
+        for third in numbers {
+            std::fs::create_dir(at.join(third.to_string())).unwrap();
+        }
+        let mut folders = RunFolder::all_in(at).unwrap();
+        folders.retain(|folder| {
+            numbers
+                .iter()
+                .any(|third| third.to_string() == folder.run())
+        });
+        for folder in &folders {
+            folder
+                .enter(&Entry::Machines {
+                    provider: "docker".into(),
+                })
+                .unwrap();
+            let network = network(folder.run().parse().unwrap());
+            folder
+                .enter(&Entry::Left {
+                    fingerprint: format!("as {}", folder.run()),
+                    network,
+                })
+                .unwrap();
+        }
+        folders
+    }
+
+    #[test]
+    fn a_cluster_with_other_settings_for_kubeadm_is_not_shared() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let with = |level: u8| {
+            let kubeadm = format!("{{ apiServer: {{ extraArgs: {{ v: {level} }} }} }}");
+            let topology = format!("{{ extends: single, kubernetes: {{ kubeadm: {kubeadm} }} }}");
+            let text = format!("name: a\ntopology: {topology}\nsteps: [kill: master1]");
+            std::fs::write(&file, text).unwrap();
+            let options = quorate_builder::topology::LoadOptions::default();
+            quorate_engine::scenario::load(file.path(), &options)
+                .unwrap()
+                .scenario
+        };
+        assert!(can_share_cluster(&with(1), &with(1)));
+        assert!(!can_share_cluster(&with(1), &with(2)));
+    }
+
+    #[tokio::test]
+    async fn a_cluster_is_taken_once_and_can_be_left_again() {
+        let temp = private_folder();
+        let folders = left(temp.path(), &[11, 12]);
+        let find = |third| HeldCluster::find(folders.clone(), "", Some(network(third)));
+        assert!(find(13).await.unwrap().is_none());
+        let taken = find(12).await.unwrap().unwrap();
+        assert_eq!((taken.run(), taken.fingerprint.as_str()), ("12", "as 12"));
+        assert!(find(12).await.unwrap().is_none(), "it was taken twice");
+        taken.leave().unwrap();
+        assert_eq!(folders[1].owner().unwrap(), Owner::Left);
+        // If a run takes the cluster and ends without leaving it for another run, the cluster is
+        // orphaned.
+        drop(find(12).await.unwrap().unwrap());
+        assert_eq!(folders[1].owner().unwrap(), Owner::Orphaned);
+        assert!(find(12).await.unwrap().is_none());
+        assert_eq!(folders[0].owner().unwrap(), Owner::Left);
+    }
+
+    #[tokio::test]
+    async fn on_any_network_the_cluster_that_fits_comes_first() {
+        let temp = private_folder();
+        let folders = left(temp.path(), &[11, 12, 13]);
+        for expected in ["12", "11", "13"] {
+            let found = HeldCluster::find(folders.clone(), "as 12", None)
+                .await
+                .unwrap()
+                .unwrap();
+            assert_eq!(
+                (found.run(), found.network),
+                (expected, network(expected.parse().unwrap()))
+            );
+        }
+        assert!(
+            HeldCluster::find(folders, "as 12", None)
+                .await
+                .unwrap()
+                .is_none()
+        );
+    }
+
+    #[tokio::test]
+    async fn clusters_on_other_hosts_and_damaged_ledgers_are_skipped() {
+        let temp = private_folder();
+        for run in ["1", "2"] {
+            std::fs::create_dir(temp.path().join(run)).unwrap();
+        }
+        let there = r#"{"kind":"left","made":"as 11","network":"172.27.11.0/24","host":{"id":"1","name":"node-a"}}"#;
+        std::fs::write(temp.path().join("1").join(LEDGER), format!("{there}\n")).unwrap();
+        std::fs::write(temp.path().join("2").join(LEDGER), "damaged\n").unwrap();
+        assert!(
+            HeldCluster::find(RunFolder::all_in(temp.path()).unwrap(), "", None)
+                .await
+                .unwrap()
+                .is_none()
+        );
+        left(temp.path(), &[11]);
+        let found = HeldCluster::find(RunFolder::all_in(temp.path()).unwrap(), "", None)
+            .await
+            .unwrap();
+        assert_eq!(found.unwrap().run(), "11");
+    }
+
+    #[tokio::test]
+    async fn a_cluster_is_found_even_if_another_command_locks_it_briefly() {
+        let temp = private_folder();
+        let folders = left(temp.path(), &[11]);
+        let lock = folders[0].hold().unwrap();
+        let find = tokio::spawn(HeldCluster::find(folders, "", None));
+        tokio::task::yield_now().await;
+        drop(lock);
+        assert!(find.await.unwrap().unwrap().is_some());
+    }
+}

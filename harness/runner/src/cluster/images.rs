@@ -1,0 +1,111 @@
+//! Serves container images to the machines of a run, and remembers them for later runs.
+
+use std::io::ErrorKind;
+
+use quorate_builder::registry::Registry;
+use quorate_engine::failure::{Failure, Result};
+use quorate_model::ImageName;
+use quorate_model::record::Recorder;
+use quorate_providers::artifact::images::{Digests, Images};
+use tokio_util::sync::CancellationToken;
+
+use crate::state::{RunFolder, StoreError};
+use crate::testbed::Testbed;
+
+/// The images that a cluster has used, in the run's folder.
+const USED: &str = "images.json";
+
+/// Serves images to the nodes that the run in `folder` builds or built.
+pub(super) fn serve(images: &Images, testbed: &Testbed, folder: &RunFolder) -> Registry {
+    let fleet = &testbed.fleet;
+    let nodes = testbed.scenario.cluster.nodes();
+    Registry::start(
+        images,
+        nodes.map(|node| node.name.as_str()),
+        fleet.logins(),
+        &folder.sockets(),
+        &testbed.recorder,
+    )
+}
+
+/// The cluster is not at fault if Quorate has not given it an image or a volume that it asked for.
+pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
+    match (ended, problem) {
+        (
+            Err(Failure::Failed(reason) | Failure::Violated(reason) | Failure::Broken(reason)),
+            Some(problem),
+        ) => Err(Failure::Broken(format!("{reason}\n{problem}"))),
+        (ended, _) => ended,
+    }
+}
+
+/// Remembers the images of a cluster that outlives its run.
+pub(super) fn save(images: &Images, folder: &RunFolder) -> Result<(), StoreError> {
+    write(&images.digests(), folder)
+}
+
+/// The same for new names only. The nodes still have the old images of the others.
+pub(super) fn add(images: &Images, folder: &RunFolder) -> Result<(), StoreError> {
+    let mut digests = images.digests();
+    digests.extend(used(folder)?);
+    write(&digests, folder)
+}
+
+fn write(digests: &Digests, folder: &RunFolder) -> Result<(), StoreError> {
+    let path = folder.path().join(USED);
+    let json = serde_json::json!(digests).to_string();
+    std::fs::write(&path, json).map_err(StoreError::file(&path))
+}
+
+/// The images that the cluster of the run in `folder` has used.
+pub(super) fn used(folder: &RunFolder) -> Result<Digests, StoreError> {
+    let path = folder.path().join(USED);
+    match std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Digests::new()),
+        used => used.map_err(StoreError::file(&path)),
+    }
+}
+
+/// Whether the names of all images that a cluster has used still stand for the same images. Its
+/// nodes would not pull a newer one.
+pub(super) async fn are_current(
+    images: &Images,
+    folder: &RunFolder,
+    recorder: &Recorder,
+    cancel: &CancellationToken,
+) -> bool {
+    let Ok(used) = used(folder) else {
+        return false;
+    };
+    let names = used.keys().filter_map(|it| ImageName::parse(it));
+    let names: Vec<_> = names.map(|name| (name, None)).collect();
+    let Ok(current) = images.fetch(&names, cancel).await else {
+        return false;
+    };
+    let changed = used
+        .iter()
+        .find(|(name, digest)| current.get(*name) != Some(digest));
+    if let Some((name, _)) = changed {
+        recorder.notice(format!(
+            "building a new cluster, because the image {name} has changed"
+        ));
+    }
+    changed.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_that_lacks_an_image_is_broken_and_never_failed() {
+        let problem = || Some("no image".to_owned());
+        for failure in [Failure::Failed, Failure::Violated, Failure::Broken] {
+            let blamed = blame(Err(failure("no pod".into())), problem());
+            assert!(matches!(blamed, Err(Failure::Broken(it)) if it == "no pod\nno image"));
+        }
+        let failed = blame(Err(Failure::Failed("no pod".into())), None);
+        assert!(matches!(failed, Err(Failure::Failed(_))));
+        assert!(blame(Ok(()), problem()).is_ok());
+    }
+}

@@ -1,0 +1,219 @@
+//! Gets the cluster for a run, and releases it afterwards.
+//!
+//! There are four ways to get one. Each yields a [`Testbed`] and hands it to [`crate::execute`]:
+//!
+//! - [`build`] creates a new cluster.
+//! - [`reuse`] takes the cluster that the previous run has left.
+//! - [`persistent`] borrows the cluster of `quorate up`.
+//! - [`existing`] connects to a cluster that somebody else built.
+//!
+//! The first three share [`prepare`] and [`disposable`], and their machines are removed in the end.
+//! An existing cluster is locked and restored instead. [`ending`] carries out either.
+
+mod balancer;
+mod build;
+mod disk_space;
+mod disposable;
+mod ending;
+mod existing;
+mod held;
+mod images;
+pub mod persistent;
+mod prepare;
+mod refused;
+mod removal;
+mod reuse;
+mod settings;
+pub mod software;
+mod volumes;
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::sync::Arc;
+
+pub(crate) use ending::release;
+pub use existing::changes;
+use futures::FutureExt;
+pub use held::{HeldCluster, can_share_cluster};
+use persistent::{BorrowedCluster, Standing};
+use quorate_builder::recipe::Recipe;
+use quorate_engine::Monitor;
+use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::scenario::Scenario;
+use quorate_model::event::EventKind;
+use quorate_model::record::Recorder;
+use quorate_providers::artifact::images::Images;
+use quorate_remote::access::Access;
+use quorate_remote::fleet::Fleet;
+use quorate_steps::fault::active::FaultTracker;
+pub use removal::clean_up_killed_consoles;
+use tokio_util::sync::CancellationToken;
+
+use crate::execute::StepInput;
+use crate::render::Workloads;
+use crate::state::{RunFolder, RunLock};
+use crate::testbed::{StandingCluster, Testbed};
+use crate::{Ending, Options};
+
+/// Gets a cluster and runs the scenario on it. `left` is the cluster of the previous run.
+pub(crate) async fn run(context: &mut Context, left: Option<HeldCluster>) -> Result<Outcome> {
+    context.left = left;
+    // Without `dyn`, the futures of callers are nested more deeply than the compiler allows.
+    if let Some(attachment) = context.scenario.cluster.attachment().cloned() {
+        return existing::run(context, &attachment).boxed_local().await;
+    }
+    let recipe = Recipe::of(&context.scenario.cluster).cloned();
+    let recipe = recipe.ok_or_else(|| broken("bug: the cluster has no recipe"))?;
+    let standing = persistent::find(context)?;
+    let running = standing.as_ref().and_then(Standing::record);
+    let running = running.map(|record| record.provider);
+    let provider = prepare::provider(context, running.as_deref())
+        .boxed_local()
+        .await?;
+    let provider = provider.as_ref();
+    let image = prepare::software(context, provider, &recipe)
+        .boxed_local()
+        .await?;
+    if let Some(standing) = standing
+        && let Some(outcome) = persistent::run(context, standing, &image)
+            .boxed_local()
+            .await?
+    {
+        return Ok(outcome);
+    }
+    if let Some(outcome) = reuse::run(context, provider, &image).boxed_local().await? {
+        return Ok(outcome);
+    }
+    build::run(context, provider, &recipe, &image)
+        .boxed_local()
+        .await
+}
+
+/// The inputs of a run, and the clusters that it holds. Those must be stored here as soon as the
+/// run holds them, so that [`release`] finds them after an error or a panic.
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) scenario: Scenario,
+    pub(crate) options: Options,
+    pub(crate) seed: u64,
+    pub(crate) input: StepInput,
+    cancel: CancellationToken,
+    recorder: Recorder,
+    /// The container images that the machines get.
+    images: Images,
+    /// The workloads to install, once they are rendered.
+    workloads: Workloads,
+    /// The cluster that this run builds, unless it gets another. It also holds the run's lock.
+    own: HeldCluster,
+    /// The cluster that an earlier run left, until it is removed.
+    left: Option<HeldCluster>,
+    /// The persistent cluster, if the run has taken it.
+    borrowed: Option<BorrowedCluster>,
+}
+
+/// The result of a run, and how it leaves its cluster.
+pub(crate) struct Outcome {
+    pub(crate) result: Result<()>,
+    /// Whether the cluster is as it was built, as far as this run knows. The health check of the next one
+    /// decides whether it is healthy.
+    pub(crate) is_intact: bool,
+}
+
+impl From<Failure> for Outcome {
+    /// The run has stopped before it could release a cluster.
+    fn from(failure: Failure) -> Self {
+        Self {
+            result: Err(failure),
+            is_intact: false,
+        }
+    }
+}
+
+impl Context {
+    pub(crate) fn new(
+        scenario: Scenario,
+        options: Options,
+        folder: RunFolder,
+        alive: RunLock,
+        recorder: Recorder,
+        cancel: CancellationToken,
+    ) -> Self {
+        Self {
+            seed: options
+                .seed
+                .unwrap_or_else(|| rand::random_range(0..1_000_000)),
+            input: StepInput::default(),
+            images: Images::new(&recorder),
+            workloads: Workloads::default(),
+            own: HeldCluster {
+                folder,
+                fingerprint: String::new(),
+                network: scenario.cluster.network,
+                _alive: alive,
+            },
+            left: None,
+            borrowed: None,
+            scenario,
+            options,
+            cancel,
+            recorder,
+        }
+    }
+
+    /// The directory of this run.
+    pub(crate) fn folder(&self) -> &RunFolder {
+        &self.own.folder
+    }
+
+    /// Unlocks the run, and returns the cluster for the next one. `ending` comes from [`release`].
+    pub(crate) fn into_next_cluster(self, ending: Ending) -> Option<HeldCluster> {
+        match ending {
+            Ending::Leave => Some(self.left.unwrap_or(self.own)),
+            Ending::Stand => self.left,
+            Ending::Remove | Ending::Restore => None,
+        }
+    }
+
+    /// Records the settings of the run. `origin` describes a cluster that the run has not built: a
+    /// baseline never mixes runs that differ in it.
+    fn record_settings(&self, origin: Option<&str>) {
+        let mut settings = settings::of(&self.scenario);
+        settings.extend(self.workloads.settings());
+        settings.extend(origin.map(|origin| ("cluster".to_owned(), origin.to_owned())));
+        self.recorder.record(EventKind::Settings { settings });
+    }
+
+    /// Creates the testbed for a cluster whose credentials and ledger are in `owner`.
+    fn testbed(
+        &self,
+        fleet: Fleet,
+        owner: &RunFolder,
+        provider: Option<&'static str>,
+        standing: Option<StandingCluster>,
+    ) -> Testbed {
+        let cluster = &self.scenario.cluster;
+        // Faults end with the machines, unless those outlive the run.
+        let active = if standing.is_some() || !cluster.disposable {
+            owner.fault_tracker(Vec::new())
+        } else {
+            FaultTracker::default()
+        };
+        Testbed {
+            standing,
+            scenario: self.scenario.clone(),
+            folder: self.own.folder.clone(),
+            access: Access::new(owner.credentials(), cluster.api_port),
+            active,
+            fleet: Arc::new(fleet),
+            provider,
+            recorder: self.recorder.clone(),
+            monitor: Monitor::new(&self.recorder, cluster),
+            cancel: self.cancel.clone(),
+            seed: self.seed,
+            drivers: self.options.drivers,
+            workloads: self.workloads.clone(),
+            owned: RefCell::default(),
+            condition: Cell::default(),
+            reverted: OnceCell::new(),
+        }
+    }
+}

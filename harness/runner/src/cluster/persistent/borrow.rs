@@ -1,0 +1,137 @@
+//! Runs a scenario on the persistent cluster, if that fits the scenario.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use quorate_engine::failure::{Failure, Result, broken, end};
+use quorate_model::event::{EventKind, Phase};
+use quorate_model::problem::Problem;
+use quorate_providers::artifact::NodeImage;
+use quorate_providers::machine::site::VmBox;
+
+use super::{BorrowedCluster, REBUILD, Standing, update};
+use crate::Ending;
+use crate::cluster::disposable::DisposableCluster;
+use crate::cluster::{Context, Outcome};
+use crate::testbed::StandingCluster;
+
+/// How long the cluster may take to recover from the previous run. Its API may still be starting.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The cluster of `quorate up`, if the run may use it and has the same topology.
+pub(in crate::cluster) fn find(context: &Context) -> Result<Option<Standing>> {
+    let found = Standing::find()
+        .map_err(broken)?
+        .filter(|_| context.options.uses_standing);
+    let Some(record) = found.as_ref().and_then(Standing::record) else {
+        return Ok(None);
+    };
+    let is_usable = fits(
+        context,
+        record.other_topology(&context.scenario, &context.options),
+    )?;
+    Ok(found.filter(|_| is_usable))
+}
+
+/// Returns `None` if the run needs other software or another workload than the cluster has.
+pub(in crate::cluster) async fn run(
+    context: &mut Context,
+    standing: Standing,
+    image: &NodeImage,
+) -> Result<Option<Outcome>> {
+    let Some(borrowed) = take(context, standing, image).await? else {
+        return Ok(None);
+    };
+    let owner = borrowed.folder().clone();
+    let record = borrowed.record.clone();
+    context.borrowed = Some(borrowed);
+    context.scenario.cluster.move_to(record.network);
+    let is_update = context.options.ending == Ending::Stand;
+    if !is_update {
+        record.share_workload(&mut context.workloads, &context.recorder);
+    }
+    context.record_settings(Some("of `quorate up`"));
+
+    let context = &*context;
+    let standing = Some(StandingCluster {
+        folder: owner.clone(),
+        objects: record.owned.objects.clone(),
+    });
+    let cluster = DisposableCluster::new(
+        context,
+        &owner,
+        &record.provider,
+        VmBox::default(),
+        standing,
+    )?;
+    let testbed = &cluster.testbed;
+    let bring_up = async {
+        cluster.reconnect(RECOVERY_TIMEOUT).await?;
+        update::renew_images(testbed, &context.images, &owner)
+            .boxed_local()
+            .await?;
+        if !is_update {
+            return Ok(());
+        }
+        let record = record.with_command(&context.options);
+        update::apply(testbed, record, &owner).boxed_local().await
+    };
+    let outcome = cluster.run(bring_up.boxed_local()).await;
+    if cluster.startup_failure(&outcome.result).is_some() {
+        let message = format!("if the persistent cluster does not recover, {REBUILD}");
+        context.recorder.record(EventKind::Caveat { message });
+    }
+    Ok(Some(outcome))
+}
+
+/// Waits for the cluster of `quorate up`, and takes it if it has the right software and workload.
+async fn take(
+    context: &Context,
+    standing: Standing,
+    image: &NodeImage,
+) -> Result<Option<BorrowedCluster>> {
+    let span = context
+        .recorder
+        .span(Phase::Prepare, "take the cluster that is up");
+    let held = context
+        .cancel
+        .run_until_cancelled(standing.hold(|note| context.recorder.notice(note)))
+        .await;
+    let held = held.ok_or(Failure::Interrupted)?.map_err(broken)?;
+    let installs = context.options.ending == Ending::Stand;
+    let mismatch = match held.record() {
+        Some(record) => record.other_software(image).or_else(|| {
+            record
+                .other_workload(&context.workloads)
+                .filter(|_| !installs)
+        }),
+        None => Some("is gone".to_owned()),
+    };
+    if !end(&span, fits(context, mismatch))? {
+        return Ok(None);
+    }
+    let span = context.recorder.span(Phase::Prepare, "check the machines");
+    let taken = context
+        .cancel
+        .run_until_cancelled(held.take().boxed_local())
+        .await;
+    let (taken, notes) = end(&span, taken.ok_or(Failure::Interrupted)?.map_err(broken))?;
+    notes.iter().for_each(|note| context.recorder.notice(note));
+    context.recorder.notice("using the cluster of `quorate up`");
+    Ok(Some(taken))
+}
+
+/// Says why the run cannot use the cluster of `quorate up`, if there is a reason.
+fn fits(context: &Context, mismatch: Option<String>) -> Result<bool> {
+    let Some(mismatch) = mismatch else {
+        return Ok(true);
+    };
+    let problem = format!("the cluster that is up {mismatch}");
+    if context.options.ending == Ending::Stand {
+        return Err(broken(Problem::new(problem, "run `quorate down` first")));
+    }
+    context
+        .recorder
+        .notice(format!("using another cluster, because {problem}"));
+    Ok(false)
+}

@@ -1,0 +1,123 @@
+//! Reverts the faults and removes the objects that a run has left on the persistent cluster, for
+//! example because the run was killed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use quorate_model::problem::Error;
+use quorate_model::record::Recorder;
+use quorate_model::{Layout, MachineName, State};
+use quorate_providers::machine::built::BuiltMachines;
+use quorate_remote::fleet::Fleet;
+use quorate_steps::fault::FaultContext;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::ClusterRecord;
+use crate::state::{OwnedObjects, RunFolder, active_faults};
+use crate::workload::clear::{ClearScope, clear_until_done};
+use crate::workload::owned;
+
+/// How long a run tries to delete its writes. Otherwise, the next one does that.
+const CLEAR_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Starts all machines, reverts the faults in the ledger, and removes its objects. Returns what was done.
+pub(super) async fn remove(
+    folder: &RunFolder,
+    record: &ClusterRecord,
+) -> Result<Vec<String>, Error> {
+    let fleet = record.fleet(folder)?;
+    if let Some(server) = record.server {
+        ClusterRecord::access(folder).use_server(server)?;
+    }
+    let notes = revert(&record.machines(folder)?, &fleet, folder).await;
+    fleet.close().await;
+    notes
+}
+
+async fn revert(
+    machines: &BuiltMachines,
+    fleet: &Fleet,
+    folder: &RunFolder,
+) -> Result<Vec<String>, Error> {
+    let cancel = &CancellationToken::new();
+    let access = &ClusterRecord::access(folder);
+    let ledger = folder.ledger()?;
+    let switched = try_join_all(
+        fleet
+            .machines()
+            .map(|it| switch_on(machines, fleet, &it.name, cancel)),
+    )
+    .await?;
+    let mut notes = Vec::from_iter(switched.into_iter().flatten());
+
+    let faults = active_faults(&ledger);
+    if !faults.is_empty() {
+        fleet.connect(cancel).await?;
+        let context = FaultContext {
+            fleet,
+            access,
+            recorder: &Recorder::unwritten(),
+            cancel,
+            step: None,
+            active: &folder.fault_tracker(faults),
+            layout: Layout::KUBEADM,
+            exports: BTreeMap::new(),
+        };
+        let ended = context.end_all(|_, _| true).await;
+        if !ended.failed.is_empty() {
+            return Err(ended.failed.join("; ").into());
+        }
+        notes.extend(ended.reverted.iter().map(|it| format!("reverted {it}")));
+    }
+
+    let owned = OwnedObjects::in_ledger(&ledger);
+    if !owned.objects.is_empty() {
+        let client = access.through_balancer().await?;
+        let removed = timeout(
+            fleet.timeout(owned::LIMIT),
+            owned::remove(&client, &owned, None, drop),
+        );
+        let kept = removed
+            .await
+            .map_err(|_| "the workload of an earlier run cannot be removed")?;
+        notes.push("removed the workload of an earlier run".to_owned());
+        notes.extend(kept);
+    }
+    Ok(notes)
+}
+
+/// Starts or resumes a machine that a run left off or paused, and returns a note if it did.
+async fn switch_on(
+    machines: &BuiltMachines,
+    fleet: &Fleet,
+    machine: &MachineName,
+    cancel: &CancellationToken,
+) -> Result<Option<String>, Error> {
+    match fleet.state(machine, cancel).await?.state {
+        State::Running => Ok(None),
+        State::Absent => Err(format!("{machine} no longer exists").into()),
+        State::Paused => {
+            fleet.resume(machine, cancel).await?;
+            Ok(Some(format!("resumed {machine}")))
+        }
+        State::Stopped => {
+            // The host may have lost its firewall rules since the run ended.
+            machines.restore_fence().await?;
+            fleet.start(machine, cancel).await?;
+            Ok(Some(format!("started {machine}")))
+        }
+    }
+}
+
+/// Deletes what the observers and a test have written, so that the next run can begin at once.
+pub(super) async fn clear_writes(folder: &RunFolder) {
+    if let Ok(client) = ClusterRecord::access(folder).through_balancer().await {
+        let _ = timeout(
+            CLEAR_TIMEOUT,
+            clear_until_done(client, ClearScope::Writes, drop),
+        )
+        .await;
+    }
+}

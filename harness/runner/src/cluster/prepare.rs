@@ -1,0 +1,111 @@
+//! The steps before a run gets its cluster: choosing a provider, fetching software and images, and
+//! rendering the workloads. They change no machine.
+
+use std::io::IsTerminal;
+
+use quorate_builder::recipe::Recipe;
+use quorate_engine::failure::{Failure, Result, broken, end, stopped};
+use quorate_model::event::{self, EventKind, Phase};
+use quorate_providers::artifact::{self, ImageFormat, NodeImage, Programs};
+use quorate_providers::machine::approval::Approval;
+use quorate_providers::machine::host::Host;
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::providers::{self, ChosenProvider};
+
+use super::{Context, software};
+use crate::execute::require_support;
+use crate::render::Workloads;
+
+/// Chooses the provider, and checks that it supports the scenario. `running` names the provider of
+/// the persistent cluster, which needs no host checks: they take seconds.
+pub(super) async fn provider(
+    context: &Context,
+    running: Option<&str>,
+) -> Result<Box<dyn Provider>> {
+    let Context {
+        scenario,
+        options,
+        recorder,
+        cancel,
+        ..
+    } = context;
+    let span = recorder.span(Phase::Prepare, "choose a provider");
+    let choose = async {
+        let choice = cancel.run_until_cancelled(async {
+            let Some(name) = running else {
+                let requested = options.provider.as_deref();
+                return providers::choose(&Host::here(), requested, &scenario.cluster).await;
+            };
+            Ok(ChosenProvider {
+                provider: providers::by_name(name)?,
+                reason: "as for `quorate up`",
+                skipped: Vec::new(),
+            })
+        });
+        let chosen = choice.await.ok_or(Failure::Interrupted)?.map_err(broken)?;
+        for notice in chosen.skipped {
+            recorder.notice(notice);
+        }
+        let name = chosen.provider.name();
+        recorder.record(EventKind::Provider(event::Provider {
+            name: name.to_owned(),
+            reason: chosen.reason.to_owned(),
+        }));
+        require_support(scenario, Some(name), recorder, cancel).await?;
+        // A persistent cluster has already made its changes to the host.
+        if running.is_none() {
+            let checked = Approval::of_user().check(name, std::io::stdin().is_terminal());
+            if let Some(changes) = checked.map_err(broken)? {
+                recorder.notice(changes);
+            }
+        }
+        Ok(chosen.provider)
+    };
+    end(&span, choose.await)
+}
+
+/// Gets the node image and the container images, and renders the workloads.
+pub(super) async fn software(
+    context: &mut Context,
+    provider: &dyn Provider,
+    recipe: &Recipe,
+) -> Result<NodeImage> {
+    let cancel = &context.cancel.clone();
+    let brought = context.images.bring(&recipe.images, cancel).await;
+    brought.map_err(|error| stopped(&error, cancel))?;
+
+    let options = &context.options;
+    let request = software::request(&context.scenario, &recipe.kubernetes, &options.sources);
+    let format = provider.form(options.vm_box.is_some());
+    let image = artifact::node_image(format, &request, &context.recorder, cancel).await;
+    let image = image.map_err(|error| stopped(&error, cancel))?;
+
+    render(context, Some(&image.software.kubernetes.programs)).await?;
+    if format == ImageFormat::Image
+        && let Some(warning) = context.workloads.check_for_containers().map_err(broken)?
+    {
+        context.recorder.notice(warning);
+    }
+    let names = context.workloads.images(|name| image.contains(name));
+    let names = names.map_err(broken)?.into_iter();
+    let names: Vec<_> = names.map(|name| (name.value, Some(name.place))).collect();
+    let fetched = context.images.fetch(&names, cancel).await;
+    fetched.map_err(|error| stopped(&error, cancel))?;
+    Ok(image)
+}
+
+/// Renders the workloads, for this Kubernetes if Quorate builds the cluster.
+pub(super) async fn render(context: &mut Context, kubernetes: Option<&Programs>) -> Result<()> {
+    let takes_time = context
+        .scenario
+        .workload_parts()
+        .any(|part| !part.is_shipped());
+    let span = takes_time.then(|| context.recorder.span(Phase::Prepare, "render the workload"));
+    let rendered = Workloads::render(&context.scenario, kubernetes, &context.cancel).await;
+    let rendered = rendered.map_err(|error| stopped(&error, &context.cancel));
+    context.workloads = match span {
+        Some(span) => end(&span, rendered)?,
+        None => rendered?,
+    };
+    Ok(())
+}

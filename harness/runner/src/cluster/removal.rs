@@ -1,0 +1,117 @@
+//! Removes what the ledger of a run lists.
+
+use std::io::Write;
+use std::path::Path;
+
+use quorate_model::event::REMOVAL_LOG;
+use quorate_model::output;
+use quorate_model::problem::Problem;
+use quorate_providers::machine::providers;
+
+use super::existing::restoration::{Restoration, RestorationNotes};
+use crate::state::{Entry, Owner, RunFolder, StoreError, remove_folder};
+
+/// Reverts the faults of console sessions that were killed, and removes their machines. An error is
+/// only a warning, because the caller's own run can still go ahead.
+pub async fn clean_up_killed_consoles() {
+    let say = |line: &str| drop(writeln!(output::stderr(), "{line}"));
+    let clean_up = async {
+        for folder in RunFolder::all()? {
+            if folder.is_by_hand() && folder.owner().is_ok_and(|owner| owner == Owner::Orphaned) {
+                say(&format!("cleaning up after run {}", folder.run()));
+                folder
+                    .remove_orphan()
+                    .await?
+                    .iter()
+                    .for_each(|note| say(note));
+            }
+        }
+        Ok::<(), StoreError>(())
+    };
+    if let Err(error) = clean_up.await {
+        say(&format!("warning: {error}"));
+    }
+}
+
+impl RunFolder {
+    /// Removes everything in the ledger, newest first, and the credentials, but not the evidence.
+    /// The caller must hold the run's lock. For a cluster that somebody else built, returns what
+    /// happened to each fault, and what has to stay.
+    pub async fn remove(&self) -> Result<Vec<String>, StoreError> {
+        let ledger = self.ledger()?;
+        let mut notes = Vec::new();
+        for entry in ledger.iter().rev() {
+            match entry {
+                Entry::Machines { provider } => {
+                    let removed = async {
+                        let provider = providers::by_name(provider)?;
+                        let log = self.path().join(REMOVAL_LOG);
+                        quorate_providers::machine::remove(
+                            provider.as_ref(),
+                            self.run(),
+                            self.path(),
+                            &log,
+                        )
+                        .await
+                    };
+                    removed.await.map_err(|error| self.machines(&error))?;
+                }
+                Entry::Sockets => remove_folder(&self.sockets())?,
+                // Restoring the cluster releases its lock.
+                Entry::Locked { file, .. } if !self.has_changed_cluster() => {
+                    if let Ok(Some(restoration)) = Restoration::open(self, file) {
+                        restoration.unlock().await;
+                    }
+                }
+                Entry::Attached { file } => notes = self.restore(file).await?,
+                _ => {}
+            }
+        }
+        remove_folder(&self.credentials())?;
+        remove_folder(&self.path().join("ssh"))?;
+        if !ledger.is_empty() {
+            self.enter(&Entry::Removed)?;
+        }
+        Ok(notes)
+    }
+
+    async fn restore(&self, file: &Path) -> Result<Vec<String>, Problem> {
+        let restored = match Restoration::open(self, file) {
+            Ok(Some(restoration)) => restoration.run().await,
+            Ok(None) => return Ok(vec!["its machines no longer exist".to_owned()]),
+            Err(error) => Err(error),
+        };
+        let lines = match restored {
+            Ok(RestorationNotes { notes, remains }) if remains.is_empty() => return Ok(notes),
+            Ok(RestorationNotes { mut notes, remains }) => {
+                notes.extend(remains.iter().map(|it| format!("still there: {it}")));
+                notes
+            }
+            Err(error) => vec![error.to_string()],
+        };
+        let run = self.run();
+        Err(Problem::new(
+            format!(
+                "cannot restore all of the cluster of {} after run {run}:\n  {}",
+                file.display(),
+                lines.join("\n  ")
+            ),
+            format!(
+                "remove the cause, and run `quorate clean {run}`. If the cluster no longer exists, delete {}",
+                self.path().display()
+            ),
+        ))
+    }
+
+    /// Removes what a run left behind, if the run has ended. Returns the same as [`Self::remove`].
+    pub async fn remove_orphan(&self) -> Result<Vec<String>, StoreError> {
+        let in_progress = || {
+            Problem::new(
+                format!("run {} is still in progress", self.run()),
+                "stop it first with Ctrl-C",
+            )
+        };
+        let _alive = self.hold()?.ok_or_else(in_progress)?;
+        self.remove().await
+    }
+}

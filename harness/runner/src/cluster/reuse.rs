@@ -1,0 +1,102 @@
+//! Runs a scenario on the cluster that an earlier run has left, if it is identical to the one that
+//! this run would build and passes the health check.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use ipnet::Ipv4Net;
+use quorate_engine::failure::{Result, broken};
+use quorate_model::event::{Phase, REMOVE_MACHINES};
+use quorate_providers::artifact::NodeImage;
+use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::site::VmBox;
+
+use super::disposable::DisposableCluster;
+use super::held::{HeldCluster, fingerprint};
+use super::{Context, Outcome, ending, images};
+use crate::state::RunFolder;
+use crate::{Ending, workload};
+
+/// How long the cluster may take to recover from the previous run before it is replaced.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns `None` if the run needs a new cluster. An unsuitable one has been removed by then.
+pub(super) async fn run(
+    context: &mut Context,
+    provider: &dyn Provider,
+    image: &NodeImage,
+) -> Result<Option<Outcome>> {
+    context.own.fingerprint = fingerprint(
+        &context.scenario,
+        provider,
+        &image.reference,
+        &context.workloads,
+        &context.options,
+    );
+    let cluster = &context.scenario.cluster;
+    let required_network = (!cluster.any_network).then_some(cluster.network);
+    let options = &context.options;
+    if context.left.is_none() && options.test.is_some() && options.ending == Ending::Leave {
+        let mut folders = RunFolder::all().map_err(broken)?;
+        folders.retain(RunFolder::is_test);
+        let found = HeldCluster::find(folders, &context.own.fingerprint, required_network).await;
+        context.left = found.map_err(broken)?;
+    }
+    let Some(left) = &context.left else {
+        return Ok(None);
+    };
+    let owner = left.folder.clone();
+    let network = left.network;
+    if is_suitable(context, left, required_network).await {
+        let as_written = context.scenario.cluster.clone();
+        context.scenario.cluster.move_to(network);
+        if let Some(outcome) = attempt(context, &owner, provider, image).await? {
+            return Ok(Some(outcome));
+        }
+        context.scenario.cluster = as_written;
+    }
+    ending::remove(context, &owner, Phase::Prepare, REMOVE_MACHINES).await?;
+    context.left = None;
+    Ok(None)
+}
+
+async fn is_suitable(context: &Context, left: &HeldCluster, network: Option<Ipv4Net>) -> bool {
+    left.fingerprint == context.own.fingerprint
+        && network.is_none_or(|network| network == left.network)
+        && images::are_current(
+            &context.images,
+            &left.folder,
+            &context.recorder,
+            &context.cancel,
+        )
+        .await
+}
+
+/// Runs the scenario. Returns `None` if the cluster turns out to be unhealthy or changed.
+async fn attempt(
+    context: &Context,
+    owner: &RunFolder,
+    provider: &dyn Provider,
+    image: &NodeImage,
+) -> Result<Option<Outcome>> {
+    let recorder = &context.recorder;
+    recorder.notice(format!("reusing the cluster of run {}", owner.run()));
+    context.record_settings(Some("left by an earlier run"));
+    let vm_box = VmBox::new(context.options.vm_box.as_deref(), image);
+    let mut cluster = DisposableCluster::new(context, owner, provider.name(), vm_box, None)?;
+    cluster.is_replaceable = true;
+    let bring_up = async {
+        cluster.reconnect(RECOVERY_TIMEOUT).await?;
+        workload::prepare_reuse(&cluster.testbed)
+            .boxed_local()
+            .await
+    };
+    let outcome = cluster.run(bring_up.boxed_local()).await;
+    let Some(reason) = cluster.startup_failure(&outcome.result) else {
+        return Ok(Some(outcome));
+    };
+    recorder.notice(format!(
+        "building a new cluster, because the old one is unhealthy or changed: {reason}"
+    ));
+    Ok(None)
+}

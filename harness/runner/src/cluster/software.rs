@@ -1,0 +1,36 @@
+//! The software that a run needs, so that commands can prepare it before the run starts.
+
+use quorate_builder::recipe::{Kubernetes, Recipe};
+use quorate_engine::scenario::Scenario;
+use quorate_providers::artifact::{SoftwareRequest, Sources, Upgrade};
+
+use super::persistent::Standing;
+use crate::Options;
+
+/// The software for a scenario. `kubernetes` comes from the recipe of the scenario's topology.
+pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) -> SoftwareRequest {
+    SoftwareRequest {
+        version: kubernetes.version.clone(),
+        written: kubernetes.kubeadm.versions.clone(),
+        upgrade: scenario.upgrades().then(|| Upgrade {
+            from: kubernetes.upgraded_from.clone(),
+            external_etcd: scenario.cluster.external_etcd(),
+        }),
+        calico: kubernetes.network_plugin.clone().into_calico(),
+        dns: scenario.needs_dns(),
+        sources: sources.clone(),
+    }
+}
+
+/// The software for the cluster that a run will create. `None` if the run uses an existing
+/// cluster, or the persistent cluster of `quorate up`.
+pub fn request_for_new_cluster(scenario: &Scenario, options: &Options) -> Option<SoftwareRequest> {
+    let recipe = Recipe::of(&scenario.cluster)?;
+    // The run itself reports a persistent cluster that cannot be read.
+    let persistent = Standing::find().ok().flatten();
+    let uses_persistent = options.uses_standing
+        && persistent
+            .and_then(|cluster| cluster.record())
+            .is_some_and(|record| record.other_topology(scenario, options).is_none());
+    (!uses_persistent).then(|| request(scenario, &recipe.kubernetes, &options.sources))
+}

@@ -1,0 +1,94 @@
+//! Whether the cluster can take a step that arrives during the run.
+
+use quorate_engine::failure::{Failure, Result, broken, stopped};
+use quorate_engine::scenario::{Action, Scenario, Step, StepSource};
+use quorate_model::Target;
+use quorate_model::event::EventKind;
+use quorate_model::problem::Problem;
+use quorate_model::record::Recorder;
+use quorate_steps::fault::Fault;
+use tokio_util::sync::CancellationToken;
+
+use crate::support::unsupported;
+use crate::testbed::Testbed;
+
+/// Whether Quorate has built the cluster without CoreDNS.
+fn lacks_dns(testbed: &Testbed) -> bool {
+    let history = testbed.monitor.history();
+    let mut pods = history.pods.values().chain(history.deleted_pods());
+    testbed.scenario.cluster.disposable
+        && !pods.any(|it| it.owner == "deployment/kube-system/coredns")
+}
+
+/// Fails if the cluster was not built for a step, or its machines do not support it.
+pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
+    let Testbed {
+        scenario, cancel, ..
+    } = testbed;
+    let mut alone = scenario.clone();
+    alone.steps = vec![step.clone()];
+    alone.always.clear();
+    let is_announced_upgrade =
+        |it: &Step| it.upgrade().map(|it| &it.to) == step.upgrade().map(|it| &it.to);
+    let lacks_upgrade = alone.upgrades() && !scenario.steps.iter().any(is_announced_upgrade);
+    let lacks_disk = alone.fills_disk() && scenario.cluster.disposable && !scenario.fills_disk();
+    if lacks_upgrade || lacks_disk {
+        let fix = match (scenario.steps_from, lacks_disk) {
+            (StepSource::Test, true) => "pass the same fault to `prepare_for`, before `run`",
+            (StepSource::Test, false) => "pass the same upgrade to `prepare_upgrade`, before `run`",
+            (_, true) => "start from a scenario that has it, as in `quorate console full-disk`",
+            (_, false) => "start from a scenario that has it, as in `quorate console upgrade`",
+        };
+        return Err(broken(Problem::new(
+            "the cluster must be built for this step",
+            fix,
+        )));
+    }
+    if alone.needs_dns() && lacks_dns(testbed) {
+        let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
+        return Err(broken(Problem::new("this cluster has no DNS", fix)));
+    }
+    let Some(fault) = step.fault() else {
+        return Ok(());
+    };
+    alone.steps[0].action = Action::Fault(Fault {
+        on: candidates(testbed, &fault.on),
+        ..fault.clone()
+    });
+    require_support(&alone, testbed.provider, &testbed.recorder, cancel).await
+}
+
+/// Fails if the machines do not support a step of `scenario`. Records a caveat for each fault that
+/// is milder on these machines than on real hardware.
+pub(crate) async fn require_support(
+    scenario: &Scenario,
+    provider: Option<&str>,
+    recorder: &Recorder,
+    cancel: &CancellationToken,
+) -> Result<()> {
+    let problems = cancel.run_until_cancelled(unsupported(scenario, provider, cancel));
+    let problems = problems.await.ok_or(Failure::Interrupted)?;
+    let problems = problems.map_err(|error| stopped(&error, cancel))?;
+    if problems.has_errors() {
+        return Err(broken(problems.brief()));
+    }
+    for warning in problems.iter() {
+        let message = warning.message().to_owned();
+        recorder.record(EventKind::Caveat { message });
+    }
+    Ok(())
+}
+
+/// The machines that a target may select. A choice never has a machine with a fault, to which
+/// Quorate may be unable to log in.
+fn candidates(testbed: &Testbed, target: &Target) -> Target {
+    let cluster = &testbed.scenario.cluster;
+    let (Target::NewChoice { .. }, Some(machines)) = (target, target.candidates(cluster)) else {
+        return target.clone();
+    };
+    let history = testbed.monitor.history();
+    let healthy = machines
+        .into_iter()
+        .filter(|it| history.active_faults(it.as_str()).next().is_none());
+    Target::Machines(healthy.collect())
+}

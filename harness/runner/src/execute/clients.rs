@@ -1,0 +1,388 @@
+//! Connects the clients of the scenario to their applications in the cluster.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use futures::future::select_all;
+use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::api::ListParams;
+use kube::{Api, Client};
+use quorate_engine::failure::{Failure, Result, broken, end, within};
+use quorate_model::MachineName;
+use quorate_model::event::Phase;
+use quorate_model::problem::Problem;
+use quorate_model::record::{Recorder, Span};
+use quorate_observers::client::{
+    Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
+};
+use quorate_observers::{Relay, client};
+use quorate_steps::check::Invariant;
+use tokio::time::timeout;
+
+use crate::state::Entry;
+use crate::testbed::{Testbed, procedure};
+
+/// How long the clients may take for their first read and write.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time limit for looking at a Service and a Secret again.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before the API is asked again.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// The applications that have clients.
+pub(super) struct Applications {
+    /// Also those whose clients could not start, so that they are cleaned up.
+    all: RefCell<Vec<Rc<Application>>>,
+    /// The next value to write.
+    next: Arc<AtomicU64>,
+}
+
+impl Applications {
+    pub(super) fn new() -> Self {
+        Self {
+            all: RefCell::default(),
+            next: Arc::new(AtomicU64::new(1)),
+        }
+    }
+
+    pub(super) fn all(&self) -> Vec<Rc<Application>> {
+        self.all.borrow().clone()
+    }
+}
+
+/// Starts clients, and waits until each has written.
+pub(super) async fn start(
+    testbed: &Testbed,
+    api: &Client,
+    specs: &[ClientSpec],
+    phase: Phase,
+    started: &Applications,
+) -> Result<()> {
+    if specs.is_empty() {
+        return Ok(());
+    }
+    let span = testbed.recorder.span(phase, "start the clients");
+    let work = async {
+        let mut applications = Vec::new();
+        for spec in specs {
+            let endpoint = endpoint(testbed, api, spec, &span).await?;
+            let writers = writers(testbed, api, spec, &endpoint).await?;
+            let readers = readers(testbed, api, spec, &span).await?;
+            if !testbed.scenario.cluster.disposable {
+                let entry = Entry::Writes {
+                    application: spec.name.clone(),
+                    advice: spec.leftover(testbed.folder.run()),
+                };
+                testbed.folder.enter(&entry).map_err(broken)?;
+            }
+            applications.push(Rc::new(
+                Application::new(
+                    &spec.name,
+                    endpoint,
+                    writers,
+                    &started.next,
+                    &testbed.recorder,
+                )
+                .read_by(readers)
+                .with_new_clients(must_have_one_primary(testbed, spec)),
+            ));
+        }
+        // In the console, an earlier attempt with the same name may have failed.
+        let replaced = Vec::from_iter(
+            started
+                .all
+                .borrow_mut()
+                .extract_if(.., |it| specs.iter().any(|spec| spec.name == it.name)),
+        );
+        started
+            .all
+            .borrow_mut()
+            .extend(applications.iter().cloned());
+        for application in replaced {
+            application.stop().await;
+        }
+        for application in applications {
+            let start = application.start(testbed.folder.path(), &span);
+            start.await.map_err(broken)?;
+        }
+        Ok(())
+    };
+    let ended = within(
+        testbed.fleet.timeout(START_TIMEOUT),
+        &span,
+        &testbed.cancel,
+        work,
+    )
+    .await;
+    end(&span, ended).map_err(|it| it.map(|reason| format!("cannot start the clients: {reason}")))
+}
+
+/// Awaits `work`, but fails as soon as a client crashes.
+pub(super) async fn guard(
+    testbed: &Testbed,
+    api: &Client,
+    applications: &[Rc<Application>],
+    work: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    if applications.is_empty() {
+        return work.await;
+    }
+    let crashes = applications.iter().map(|it| Box::pin(it.crashed()));
+    let ended = tokio::select! {
+        biased;
+        (why, ..) = select_all(crashes) => Err(Failure::Broken(why)),
+        ended = work => ended,
+    };
+    if let Err(Failure::Failed(_) | Failure::Violated(_)) = ended {
+        refuse_moved(testbed, api, applications).await?;
+    }
+    ended
+}
+
+/// Fails if an application has another address or password than its clients. It is not to blame for
+/// their errors then.
+async fn refuse_moved(
+    testbed: &Testbed,
+    api: &Client,
+    applications: &[Rc<Application>],
+) -> Result<()> {
+    let span = Recorder::unwritten().span(Phase::CleanUp, "");
+    for (spec, application) in testbed.scenario.clients.iter().zip(applications) {
+        let now = timeout(
+            testbed.fleet.timeout(LOOKUP_TIMEOUT),
+            endpoint(testbed, api, spec, &span),
+        );
+        if matches!(now.await, Ok(Ok(now)) if now != application.endpoint) {
+            return Err(broken(Problem::new(
+                format!(
+                    "the cluster IP or the password of {} has changed, and its clients have the old one",
+                    spec.name
+                ),
+                "keep its Service and its Secret during the scenario",
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Deletes what the clients have written to a cluster that somebody else built.
+pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
+    let applications = applications
+        .all
+        .into_inner()
+        .into_iter()
+        .filter_map(Rc::into_inner);
+    for application in applications.filter(|_| !testbed.scenario.cluster.disposable) {
+        let title = format!("delete the writes to {}", application.name);
+        let span = testbed.recorder.span(Phase::CleanUp, title);
+        let entry = Entry::WritesDeleted {
+            application: application.name.clone(),
+        };
+        let deleted = application.clean_up().await.map_err(broken);
+        // Reports mention a failure, but it says nothing about the scenario.
+        let _ = end(
+            &span,
+            deleted.and_then(|()| testbed.folder.enter(&entry).map_err(broken)),
+        );
+    }
+}
+
+fn must_have_one_primary(testbed: &Testbed, spec: &ClientSpec) -> bool {
+    let mut invariants = testbed.scenario.always.iter().map(|it| &it.invariant);
+    invariants.any(|it| matches!(it, Invariant::OnePrimary(of) if of.application() == Some(spec.name.as_str())))
+}
+
+/// Where the clients find their application now.
+async fn endpoint(
+    testbed: &Testbed,
+    api: &Client,
+    spec: &ClientSpec,
+    span: &Span,
+) -> Result<Endpoint> {
+    let mut endpoint = Endpoint::default();
+    if let Some(address) = &spec.address {
+        endpoint.port = address.port;
+        endpoint.host = match address
+            .service()
+            .filter(|_| !matches!(spec.kind, Kind::Image))
+        {
+            Some((namespace, name)) => {
+                let services = Api::namespaced(api.clone(), namespace);
+                service_host(await_object(services, name, span).await, address)?
+            }
+            None => host(testbed, address),
+        };
+    }
+    if let Some(secret) = &spec.password {
+        endpoint.password = Some(password(api, secret, span).await?);
+    }
+    Ok(endpoint)
+}
+
+async fn writers(
+    testbed: &Testbed,
+    api: &Client,
+    spec: &ClientSpec,
+    endpoint: &Endpoint,
+) -> Result<Vec<Writer>> {
+    let mut writers = Vec::new();
+    for node in spec.places() {
+        let endpoint = match &node {
+            Some(node) if !matches!(spec.kind, Kind::Image) => {
+                let resolv_conf = resolv_conf(testbed, api, spec).await.unwrap_or_default();
+                let relay = Relay::on_machine(&testbed.fleet, node, &resolv_conf);
+                let tunnel = Tunnel::new(relay, testbed.fleet.timeout(spec.timeout));
+                client::through(tunnel, endpoint).map_err(broken)?
+            }
+            _ => endpoint.clone(),
+        };
+        let factory = factory(testbed, spec, node.as_ref())?;
+        writers.push(Writer::new(
+            spec,
+            node,
+            factory,
+            endpoint,
+            &testbed.recorder,
+        ));
+    }
+    Ok(writers)
+}
+
+/// Lets a client look up names as the pods of its application do, unless that runs outside the cluster.
+async fn resolv_conf(testbed: &Testbed, api: &Client, spec: &ClientSpec) -> Option<String> {
+    let address = spec.address.as_ref()?;
+    let is_machine = host(testbed, address) != address.host;
+    let namespace = address.namespace().or(is_machine.then_some("default"))?;
+    Some(format!(
+        "nameserver {}\nsearch {namespace}.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5",
+        nameserver(api).await?
+    ))
+}
+
+/// The address of the cluster's DNS.
+async fn nameserver(api: &Client) -> Option<String> {
+    let services: Api<Service> = Api::namespaced(api.clone(), "kube-system");
+    loop {
+        match services
+            .list(&ListParams::default().labels("k8s-app=kube-dns"))
+            .await
+        {
+            Ok(found) => return found.into_iter().find_map(cluster_ip),
+            Err(kube::Error::Api(status)) if status.code == 403 => return None,
+            Err(_) => tokio::time::sleep(PAUSE).await,
+        }
+    }
+}
+
+/// The clients that read all the time, if a limit needs them.
+async fn readers(
+    testbed: &Testbed,
+    api: &Client,
+    spec: &ClientSpec,
+    span: &Span,
+) -> Result<Vec<Writer>> {
+    if !testbed
+        .scenario
+        .always
+        .iter()
+        .any(|it| it.invariant.needs_readers(&spec.name))
+    {
+        return Ok(Vec::new());
+    }
+    let spec = &spec.for_reads();
+    writers(
+        testbed,
+        api,
+        spec,
+        &endpoint(testbed, api, spec, span).await?,
+    )
+    .await
+}
+
+fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> Result<Factory> {
+    let run = testbed.folder.run();
+    Ok(match &spec.kind {
+        Kind::Database(database) => {
+            let driver = database.driver(testbed.drivers).map_err(broken)?;
+            (driver.factory)(database.clone(), spec.store(run))
+        }
+        Kind::Rust(factory) => factory.clone(),
+        Kind::Command(command, folder) => {
+            client::on_host(procedure::strict_on_host(testbed, command, folder)?)
+        }
+        Kind::Image => {
+            let node = node.ok_or_else(|| broken("an image runs only on nodes"))?;
+            client::in_pod(&spec.name, node.clone(), Arc::clone(&testbed.fleet))
+        }
+    })
+}
+
+/// The host in an address. The name of a machine stands for its IP address.
+fn host(testbed: &Testbed, address: &Address) -> String {
+    let mut machines = testbed.scenario.cluster.machines.values();
+    let machine = machines.find(|it| it.name.as_str() == address.host);
+    machine.map_or_else(|| address.host.clone(), |it| it.ip.to_string())
+}
+
+/// The address of a Service, unless it is headless.
+fn cluster_ip(service: Service) -> Option<String> {
+    service
+        .spec?
+        .cluster_ip
+        .filter(|ip| ip != "None" && !ip.is_empty())
+}
+
+/// The address of a Service, or its name if it is headless.
+fn service_host(service: Service, address: &Address) -> Result<String> {
+    let Address { host, port } = address;
+    let spec = service.spec.clone().unwrap_or_default();
+    if spec.external_name.is_some() {
+        // It could be the user's real database.
+        return Err(broken(Problem::new(
+            format!("{host} is only a name for another host"),
+            "name a Service that selects pods",
+        )));
+    }
+    let ports = Vec::from_iter(spec.ports.iter().flatten().map(|it| it.port.to_string()));
+    match cluster_ip(service) {
+        Some(_) if !ports.contains(&port.to_string()) => Err(broken(Problem::new(
+            format!("{host} has no port {port}"),
+            format!("use one of its ports: {}", ports.join(", ")),
+        ))),
+        ip => Ok(ip.unwrap_or_else(|| host.clone())),
+    }
+}
+
+async fn password(api: &Client, of: &SecretKey, span: &Span) -> Result<String> {
+    let secrets: Api<Secret> = Api::namespaced(api.clone(), &of.namespace);
+    let data = await_object(secrets, &of.name, span).await.data;
+    let data = data.unwrap_or_default();
+    let password = data.get(&of.key).ok_or_else(|| {
+        let keys: Vec<&str> = data.keys().map(String::as_str).collect();
+        broken(Problem::new(
+            format!("the Secret {} has no key `{}`", of.name, of.key),
+            format!("set `key` to one of its keys: {}", keys.join(", ")),
+        ))
+    })?;
+    let password = String::from_utf8_lossy(&password.0).into_owned();
+    quorate_model::secret::remember(&password);
+    Ok(password)
+}
+
+/// Waits for an object. An operator may still have to create it.
+async fn await_object<K>(api: Api<K>, name: &str, span: &Span) -> K
+where
+    K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
+{
+    loop {
+        match api.get(name).await {
+            Ok(object) => return object,
+            Err(kube::Error::Api(status)) => span.progress(status.message),
+            Err(error) => span.progress(error.to_string()),
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}

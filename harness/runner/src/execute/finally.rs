@@ -1,0 +1,48 @@
+//! The steps of `finally`, which clean up after a scenario.
+
+use quorate_engine::failure::{Result, broken, end};
+use quorate_engine::known_machines;
+use quorate_engine::scenario::Action;
+use quorate_model::event::Phase;
+use tokio_util::sync::CancellationToken;
+
+use crate::testbed::{Testbed, procedure};
+
+/// Runs the steps of `finally`, whatever has happened. Without a cluster, there is nothing to
+/// clean up.
+pub(super) async fn run(testbed: &Testbed) -> Result<()> {
+    let mut finished = Ok(());
+    for (index, step) in testbed
+        .scenario
+        .finally
+        .iter()
+        .enumerate()
+        .filter(|_| testbed.was_healthy())
+    {
+        let Action::Run(procedure) = &step.action else {
+            continue;
+        };
+        let span = testbed.recorder.span(Phase::CleanUp, step.to_string());
+        let on = procedure.on.as_ref().and_then(|on| {
+            known_machines(on, &testbed.scenario.cluster, &testbed.monitor.history())
+        });
+        let name = format!("finally-{}", index + 1);
+        let ended = procedure::run(
+            testbed,
+            &name,
+            procedure,
+            on.as_deref(),
+            &CancellationToken::new(),
+        )
+        .await;
+        let ended = ended.map_err(|failure| {
+            broken(format!(
+                "a step of `finally` failed (line {}): {}",
+                step.line(),
+                failure.reason()
+            ))
+        });
+        finished = finished.and(end(&span, ended));
+    }
+    finished
+}

@@ -1,0 +1,185 @@
+//! The parts of the health check that look at the machines and the DNS. Each function looks once.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, Client, ResourceExt};
+use quorate_engine::failure::{Failure, Result, broken};
+use quorate_model::event::EventKind;
+use quorate_model::problem::Error;
+use quorate_model::{Cluster, Machine, MachineName, Service, Supervisor};
+use quorate_remote::clock::Clock;
+use quorate_remote::fleet::Fleet;
+use quorate_remote::process::ProcessError;
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+use crate::testbed::Testbed;
+
+/// The time limit for one script on a machine. The scripts themselves give up after 100 s.
+const SCRIPT: Duration = Duration::from_secs(120);
+/// How far the clock of a machine may be off. Certificates, leases and the order of logs tolerate
+/// this.
+const SKEW: Duration = Duration::from_secs(5);
+
+/// Compares the clocks of the machines with the host's.
+pub(super) async fn clocks(testbed: &Testbed) -> Result<()> {
+    let Testbed { fleet, cancel, .. } = testbed;
+    let each = join_all(fleet.machines().map(|it| clock(testbed, &it.name))).await;
+    let errors = each.into_iter().filter_map(Result::err);
+    let wrong: Vec<String> = errors.map(|it| it.to_string()).collect();
+    match wrong.as_slice() {
+        _ if cancel.is_cancelled() => Err(Failure::Interrupted),
+        [] => Ok(()),
+        wrong => Err(broken(wrong.join("; "))),
+    }
+}
+
+/// Fails if a clock is wrong. Quorate's own machines have no time server, and those of VirtualBox fall
+/// behind on a busy host, so it sets their clocks first.
+async fn clock(testbed: &Testbed, machine: &MachineName) -> Result<(), Error> {
+    let Testbed { fleet, cancel, .. } = testbed;
+    let mut clock = fleet.clock(machine, cancel).await?;
+    if clock.is_wrong(SKEW) && fleet.cluster().disposable {
+        let message = format!("the clock of {machine} was {clock}, so Quorate has set it");
+        testbed.recorder.record(EventKind::Caveat { message });
+        Clock::set(&fleet.ssh(machine)?, cancel).await?;
+        clock = fleet.clock(machine, cancel).await?;
+    }
+    if clock.is_wrong(SKEW) {
+        return Err(format!("the clock of {machine} is {clock}").into());
+    }
+    Ok(())
+}
+
+/// Waits until all static pods have been running for a moment.
+pub(super) async fn control_planes(
+    Testbed {
+        fleet, scenario, ..
+    }: &Testbed,
+) -> Result<()> {
+    let cluster = &scenario.cluster;
+    let pods = cluster
+        .machines
+        .values()
+        .map(|machine| (machine, static_pods(cluster, machine)));
+    let pods = pods.filter(|(_, pods)| !pods.is_empty());
+    let script = ("control-plane.sh", include_str!("control-plane.sh"));
+    join_all(pods.map(|(machine, pods)| run(fleet, machine, script, pods)))
+        .await
+        .into_iter()
+        .collect()
+}
+
+/// Fails if the container runtime of a node has stopped. Its pods keep running, and the API notices
+/// only after a while.
+pub(super) async fn runtimes(
+    Testbed {
+        fleet, scenario, ..
+    }: &Testbed,
+) -> Result<()> {
+    let script = ("runtime.sh", quorate_steps::fault::CHECK_RUNTIME);
+    let each = scenario
+        .cluster
+        .nodes()
+        .map(|machine| run(fleet, machine, script, Vec::new()));
+    join_all(each).await.into_iter().collect()
+}
+
+/// Waits until no connection between etcd members is stuck.
+pub(super) async fn peers(Testbed { fleet, .. }: &Testbed) -> Result<()> {
+    let script = ("peers.sh", include_str!("peers.sh"));
+    join_all(
+        fleet
+            .members()
+            .map(|machine| run(fleet, machine, script, Vec::new())),
+    )
+    .await
+    .into_iter()
+    .collect()
+}
+
+/// Fails unless the DNS has all its pods. A cluster has none if CoreDNS could not be downloaded.
+pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
+    let deployments: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
+    let dns = deployments.get_opt("coredns").await;
+    let dns = dns
+        .map_err(|error| Failure::Failed(format!("cannot get the Deployment coredns: {error}")))?;
+    let Some(dns) = dns else { return Ok(()) };
+    // The user chooses the version of k8s-openapi's types. Before 1.37, `spec` is optional.
+    let spec: Option<DeploymentSpec> = Option::from(dns.spec);
+    let wanted = spec.and_then(|spec| spec.replicas).unwrap_or(1);
+    let ready = dns
+        .status
+        .and_then(|status| status.ready_replicas)
+        .unwrap_or_default();
+    if ready != wanted {
+        if testbed.scenario.cluster.disposable
+            && !testbed.was_healthy()
+            && let Err(error) = hurry_dns(api).await
+        {
+            tracing::debug!(%error, "the DNS will take longer to become ready");
+        }
+        return Err(Failure::Failed(format!(
+            "{ready} of {wanted} pods of coredns are ready"
+        )));
+    }
+    Ok(())
+}
+
+/// Makes kubelet probe the pods of CoreDNS now, which it does whenever a pod changes. Its first
+/// probe usually comes too early, and the next one ten seconds later.
+async fn hurry_dns(api: &Client) -> kube::Result<()> {
+    let pods: Api<Pod> = Api::namespaced(api.clone(), "kube-system");
+    let running = ListParams::default()
+        .labels("k8s-app=kube-dns")
+        .fields("status.phase=Running");
+    let annotations = json!({ "quorate/probe": Timestamp::now() });
+    let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
+    for pod in pods.list(&running).await? {
+        pods.patch(&pod.name_any(), &PatchParams::default(), &patch)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Runs a script on a machine. Exit code 1 means that the cluster is not healthy.
+async fn run(
+    fleet: &Fleet,
+    machine: &Machine,
+    (name, script): (&str, &str),
+    args: Vec<&str>,
+) -> Result<()> {
+    let session = fleet.ssh(&machine.name).map_err(broken)?;
+    let script = session
+        .script(script, &args)
+        .label(name)
+        .deadline(fleet.timeout(SCRIPT));
+    let ran = script.run_async(&CancellationToken::new()).await;
+    ran.map(drop).map_err(|error| {
+        let reason = format!("{}: {error}", machine.name);
+        match error {
+            ProcessError::Status { status, .. } if status.code() == Some(1) => {
+                Failure::Failed(reason)
+            }
+            _ => Failure::Broken(reason),
+        }
+    })
+}
+
+/// The services that a machine runs as static pods.
+fn static_pods(cluster: &Cluster, machine: &Machine) -> Vec<&'static str> {
+    let here = |(_, service): &&(&str, Service)| {
+        cluster.layout.supervisor(*service) == Supervisor::StaticPod
+            && service.roles(cluster.roles()).contains(&machine.role)
+    };
+    Service::WORDS
+        .iter()
+        .filter(here)
+        .map(|(name, _)| *name)
+        .collect()
+}

@@ -1,0 +1,187 @@
+//! Runs a scenario on a [`Testbed`]: health check, workload, clients, steps, and cleanup.
+//!
+//! [`quorate_engine`] takes the steps, on the real cluster of [`world`]. Nothing here knows how the
+//! cluster was built, so this module imports nothing from the builder or the providers.
+
+mod admission;
+mod clients;
+mod finally;
+mod health;
+mod pod_network;
+mod rust_test;
+mod watchdog;
+mod world;
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::rc::Rc;
+
+pub(crate) use admission::require_support;
+use clients::Applications;
+use futures::FutureExt;
+use futures::future::try_join_all;
+use quorate_engine::failure::{Result, broken, end, stopped};
+use quorate_engine::scenario::StepSource;
+use quorate_engine::{Console, Engine};
+use quorate_model::event::Phase;
+use quorate_observers::probe::Observers;
+pub use rust_test::{Link, Ready};
+use world::RealWorld;
+
+use crate::artifacts::logs;
+use crate::testbed::{ClusterCondition, Testbed, secrets};
+use crate::workload::{self, names, test_namespace, versions};
+
+/// The sources of steps other than the scenario file.
+#[derive(Debug, Default)]
+pub(crate) struct StepInput {
+    pub(crate) console: Option<Rc<dyn Console>>,
+    /// The link to the code of a Rust test, until the test begins.
+    pub(crate) link: RefCell<Option<Link>>,
+}
+
+/// One execution of a scenario.
+///
+/// Call [`run`](Self::run) once the cluster is reachable. Then call [`wind_down`](Self::wind_down)
+/// and [`clean_up`](Self::clean_up) in any case, even if the cluster never came up.
+pub(crate) struct Execution<'a> {
+    testbed: &'a Testbed,
+    applications: Applications,
+}
+
+impl<'a> Execution<'a> {
+    pub(crate) fn new(testbed: &'a Testbed) -> Self {
+        Self {
+            testbed,
+            applications: Applications::new(),
+        }
+    }
+
+    /// Runs the scenario under observation. If `host_failure` ends first, its output becomes the
+    /// error of the run.
+    pub(crate) async fn run(
+        &self,
+        input: &StepInput,
+        host_failure: impl Future<Output = String>,
+    ) -> Result<()> {
+        let testbed = self.testbed;
+        testbed.fill_database().await?;
+        let observers = Observers::start(
+            &testbed.access,
+            testbed.scenario.subjects(),
+            &testbed.recorder,
+            &testbed.fleet,
+        )
+        .await;
+        let observers = observers.map_err(broken)?;
+        let world = RealWorld {
+            testbed,
+            observers: &observers,
+            applications: &self.applications,
+            saved: Cell::default(),
+            inventory: OnceCell::new(),
+            late_steps: RefCell::default(),
+        };
+        let engine = Engine::new(
+            &testbed.scenario,
+            &world,
+            &testbed.monitor,
+            &testbed.recorder,
+            &testbed.cancel,
+            testbed.seed,
+        )
+        .with_console(input.console.as_deref());
+        // Without optimization, futures of this size would overflow the stack as they are passed on.
+        let work = Box::pin(async {
+            engine.check_health().await?;
+            Box::pin(set_up(&world)).await?;
+            Box::pin(take_steps(&world, &engine, input)).await
+        });
+        let ended = watchdog::guard(testbed, host_failure, work).await;
+        for application in &self.applications.all() {
+            application.stop().await;
+        }
+        match observers.stop().await {
+            // Whatever the verdict was, it may rest on what this observer no longer saw.
+            Err(panic) => Err(broken(format!("an observer failed: {panic}"))),
+            Ok(Some(0)) => ended.and(Err(broken("no write of the background load succeeded"))),
+            Ok(_) => ended,
+        }
+    }
+
+    /// Records why the run `ended` as it did, reverts all faults, and collects the logs. Fails if a
+    /// fault could not be reverted.
+    pub(crate) async fn wind_down(&self, ended: &Result<()>) -> Result<()> {
+        let reverted = world::wind_down(self.testbed, ended).await;
+        if self.testbed.scenario.steps_from != StepSource::Nowhere || ended.is_err() {
+            logs::collect(self.testbed).await;
+        }
+        reverted
+    }
+
+    /// Runs the steps of `finally`. On an existing cluster, also deletes the data of the clients and
+    /// the namespace of a Rust test.
+    pub(crate) async fn clean_up(self) -> Result<()> {
+        let testbed = self.testbed;
+        clients::clean_up(testbed, self.applications).await;
+        let finished = finally::run(testbed).boxed_local().await;
+        if let Err(error) = secrets::mask_again(&testbed.folder.path().join("logs")) {
+            tracing::warn!(%error, "the output of commands may have Secrets that they have created");
+        }
+        finished.and(test_namespace::clean_up(testbed).await)
+    }
+}
+
+/// Installs the scenario's workload on a healthy cluster, and starts the clients.
+async fn set_up(world: &RealWorld<'_>) -> Result<()> {
+    let testbed = world.testbed;
+    let api = world.observers.balancer();
+    let install = Box::pin(async {
+        // A reused cluster was compared before the health check too, but pods can move while it
+        // recovers.
+        versions::save_or_compare(testbed, api).await?;
+        testbed.condition.set(ClusterCondition::Healthy);
+        workload::complete(testbed, api).await
+    });
+    let inventory = testbed.monitor.follow(install).await?;
+    world.inventory.get_or_init(|| inventory);
+    testbed.monitor.follow(flush(testbed)).await?;
+    let specs = &testbed.scenario.clients;
+    let start = clients::start(testbed, api, specs, Phase::BringUp, world.applications);
+    testbed.monitor.follow(start).await
+}
+
+async fn take_steps(world: &RealWorld<'_>, engine: &Engine<'_>, input: &StepInput) -> Result<()> {
+    let testbed = world.testbed;
+    let api = world.observers.balancer();
+    let steps = async {
+        match input.link.take() {
+            Some(link) => rust_test::run(testbed, engine, api, link).await,
+            None if testbed.scenario.steps_from == StepSource::Nowhere => Ok(()),
+            None => engine.run(engine.take_all()).await,
+        }
+    };
+    let steps = names::guard(testbed, api, &world.late_steps, Box::pin(steps));
+    clients::guard(testbed, api, &world.applications.all(), Box::pin(steps)).await
+}
+
+/// Writes all files of machines that Quorate has built to their disks.
+///
+/// Linux keeps new files in memory for half a minute, so after an early power cut, the
+/// configuration and the state of pods would be empty. A cluster in use is older than that.
+async fn flush(testbed: &Testbed) -> Result<()> {
+    let Testbed { fleet, cancel, .. } = testbed;
+    if !fleet.cluster().disposable {
+        return Ok(());
+    }
+    let span = testbed
+        .recorder
+        .span(Phase::BringUp, "write all files to the disks");
+    let each = fleet.machines().map(async |machine| {
+        let ssh = fleet.ssh(&machine.name).map_err(broken)?;
+        let sync = ssh.script(include_str!("flush.sh"), &[]);
+        sync.run_async(cancel)
+            .await
+            .map_err(|error| stopped(&error, cancel))
+    });
+    end(&span, try_join_all(each).await.map(drop))
+}

@@ -1,0 +1,123 @@
+//! Verifies network faults between pods. The user's network plugin may send their packets past the
+//! rules of a fault, and the scenario would then pass without having tested anything.
+
+use futures::future::join_all;
+use quorate_engine::failure::{Result, broken, unseen};
+use quorate_model::problem::Problem;
+use quorate_model::{Direction, FaultAction, MachineName, NetworkPlugin, Obstacle};
+use quorate_observers::Relay;
+use quorate_steps::check::reach;
+use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
+use quorate_steps::fault;
+
+use crate::testbed::Testbed;
+
+/// Requests from a pod to a pod on another machine.
+struct PodPath {
+    from: PodAddress,
+    to: PodAddress,
+}
+
+/// Injects a fault, and fails if pods that it should separate still reach each other.
+pub(super) async fn verify(
+    testbed: &Testbed,
+    verb: &FaultAction,
+    on: &[MachineName],
+    inject: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let has_own_plugin = testbed.scenario.cluster.network_plugin == Some(NetworkPlugin::Workload);
+    let paths = if has_own_plugin {
+        affected(testbed, verb, on)
+    } else {
+        Vec::new()
+    };
+    let Some(machine) = on.first().filter(|_| !paths.is_empty()) else {
+        return inject.await;
+    };
+    let before = open(testbed, verb, paths).await?;
+    inject.await?;
+    let fault = fault::describe(verb, machine);
+    if before.is_empty() {
+        let notice = format!("`{fault}` was not verified between pods: they were not connected");
+        testbed.recorder.notice(notice);
+    }
+    let Some(PodPath { from, to }) = open(testbed, verb, before).await?.into_iter().next() else {
+        return Ok(());
+    };
+    Err(broken(Problem::new(
+        format!(
+            "after `{fault}`, a pod on {} still reaches a pod on {}: the network plugin bypasses the fault",
+            from.machine, to.machine
+        ),
+        "use a fault that the plugin cannot bypass: `partition` instead of `block`, or `isolate` instead of `partition`",
+    )))
+}
+
+/// The paths that a fault should cut.
+fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<PodPath> {
+    let cluster = &testbed.scenario.cluster;
+    let history = testbed.monitor.history();
+    let pods = history.pods.values();
+    let running =
+        pods.filter(|it| it.owner == POD_NETWORK && it.phase == "Running" && !it.terminating);
+    let pods: Vec<PodAddress> = running
+        .filter_map(|pod| {
+            Some(PodAddress {
+                name: pod.pod.clone(),
+                machine: MachineName(pod.node.clone()?),
+                address: pod.address.clone()?,
+            })
+        })
+        .filter(|pod| history.halted(pod.machine.as_str()).is_none())
+        .collect();
+    let mut paths = Vec::new();
+    for inside in pods.iter().filter(|pod| on.contains(&pod.machine)) {
+        for outside in pods.iter().filter(|pod| !on.contains(&pod.machine)) {
+            let role = cluster.machines[&outside.machine].role;
+            let (from, to) = match verb {
+                FaultAction::Partition { from, .. } if !from.include(&outside.machine, role) => {
+                    continue;
+                }
+                FaultAction::Block {
+                    direction: Direction::In,
+                    ..
+                } => (outside, inside),
+                FaultAction::Partition { .. }
+                | FaultAction::Block { .. }
+                | FaultAction::Isolate => (inside, outside),
+                _ => continue,
+            };
+            paths.push(PodPath {
+                from: from.clone(),
+                to: to.clone(),
+            });
+        }
+    }
+    paths
+}
+
+/// The paths on which packets arrive.
+async fn open(testbed: &Testbed, verb: &FaultAction, paths: Vec<PodPath>) -> Result<Vec<PodPath>> {
+    let blocked = match verb {
+        FaultAction::Block { ports, .. } => ports.first().copied(),
+        _ => None,
+    };
+    let port = blocked.unwrap_or(reach::PORT);
+    let each = paths.iter().map(async |PodPath { from, to }| {
+        let pod = Relay::in_pod(&testbed.fleet, &from.machine, &from.address);
+        match reach::request(&pod, &to.address, port).await {
+            Ok(None) => Ok(true),
+            // Nothing listens on a blocked port, but a refusal shows that the packet has arrived.
+            Ok(Some(error)) => Ok(blocked.is_some() && !error.is_timeout()),
+            // The pod no longer exists, so it sends nothing.
+            Err(doubt) if doubt.obstacle == Obstacle::Cluster => Ok(false),
+            Err(doubt) => Err(unseen("cannot verify the fault between pods", doubt)),
+        }
+    });
+    let arrived: Vec<bool> = join_all(each).await.into_iter().collect::<Result<_>>()?;
+    let paths = paths.into_iter().zip(arrived);
+    Ok(paths
+        .filter(|(_, arrived)| *arrived)
+        .map(|(path, _)| path)
+        .collect())
+}

@@ -1,0 +1,320 @@
+//! The real world for the engine: machines, faults and observers.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::scenario::{Step, StepSource};
+use quorate_engine::{Inspection, World};
+use quorate_model::event::Phase;
+use quorate_model::history::History;
+use quorate_model::problem::Problem;
+use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector};
+use quorate_observers::client::ClientSpec;
+use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
+use quorate_observers::probe::{Observers, locate};
+use quorate_remote::capability::Capability;
+use quorate_steps::check::{Check, TestContext, Tested};
+use quorate_steps::fault::{FaultError, RevertedFaults};
+use quorate_steps::procedure::{Procedure, Snapshot};
+use tokio_util::sync::CancellationToken;
+
+use super::clients::Applications;
+use super::{admission, clients, health, pod_network};
+use crate::artifacts::{diagnosis, snapshot};
+use crate::testbed::{ClusterCondition, Testbed, procedure, secrets};
+use crate::workload;
+use crate::workload::Inventory;
+
+/// The time limit for one attempt of the command in `node-of`.
+const TARGET_COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A real cluster under observation.
+pub(super) struct RealWorld<'a> {
+    pub(super) testbed: &'a Testbed,
+    pub(super) observers: &'a Observers,
+    pub(super) applications: &'a Applications,
+    /// How many writes had been acknowledged before and after the latest snapshot of etcd was
+    /// saved.
+    pub(super) saved: Cell<(usize, usize)>,
+    /// What the workloads consisted of before the first step.
+    pub(super) inventory: OnceCell<Inventory>,
+    /// The steps that have arrived during the run.
+    pub(super) late_steps: RefCell<Vec<Step>>,
+}
+
+/// Looks for the cause of a failure, and then reverts all faults, unless that has been done.
+pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<()> {
+    if let Some(reverted) = testbed.reverted.get() {
+        return reverted.clone();
+    }
+    diagnosis::record(testbed, ended).await;
+    let reverted = testbed.revert_faults(ended.is_ok()).await;
+    testbed.reverted.get_or_init(|| reverted).clone()
+}
+
+/// The cluster is to blame only if it has not let a fault finish.
+fn failure_of(error: FaultError) -> Failure {
+    match error {
+        FaultError::Blocked { reason, .. } => Failure::Failed(reason),
+        error => broken(error),
+    }
+}
+
+#[async_trait(?Send)]
+impl World for RealWorld<'_> {
+    fn refresh(&self) {
+        self.observers.refresh();
+    }
+
+    fn use_app(&self, app: &App) -> Result<()> {
+        let Testbed {
+            scenario, fleet, ..
+        } = self.testbed;
+        self.observers
+            .use_app(app, &scenario.cluster, fleet)
+            .map_err(broken)
+    }
+
+    async fn await_requests(&self, clients: &[App]) {
+        self.observers.await_requests(clients).await;
+    }
+
+    async fn add_clients(&self, specs: &[ClientSpec]) -> Result<()> {
+        clients::start(
+            self.testbed,
+            self.observers.balancer(),
+            specs,
+            Phase::Scenario,
+            self.applications,
+        )
+        .await
+    }
+
+    async fn admit(&self, step: &Step) -> Result<()> {
+        // A mistake after a failure must not change the verdict.
+        if self.testbed.scenario.steps_from != StepSource::FileThenConsole {
+            self.late_steps.borrow_mut().push(step.clone());
+        }
+        admission::supports(self.testbed, step).await
+    }
+
+    async fn inject(&self, step: usize, verb: &FaultAction, on: &[MachineName]) -> Result<()> {
+        let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
+        if self.testbed.monitor.history().faults.is_empty() {
+            snapshot::record_first(self.testbed).await;
+        }
+        let inject = async { faults.inject(verb, on).await.map_err(failure_of) };
+        pod_network::verify(self.testbed, verb, on, inject).await
+    }
+
+    async fn restore(
+        &self,
+        step: usize,
+        on: &[MachineName],
+        only: Option<&str>,
+        spared: &[FaultAction],
+    ) -> Result<()> {
+        let faults = self.testbed.faults(Some(step), &self.testbed.cancel);
+        faults.restore(on, only, spared).await.map_err(failure_of)
+    }
+
+    async fn revert(&self, on: &[MachineName], spared: &[FaultAction]) -> RevertedFaults {
+        self.testbed
+            .faults(None, &self.testbed.cancel)
+            .end_all(|machine, fault| on.contains(machine) && !spared.contains(fault))
+            .await
+    }
+
+    async fn record_snapshot(&self) {
+        let deadline = snapshot::deadline(self.testbed);
+        secrets::learn(self.testbed).await;
+        Box::pin(snapshot::record(self.testbed, deadline)).await;
+    }
+
+    async fn wind_down(&self, ended: &Result<()>) {
+        // The run gets the result when it asks again.
+        let _ = wind_down(self.testbed, ended).await;
+    }
+
+    async fn run(
+        &self,
+        step: usize,
+        procedure: &Procedure,
+        on: Option<&[MachineName]>,
+        cancel: &CancellationToken,
+    ) -> Result<()> {
+        self.testbed.condition.set(ClusterCondition::Changed);
+        let before = self.observers.acknowledged();
+        procedure::run(
+            self.testbed,
+            &format!("step-{}", step + 1),
+            procedure,
+            on,
+            cancel,
+        )
+        .await?;
+        let acknowledged = (before, self.observers.acknowledged());
+        let faults = self.testbed.faults(Some(step), cancel);
+        let nodes = self.testbed.scenario.cluster.nodes().map(|it| &it.name);
+        // A command on this host can reach all of them.
+        let reached = nodes.filter(|it| on.is_none_or(|on| on.contains(it)));
+        join_all(reached.map(|node| faults.check_runtime(node))).await;
+        match procedure.snapshot {
+            Some(Snapshot::Saved) => self.saved.set(acknowledged),
+            Some(Snapshot::Restored) => {
+                let is_provable = self.observers.restored(self.saved.get(), acknowledged);
+                if !is_provable {
+                    return Err(broken(Problem::new(
+                        "no write was made between the snapshot and the restore, so nobody can tell whether it was restored",
+                        "add `- hold: 10s` between them",
+                    )));
+                }
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested {
+        let Testbed {
+            scenario,
+            fleet,
+            access,
+            ..
+        } = self.testbed;
+        let cluster = &scenario.cluster;
+        check
+            .test(&TestContext {
+                cluster,
+                fleet,
+                access,
+                observers: self.observers,
+                applications: &self.applications.all(),
+                shell: &|command, on| {
+                    procedure::strict(self.testbed, command, on).map_err(|failure| failure.reason())
+                },
+                history,
+                cancel,
+            })
+            .await
+    }
+
+    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+        locate::pods(&any_api(self.testbed).await?, selector).await
+    }
+
+    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Doubt> {
+        let Testbed {
+            scenario,
+            fleet,
+            cancel,
+            ..
+        } = self.testbed;
+        let output = procedure::strict(self.testbed, command, None)
+            .map_err(|failure| Doubt::new(Obstacle::Quorate, failure.reason()))?
+            .deadline(fleet.timeout(TARGET_COMMAND_TIMEOUT))
+            .run_async(cancel)
+            .await
+            .map_err(|error| {
+                let obstacle = match procedure::could_not_run(&error) {
+                    Some(_) => Obstacle::Quorate,
+                    None => Obstacle::Cluster,
+                };
+                Doubt::new(obstacle, error.to_string())
+            })?;
+        let mut named = Vec::new();
+        for host in output.stdout.split_whitespace() {
+            let client = any_api(self.testbed).await?;
+            named.push(locate::resolve(&client, host, &scenario.cluster).await?);
+        }
+        Ok(named)
+    }
+
+    async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {
+        let cluster = &self.testbed.scenario.cluster;
+        locate::holder(&any_api(self.testbed).await?, lease, cluster).await
+    }
+
+    async fn start_observer_pods(&self) -> Result<()> {
+        workload::observer_pods::provide(self.testbed, self.observers.balancer()).await
+    }
+
+    async fn inspections(&self) -> Vec<Inspection> {
+        let fleet = &self.testbed.fleet;
+        let mut inspections = vec![
+            Inspection::Runtimes,
+            Inspection::ControlPlanes,
+            Inspection::Peers,
+        ];
+        if fleet
+            .can(
+                fleet.machines().map(|machine| &machine.name),
+                Capability::OwnClock,
+            )
+            .await
+        {
+            inspections.push(Inspection::Clocks);
+        }
+        if fleet.cluster().disposable {
+            inspections.push(Inspection::Dns);
+        }
+        if self.testbed.scenario.workload_parts().next().is_some() {
+            inspections.push(Inspection::Workload);
+        }
+        inspections
+    }
+
+    async fn inspect(&self, inspection: Inspection) -> Result<()> {
+        match inspection {
+            Inspection::Clocks => health::clocks(self.testbed).await,
+            Inspection::ControlPlanes => health::control_planes(self.testbed).await,
+            Inspection::Runtimes => health::runtimes(self.testbed).await,
+            Inspection::Peers => health::peers(self.testbed).await,
+            Inspection::Dns => health::dns(self.testbed, self.observers.balancer()).await,
+            Inspection::Workload => {
+                workload::inspect(
+                    self.testbed,
+                    self.observers.balancer(),
+                    self.inventory.get(),
+                )
+                .await
+            }
+        }
+    }
+
+    async fn stop_writing(&self) -> Result<()> {
+        self.observers
+            .settle()
+            .await
+            .map_err(|panic| broken(format!("an observer failed: {panic}")))
+    }
+
+    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
+        let mut applications = self.applications.all().into_iter();
+        let Some(application) = applications.find(|it| Some(it.name.as_str()) == of) else {
+            return self.observers.audit().await.map(drop);
+        };
+        let history = || self.testbed.monitor.history();
+        let audit = application.final_audit(|node| {
+            history()
+                .cut_off(node.as_str(), &self.testbed.scenario.cluster)
+                .is_ongoing()
+        });
+        audit.await.map(drop)
+    }
+}
+
+/// A client for any API server that works, because the balancer may have a fault.
+async fn any_api(testbed: &Testbed) -> Result<kube::Client, Doubt> {
+    let faults = testbed.faults(None, &testbed.cancel);
+    let client = faults.tools().client().await;
+    client.map_err(|error| {
+        Doubt::new(
+            error.obstacle(),
+            format!("the API does not answer: {error}"),
+        )
+    })
+}

@@ -1,0 +1,328 @@
+//! Turns the parts of workloads into objects. This needs no cluster, so a mistake in a chart is
+//! found before a machine starts.
+
+mod preflight;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quorate_engine::scenario::Scenario;
+use quorate_model::problem::{Error, Problem};
+use quorate_model::source::{Placed, Source};
+use quorate_model::{Chart, ImageName, Manifest, Object, Workload, WorkloadPart, WorkloadSource};
+use quorate_providers::artifact::Programs;
+use quorate_remote::process::{Command, ProcessError};
+use quorate_syntax::workload::manifest;
+use quorate_syntax::{Problems, yaml};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use tokio_util::sync::CancellationToken;
+
+/// The time limit for rendering a part, which may have to be downloaded.
+const LIMIT: Duration = Duration::from_secs(180);
+
+/// A part of a workload with its objects.
+#[derive(Debug, Clone)]
+pub(crate) struct RenderedPart {
+    pub(crate) part: WorkloadPart,
+    /// Empty for a command.
+    pub(crate) manifest: Manifest,
+    /// The same for parts that install the same.
+    identity: String,
+}
+
+/// The workloads of a run.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Workloads {
+    /// The parts of the topology's, which stay on the cluster.
+    pub(crate) shared: Vec<RenderedPart>,
+    /// The parts of the scenario's, which are removed at its end.
+    pub(crate) own: Vec<RenderedPart>,
+    /// The folder with the `kubectl` that fits the cluster, if this host has one.
+    pub(crate) programs: Option<PathBuf>,
+}
+
+impl Workloads {
+    /// Renders the workloads of a scenario. `kubernetes` is that of a cluster that Quorate builds.
+    pub(crate) async fn render(
+        scenario: &Scenario,
+        kubernetes: Option<&Programs>,
+        cancel: &CancellationToken,
+    ) -> Result<Self, Error> {
+        let renderer = Renderer { kubernetes, cancel };
+        let workloads = Self {
+            shared: renderer.all(&scenario.cluster.workload).await?,
+            own: renderer.all(&scenario.workload).await?,
+            programs: kubernetes.and_then(|programs| programs.folder.clone()),
+        };
+        let parts: Vec<&RenderedPart> = workloads.parts().collect();
+        preflight::refuse_conflicts(&parts)?;
+        Ok(workloads)
+    }
+
+    /// Identifies what the topology installs. A cluster can be reused only with the same.
+    pub(crate) fn fingerprint(&self) -> String {
+        let has_command = self.shared.iter().any(RenderedPart::is_command);
+        // A command can read any file, and files may change between two calls of Quorate.
+        let call = has_command.then(|| {
+            std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string())
+        });
+        format!("{} {call:?}", digest(&self.shared))
+    }
+
+    /// The parts of the topology's workload, and then those of the scenario's.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &RenderedPart> {
+        self.shared.iter().chain(&self.own)
+    }
+
+    /// The images that the objects name, except those that the machines have. Operators may use
+    /// more. Fails if a pod could not get its image.
+    pub(crate) fn images(
+        &self,
+        is_on_machines: impl Fn(&ImageName) -> bool,
+    ) -> Result<Vec<Placed<ImageName>>, Problem> {
+        let parts: Vec<&RenderedPart> = self.parts().collect();
+        preflight::images(&parts, is_on_machines)
+    }
+
+    /// Fails if the pods cannot run on machines that share the kernel of the host. Returns a warning if
+    /// they can change it.
+    pub(crate) fn check_for_containers(&self) -> Result<Option<String>, Problem> {
+        preflight::refuse_missing_capabilities(self.parts())?;
+        Ok(preflight::danger_to_host(self.parts()))
+    }
+
+    /// What the workloads add to the settings of a run.
+    pub(crate) fn settings(&self) -> impl Iterator<Item = (String, String)> {
+        let describe = |parts: &[RenderedPart]| match parts {
+            [only] if only.part.is_shipped() => only.part.name.clone(),
+            parts => format!("sha256 {:.16}", digest(parts)),
+        };
+        [("workload", &self.shared), ("scenario.workload", &self.own)]
+            .into_iter()
+            .filter(|(_, parts)| !parts.is_empty())
+            .map(move |(name, parts)| (name.to_owned(), describe(parts)))
+    }
+}
+
+impl RenderedPart {
+    /// The same for parts that install the same.
+    pub(crate) fn digest(&self) -> String {
+        digest(std::slice::from_ref(self))
+    }
+
+    fn is_command(&self) -> bool {
+        matches!(self.part.source, WorkloadSource::Command { .. })
+    }
+
+    /// Whether it can start pods that none of its objects stands for.
+    pub(crate) fn has_unknown_pods(&self) -> bool {
+        self.is_command() || self.manifest.objects.iter().any(Object::is_custom)
+    }
+}
+
+fn digest(parts: &[RenderedPart]) -> String {
+    let identities: String = parts.iter().map(|it| it.identity.as_str()).collect();
+    format!("{:x}", Sha256::digest(identities))
+}
+
+struct Renderer<'a> {
+    kubernetes: Option<&'a Programs>,
+    cancel: &'a CancellationToken,
+}
+
+impl Renderer<'_> {
+    async fn all(&self, workload: &Workload) -> Result<Vec<RenderedPart>, Error> {
+        let mut all = Vec::new();
+        for part in &workload.parts {
+            let rendered = self.one(part).await;
+            let explain = |error| format!("{}: cannot render {}: {error}", part.place, part.name);
+            all.push(rendered.map_err(explain)?);
+        }
+        Ok(all)
+    }
+
+    async fn one(&self, part: &WorkloadPart) -> Result<RenderedPart, Error> {
+        let read = |text: &str| manifest::rendered(text, part.namespace.as_deref());
+        let manifest = match &part.source {
+            WorkloadSource::Shipped(it) | WorkloadSource::Manifest(it) => it.clone(),
+            WorkloadSource::Kustomization(folder) => read(&self.kustomize(folder).await?)?,
+            WorkloadSource::Url(url) => read(&self.download(url).await?)?,
+            WorkloadSource::Chart(chart) => read(&self.template(chart, part).await?)?,
+            WorkloadSource::Command { .. } => Manifest::default(),
+        };
+        let content = match &part.source {
+            WorkloadSource::Chart(chart) => self.identify(chart, part).await?,
+            WorkloadSource::Command { command, folder } => identify_command(command, folder),
+            _ => manifest.text.clone(),
+        };
+        Ok(RenderedPart {
+            identity: content + part.namespace.as_deref().unwrap_or_default(),
+            part: part.clone(),
+            manifest,
+        })
+    }
+
+    async fn kustomize(&self, folder: &Path) -> Result<String, Error> {
+        let programs = self.kubernetes.and_then(|it| it.folder.as_deref());
+        self.print(kubectl(programs).arg("kustomize").arg(folder))
+            .await
+    }
+
+    /// Kustomize downloads manifests, and knows the proxies and certificates of this host.
+    async fn download(&self, url: &str) -> Result<String, Error> {
+        let folder = tempfile::tempdir()?;
+        let kustomization = json!({ "resources": [url] }).to_string();
+        std::fs::write(folder.path().join("kustomization.yaml"), kustomization)?;
+        self.kustomize(folder.path()).await
+    }
+
+    async fn template(&self, chart: &Chart, part: &WorkloadPart) -> Result<String, Error> {
+        for values in &chart.values {
+            // Helm's errors may quote the secrets in them. It also reports their mistakes.
+            let source = Source::new(values, &std::fs::read_to_string(values)?);
+            yaml::documents(&source, &mut Problems::default());
+        }
+        let version = self
+            .kubernetes
+            .map(|programs| format!("--kube-version={}", programs.version));
+        let template = helm(Path::new("/dev/null"), part)
+            .args(["template", "--include-crds"])
+            .args(version)
+            .args(chart_arguments(chart))
+            .label("helm template");
+        self.print(template).await
+    }
+
+    /// Identifies a chart by what it is rendered from. Its manifest cannot: many charts make up
+    /// passwords and keys.
+    async fn identify(&self, chart: &Chart, part: &WorkloadPart) -> Result<String, Error> {
+        let mut hash = Sha256::new_with_prefix(&chart.release);
+        for values in &chart.values {
+            add_files(values, &mut hash)?;
+        }
+        hash.update(chart.set.join("\n"));
+        let folder = tempfile::tempdir()?;
+        let mut files = Path::new(&chart.reference);
+        if !files.is_absolute() {
+            let pull = helm(Path::new("/dev/null"), part).args(["pull", "--destination"]);
+            let pull = pull.arg(folder.path()).args(chart_options(chart));
+            self.print(pull.args(["--", &chart.reference])).await?;
+            files = folder.path();
+        }
+        add_files(files, &mut hash)?;
+        Ok(format!("{:x}", hash.finalize()))
+    }
+
+    async fn print(&self, command: Command) -> Result<String, Error> {
+        let output = command.deadline(LIMIT).run_async(self.cancel).await;
+        Ok(output.map_err(explain)?.stdout)
+    }
+}
+
+/// Identifies a command by its text, and by the files in its folder that it names.
+fn identify_command(command: &str, folder: &Path) -> String {
+    let words = command.split(|c: char| !c.is_alphanumeric() && !"./-_".contains(c));
+    let files = words
+        .filter(|it| !it.starts_with('/'))
+        .filter_map(|it| Source::open(&folder.join(it), folder).ok());
+    files.fold(command.to_owned(), |identity, file| identity + &file.text)
+}
+
+/// Adds the content of a file, or the names and the content of all files in a folder.
+fn add_files(path: &Path, hash: &mut Sha256) -> std::io::Result<()> {
+    if !path.is_dir() {
+        hash.update(std::fs::read(path)?);
+        return Ok(());
+    }
+    let names = path.read_dir()?.map(|entry| Ok(entry?.file_name()));
+    for name in names.collect::<std::io::Result<BTreeSet<_>>>()? {
+        if name != ".git" {
+            hash.update(name.as_encoded_bytes());
+            add_files(&path.join(name), hash)?;
+        }
+    }
+    Ok(())
+}
+
+/// `kubectl` on this host: the one in a folder, or else the user's.
+pub(crate) fn kubectl(programs: Option<&Path>) -> Command {
+    Command::new(programs.unwrap_or(Path::new("")).join("kubectl"))
+}
+
+/// These variables would lead Helm to another cluster, whatever `KUBECONFIG` says.
+pub(crate) const HELM_OVERRIDES: [&str; 6] = [
+    "HELM_KUBEAPISERVER",
+    "HELM_KUBECONTEXT",
+    "HELM_KUBETOKEN",
+    "HELM_KUBECAFILE",
+    "HELM_KUBEASUSER",
+    "HELM_KUBETLS_SERVER_NAME",
+];
+
+/// The user's `helm`, for the cluster of a kubeconfig.
+pub(crate) fn helm(kubeconfig: &Path, part: &WorkloadPart) -> Command {
+    Command::new("helm")
+        .env("KUBECONFIG", kubeconfig)
+        .env("HELM_NAMESPACE", part.namespace())
+        .env("HELM_DRIVER", "secret")
+        .envs(HELM_OVERRIDES.map(|name| (name, "")))
+}
+
+/// What `helm template` and `helm install` both need to know about a chart.
+pub(crate) fn chart_arguments(chart: &Chart) -> Vec<String> {
+    let values = chart.values.iter();
+    let mut arguments: Vec<_> = values
+        .map(|it| format!("--values={}", it.display()))
+        .collect();
+    arguments.extend(chart.set.iter().map(|it| format!("--set={it}")));
+    arguments.extend(chart_options(chart));
+    arguments.extend([
+        "--".to_owned(),
+        chart.release.clone(),
+        chart.reference.clone(),
+    ]);
+    arguments
+}
+
+/// The options that say where to find a chart.
+fn chart_options(chart: &Chart) -> impl Iterator<Item = String> {
+    let repo = chart.repo.iter().map(|repo| format!("--repo={repo}"));
+    repo.chain(chart.version.iter().map(|it| format!("--version={it}")))
+}
+
+/// Says what to do if a program is missing.
+pub(crate) fn explain(error: ProcessError) -> Error {
+    match &error {
+        ProcessError::Start { program, .. } => {
+            let fix = format!("install `{program}`, and put it on the PATH");
+            Problem::new(error, fix).into()
+        }
+        _ => error.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chart_is_another_one_if_any_of_its_files_has_changed() {
+        let chart = tempfile::tempdir().unwrap();
+        let hash_with = |file: &str, text: &str| {
+            let path = chart.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+            let mut hash = Sha256::new();
+            add_files(chart.path(), &mut hash).unwrap();
+            hash.finalize()
+        };
+        let first = hash_with("templates/a.yaml", "one");
+        assert_eq!(hash_with("templates/a.yaml", "one"), first);
+        assert_eq!(hash_with(".git/index", "one"), first);
+        let changed = hash_with("templates/a.yaml", "two");
+        assert_ne!(changed, first);
+        assert_ne!(hash_with("files/empty", ""), changed);
+    }
+}

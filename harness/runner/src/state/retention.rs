@@ -1,0 +1,125 @@
+//! Deletes the oldest runs that exceed the limits for age and total size.
+//!
+//! The newest run, runs in progress and runs that left something on the host are kept.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use jiff::{Span, SpanRelativeTo, Timestamp};
+use quorate_syntax::size::parse_size;
+
+use super::{RunFolder, StoreError, runs};
+
+/// The default limit for the age of a run, as [`age`] reads it.
+const AGE: &str = "90d";
+/// The default limit for the size of all runs, as [`size`] reads it.
+const SIZE: &str = "4GiB";
+
+/// Which runs are kept.
+#[derive(Debug, Clone, Copy)]
+pub struct Retention {
+    /// The age of the oldest one.
+    pub age: Duration,
+    /// The size of all of them in bytes.
+    pub size: u64,
+}
+
+impl Retention {
+    /// Reads the limits from `QUORATE_KEEP_AGE` and `QUORATE_KEEP_SIZE`.
+    ///
+    /// # Errors
+    /// If a variable has an invalid value.
+    pub fn from_environment() -> Result<Self, String> {
+        Ok(Self {
+            age: limit("QUORATE_KEEP_AGE", AGE, age)?,
+            size: limit("QUORATE_KEEP_SIZE", SIZE, size)?,
+        })
+    }
+
+    /// Deletes the other runs, unless their folders are `needed`. Returns a sentence for each.
+    pub fn apply(self, needed: &[PathBuf]) -> Result<Vec<String>, StoreError> {
+        tidy_in(&runs(), self.age, self.size, needed, Timestamp::now())
+    }
+}
+
+/// Parses an environment variable, or `default` if the variable is empty or not set.
+fn limit<T, E: Display>(
+    variable: &str,
+    default: &str,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<T, String> {
+    let value = std::env::var_os(variable).filter(|value| !value.is_empty());
+    let value = value.unwrap_or_else(|| default.into());
+    let text = value.to_string_lossy();
+    parse(&text).map_err(|error| format!("{variable} is `{text}`: {error}"))
+}
+
+/// Parses an age such as `90d`, `2w` or `12h`. `off` is older than anything.
+pub fn age(text: &str) -> Result<Duration, &'static str> {
+    if text == "off" {
+        return Ok(Duration::MAX);
+    }
+    let span = text
+        .parse()
+        .and_then(|span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    let age = span.ok().and_then(|age| Duration::try_from(age).ok());
+    age.ok_or("write it as `30d`, `2w` or `12h`, or `off`")
+}
+
+/// Parses a size such as `4GiB`. `off` is larger than anything.
+fn size(text: &str) -> Result<u64, String> {
+    if text == "off" {
+        Ok(u64::MAX)
+    } else {
+        parse_size(text)
+    }
+}
+
+fn tidy_in(
+    runs: &Path,
+    age: Duration,
+    size: u64,
+    needed: &[PathBuf],
+    now: Timestamp,
+) -> Result<Vec<String>, StoreError> {
+    let mut folders = RunFolder::all_in(runs)?;
+    let mut total = size_of(runs);
+    folders.pop();
+    folders.retain(|folder| !needed.iter().any(|it| it == folder.path()));
+    let mut deleted = Vec::new();
+    for folder in folders {
+        // Somebody else may have put a folder here.
+        let Some(started) = folder.started() else {
+            continue;
+        };
+        let reason = match Duration::try_from(now.duration_since(started)) {
+            Ok(old) if old > age => "too old",
+            _ if total > size => "over the size limit",
+            _ => continue,
+        };
+        let own = size_of(folder.path());
+        if folder.delete()? {
+            total -= own;
+            deleted.push(format!(
+                "deleted run {} ({} KiB): {reason}",
+                folder.run(),
+                own / 1024
+            ));
+        }
+    }
+    Ok(deleted)
+}
+
+/// The size of all readable files in a folder and its subfolders.
+fn size_of(folder: &Path) -> u64 {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let sizes = entries.map(|entry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => size_of(&entry.path()),
+        metadata => metadata.map_or(0, |metadata| metadata.len()),
+    });
+    sizes.sum()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,125 @@
+use jiff::SignedDuration;
+
+use super::*;
+use crate::state::trust::private_folder;
+use crate::state::{Entry, LEDGER};
+
+const DAY: Duration = Duration::from_secs(86400);
+
+/// Creates a run of 10 kB for each age in days.
+fn runs(ages: &[i64]) -> tempfile::TempDir {
+    let temp = private_folder();
+    for days in ages {
+        let folder = temp.path().join(run(*days));
+        std::fs::create_dir_all(folder.join("logs")).unwrap();
+        std::fs::write(folder.join("logs/vagrant.log"), "x".repeat(10_000)).unwrap();
+    }
+    temp
+}
+
+fn run(days: i64) -> String {
+    format!(
+        "{}-00a1",
+        (now() - SignedDuration::from_hours(24 * days)).strftime("%Y%m%d-%H%M%S")
+    )
+}
+
+fn now() -> Timestamp {
+    "2026-11-23T00:00:00Z".parse().unwrap()
+}
+
+/// Fails unless exactly the runs with these ages in days are left.
+fn assert_left(temp: &tempfile::TempDir, ages: &[i64]) {
+    let left: Vec<_> = RunFolder::all_in(temp.path())
+        .unwrap()
+        .iter()
+        .map(|folder| folder.run().to_owned())
+        .collect();
+    assert_eq!(left, ages.iter().map(|days| run(*days)).collect::<Vec<_>>());
+}
+
+#[test]
+fn runs_that_are_too_old_are_deleted_except_the_newest() {
+    let temp = runs(&[90, 31, 2]);
+    let deleted = tidy_in(temp.path(), 30 * DAY, u64::MAX, &[], now()).unwrap();
+    assert_eq!(
+        deleted,
+        [90, 31].map(|days| format!("deleted run {} (9 KiB): too old", run(days)))
+    );
+    assert_left(&temp, &[2]);
+    assert_eq!(
+        tidy_in(temp.path(), DAY, u64::MAX, &[], now()).unwrap(),
+        Vec::<String>::new()
+    );
+    assert_left(&temp, &[2]);
+}
+
+#[test]
+fn the_oldest_runs_are_deleted_when_the_total_size_exceeds_the_limit() {
+    let temp = runs(&[5, 4, 3, 2]);
+    tidy_in(temp.path(), Duration::MAX, u64::MAX, &[], now()).unwrap();
+    assert_left(&temp, &[5, 4, 3, 2]);
+    let deleted = tidy_in(temp.path(), Duration::MAX, 39_999, &[], now()).unwrap();
+    assert!(
+        deleted.len() == 1 && deleted[0].ends_with("over the size limit"),
+        "{deleted:?}"
+    );
+    assert_left(&temp, &[4, 3, 2]);
+    tidy_in(temp.path(), Duration::MAX, 0, &[], now()).unwrap();
+    assert_left(&temp, &[2]);
+}
+
+#[test]
+fn runs_that_are_in_progress_or_may_have_left_machines_are_not_touched() {
+    let temp = runs(&[100, 99, 98, 97, 1]);
+    let folders = RunFolder::all_in(temp.path()).unwrap();
+    std::fs::write(folders[0].path().join(LEDGER), "damaged\n").unwrap();
+    let _alive = folders[1].hold().unwrap().unwrap();
+    folders[2]
+        .enter(&Entry::Machines {
+            provider: "docker".into(),
+        })
+        .unwrap();
+    tidy_in(temp.path(), DAY, 0, &[], now()).unwrap();
+    assert_left(&temp, &[100, 99, 98, 1]);
+    assert!(folders[2].path().join(LEDGER).exists());
+}
+
+#[test]
+fn folders_that_are_not_runs_are_not_deleted() {
+    let temp = runs(&[2, 1]);
+    for name in ["0", "20200101-old"] {
+        std::fs::create_dir(temp.path().join(name)).unwrap();
+    }
+    tidy_in(temp.path(), DAY, 0, &[], now()).unwrap();
+    let left = RunFolder::all_in(temp.path()).unwrap();
+    assert_eq!(
+        left.iter().map(RunFolder::run).collect::<Vec<_>>(),
+        ["0", "20200101-old", &run(1)]
+    );
+}
+
+#[test]
+fn limits_have_a_unit_or_are_off() {
+    let hours = |hours: u64| Ok(Duration::from_secs(3600 * hours));
+    for (text, expected) in [
+        ("30d", hours(720)),
+        ("2w", hours(336)),
+        ("12h", hours(12)),
+        ("off", Ok(Duration::MAX)),
+    ] {
+        assert_eq!(age(text), expected, "{text}");
+    }
+    for text in ["30", "-1d", "soon", "1mo", ""] {
+        assert!(age(text).is_err(), "{text}");
+    }
+    assert_eq!((size("2GiB"), size("off")), (Ok(2 << 30), Ok(u64::MAX)));
+    assert!(size("2GB").is_err());
+}
+
+#[test]
+fn runs_that_are_needed_stay() {
+    let temp = runs(&[4, 3, 2]);
+    tidy_in(temp.path(), DAY, 0, &[temp.path().join(run(4))], now()).unwrap();
+    assert_left(&temp, &[4, 2]);
+}

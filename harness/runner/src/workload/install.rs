@@ -1,0 +1,348 @@
+//! Brings one part of a workload into the cluster, and waits until it is ready.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Namespace;
+use kube::api::{ObjectMeta, PostParams};
+use kube::{Api, Client};
+use quorate_engine::failure::{Failure, Result, broken, end, stopped, within};
+use quorate_engine::scenario::StepSource;
+use quorate_model::event::{FileRole, Phase};
+use quorate_model::record::Span;
+use quorate_model::{Chart, Machine, Manifest, WorkloadPart, WorkloadSource};
+use quorate_remote::process::{Command, ProcessError};
+use quorate_remote::proxy;
+use quorate_syntax::workload::manifest;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::ready::Pods;
+use super::{CHANGE_TIMEOUT, PAUSE, ready};
+use crate::render;
+use crate::render::{RenderedPart, chart_arguments, explain};
+use crate::testbed::{Testbed, procedure, secrets};
+
+/// How long all pods must stay ready if an operator or a command may start more of them.
+const SETTLE: Duration = Duration::from_secs(10);
+/// The time limit for asking the cluster why a part is not ready.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(15);
+/// How often a kind may be unknown. Its definition may be in the same manifest.
+const UNKNOWN_KIND_ATTEMPTS: u32 = 20;
+/// What `kubectl` says about mistakes that no further attempt can fix.
+const MISTAKES: [&str; 7] = [
+    "is invalid",
+    "(BadRequest)",
+    "error parsing",
+    "error validating data",
+    "does not match the namespace",
+    "denied the request",
+    "not declared in schema",
+];
+
+/// A connection to one API server, without the balancer.
+pub(super) struct Installer<'a> {
+    pub(super) testbed: &'a Testbed,
+    pub(super) client: Client,
+    master: &'a Machine,
+    kubeconfig: PathBuf,
+}
+
+impl<'a> Installer<'a> {
+    /// Connects to the first API server that is ready.
+    pub(super) async fn new(testbed: &'a Testbed) -> Result<Self> {
+        let find = async {
+            loop {
+                for master in testbed.scenario.cluster.masters() {
+                    let client = testbed.access.directly(master.ip).await.map_err(broken)?;
+                    let ready = http::Request::get("/readyz").body(Vec::new());
+                    if client.request_text(ready.map_err(broken)?).await.is_ok() {
+                        return Ok((master, client));
+                    }
+                }
+                sleep(PAUSE).await;
+            }
+        };
+        let found = timeout(testbed.fleet.timeout(CHANGE_TIMEOUT), find);
+        let found = testbed.cancel.run_until_cancelled(found).await;
+        let none = |_| broken("cannot install the workload: no API server is ready");
+        let (master, client) = found.ok_or(Failure::Interrupted)?.map_err(none)??;
+        let kubeconfig = testbed.access.write_direct(master.ip).map_err(broken)?;
+        Ok(Self {
+            testbed,
+            client,
+            master,
+            kubeconfig,
+        })
+    }
+
+    /// Does some work of the set-up within a time limit.
+    pub(super) async fn step(
+        &self,
+        title: &str,
+        limit: Duration,
+        work: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
+        let Testbed { fleet, cancel, .. } = self.testbed;
+        let span = self.testbed.recorder.span(Phase::BringUp, title);
+        let done = within(fleet.timeout(limit), &span, cancel, work).await;
+        end(&span, done).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))
+    }
+
+    /// Installs a part, and waits until it is ready. `name` is that of its log.
+    pub(super) async fn install(&self, name: &str, rendered: &RenderedPart) -> Result<()> {
+        let Testbed { fleet, cancel, .. } = self.testbed;
+        let part = &rendered.part;
+        let title = match part.source {
+            WorkloadSource::Command { .. } => format!("run `{}`", part.name),
+            _ => format!("install {}", part.name),
+        };
+        let span = self.testbed.recorder.span(Phase::BringUp, &title);
+        let work = async {
+            self.create(name, rendered, &span).await?;
+            self.await_ready(rendered, &span).await
+        };
+        let mut installed = within(fleet.timeout(part.within), &span, cancel, work).await;
+        // A command may have logged in to another cluster. The next part must not follow it.
+        self.testbed
+            .access
+            .write_direct(self.master.ip)
+            .map_err(broken)?;
+        if let Err(Failure::Broken(reason)) = &mut installed {
+            secrets::learn(self.testbed).await;
+            let pods = Pods::of(self.testbed, rendered);
+            let details = timeout(
+                DIAGNOSIS_TIMEOUT,
+                ready::details(&self.client, rendered, pods),
+            )
+            .await;
+            reason.push_str(&details.unwrap_or_default());
+        }
+        end(&span, installed).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))
+    }
+
+    async fn create(&self, name: &str, rendered: &RenderedPart, span: &Span) -> Result<()> {
+        let part = &rendered.part;
+        for namespace in missing_namespaces(rendered) {
+            while let Err(error) = self.create_namespace(namespace).await {
+                span.progress(format!("cannot create the namespace {namespace}: {error}"));
+                sleep(PAUSE).await;
+            }
+        }
+        let command = match &part.source {
+            WorkloadSource::Chart(chart) => self.helm_install(chart, part),
+            WorkloadSource::Command { command, folder } => self.shell(command, folder)?,
+            _ => {
+                let namespace = part.namespace.as_deref();
+                let report = |error: &ProcessError| span.progress(error.to_string());
+                return self
+                    .apply_and_report(&rendered.manifest.text, namespace, report)
+                    .await;
+            }
+        };
+        let log = format!("logs/{name}.log");
+        self.testbed.recorder.log_file(&log, FileRole::Log, None);
+        let command = command
+            .log(self.testbed.folder.path().join(log))
+            .deadline(Duration::MAX);
+        self.run(command).await.map(drop)
+    }
+
+    /// What a chart would install in this cluster, including its hooks. This creates the definitions
+    /// in its folder `crds`, because Helm cannot check their objects otherwise.
+    pub(super) async fn dry_run(&self, chart: &Chart, rendered: &RenderedPart) -> Result<Manifest> {
+        let RenderedPart { part, manifest, .. } = rendered;
+        let files = manifest.text.split("\n# Source: ").skip(1);
+        for (path, text) in files.filter_map(|it| it.split_once('\n')) {
+            if path.contains("crds/") && !path.contains("/templates/") {
+                self.apply(text, None).await?;
+            }
+        }
+        let dry_run = self
+            .helm(part)
+            .args(["install", "--dry-run=server", "--output=json"])
+            .args(chart_arguments(chart))
+            .label("helm install --dry-run=server")
+            .deadline(Duration::MAX);
+        let printed = self.run(dry_run).await?;
+        let release: serde_json::Value =
+            serde_json::from_str(printed.lines().last().unwrap_or_default()).map_err(broken)?;
+        let hooks = release["hooks"].as_array().into_iter().flatten();
+        let texts = hooks
+            .chain([&release])
+            .filter_map(|it| it["manifest"].as_str());
+        let text = texts.collect::<Vec<_>>().join("\n---\n");
+        manifest::rendered(&text, part.namespace.as_deref()).map_err(broken)
+    }
+
+    /// Runs a program, and returns what it prints.
+    pub(super) async fn run(&self, command: Command) -> Result<String> {
+        let cancel = &self.testbed.cancel;
+        let output = command.run_async(cancel).await;
+        Ok(output
+            .map_err(|error| stopped(&explain(error), cancel))?
+            .stdout)
+    }
+
+    async fn create_namespace(&self, name: &str) -> kube::Result<()> {
+        let namespaces: Api<Namespace> = Api::all(self.client.clone());
+        if namespaces.get_opt(name).await?.is_some() {
+            return Ok(());
+        }
+        let namespace = Namespace {
+            metadata: ObjectMeta {
+                name: Some(name.to_owned()),
+                ..ObjectMeta::default()
+            },
+            ..Namespace::default()
+        };
+        let created = namespaces.create(&PostParams::default(), &namespace).await;
+        created.map(drop)
+    }
+
+    /// Applies a manifest. The caller must limit the time.
+    pub(super) async fn apply(&self, manifest: &str, namespace: Option<&str>) -> Result<()> {
+        let report = |error: &ProcessError| tracing::debug!(%error, "applying again");
+        self.apply_and_report(manifest, namespace, report).await
+    }
+
+    /// Tries again while that can help: requests fail while etcd elects a leader, and until a
+    /// webhook has started.
+    async fn apply_and_report(
+        &self,
+        manifest: &str,
+        namespace: Option<&str>,
+        report: impl Fn(&ProcessError),
+    ) -> Result<()> {
+        let cancel = &self.testbed.cancel;
+        let mut is_large = false;
+        let mut unknown_kinds = 0;
+        loop {
+            let on_server = ["--server-side", "--force-conflicts"].into_iter();
+            let apply = self
+                .kubectl(
+                    ["apply", "--filename=-"]
+                        .into_iter()
+                        .map(str::to_owned)
+                        .chain(on_server.filter(|_| is_large).map(str::to_owned))
+                        .chain(namespace.map(|it| format!("--namespace={it}"))),
+                )?
+                // Without the dashes, kubectl reads YAML that begins with a brace as JSON.
+                .stdin(format!("---\n{manifest}"))
+                .label("kubectl apply")
+                .deadline(Duration::MAX);
+            let Err(error) = apply.run_async(cancel).await else {
+                return Ok(());
+            };
+            // By default, kubectl keeps a copy of each object in an annotation of limited size.
+            if !is_large && error.mentions("metadata.annotations: Too long") {
+                is_large = true;
+                continue;
+            }
+            unknown_kinds += u32::from(error.mentions("no matches for kind"));
+            let is_final = !matches!(error, ProcessError::Status { .. })
+                || MISTAKES.iter().any(|mistake| error.mentions(mistake))
+                || unknown_kinds == UNKNOWN_KIND_ATTEMPTS;
+            if is_final {
+                return Err(stopped(&explain(error), cancel));
+            }
+            report(&error);
+            sleep(2 * PAUSE).await;
+        }
+    }
+
+    /// `kubectl` on the master if Quorate has built it, and else the user's.
+    fn kubectl(&self, arguments: impl Iterator<Item = String>) -> Result<Command> {
+        let Testbed {
+            fleet, scenario, ..
+        } = self.testbed;
+        if !scenario.cluster.disposable {
+            return Ok(self.on_host(render::kubectl(None)).args(arguments));
+        }
+        let cluster = &scenario.cluster;
+        let kubectl = [
+            "kubectl".to_owned(),
+            format!("--kubeconfig={}", cluster.layout.kubeconfig),
+            format!("--server=https://{}:{}", self.master.ip, cluster.api_port),
+        ];
+        let ssh = fleet.ssh(&self.master.name).map_err(broken)?;
+        Ok(ssh.command(kubectl.into_iter().chain(arguments)))
+    }
+
+    /// The user's `helm`, for this cluster.
+    pub(super) fn helm(&self, part: &WorkloadPart) -> Command {
+        self.on_host(render::helm(&self.kubeconfig, part))
+    }
+
+    /// Helm's own `--wait` would wait forever for a Service of the type LoadBalancer.
+    fn helm_install(&self, chart: &Chart, part: &WorkloadPart) -> Command {
+        let limit = self.testbed.fleet.timeout(part.within);
+        // Only `quorate up` may find its own release there.
+        let verb: &[&str] = match self.testbed.scenario.steps_from {
+            StepSource::Nowhere => &["upgrade", "--install", "--reset-values"],
+            _ => &["install"],
+        };
+        self.helm(part)
+            .args(verb)
+            .arg(format!("--timeout={}s", limit.as_secs()))
+            .args(chart_arguments(chart))
+            .label("helm install")
+    }
+
+    fn shell(&self, command: &str, folder: &Path) -> Result<Command> {
+        let inherited = std::env::var_os("PATH").unwrap_or_default();
+        let path = std::env::split_paths(&inherited).chain(self.testbed.workloads.programs.clone());
+        let path = std::env::join_paths(path).map_err(broken)?;
+        let shell = procedure::strict_on_host(self.testbed, command, folder)?;
+        Ok(self.on_host(shell).env("PATH", path))
+    }
+
+    /// Points a program on this host to the API server.
+    fn on_host(&self, command: Command) -> Command {
+        let cache = self.kubeconfig.with_file_name("cache");
+        command
+            .env("KUBECONFIG", &self.kubeconfig)
+            .env("KUBECACHEDIR", cache)
+            .envs(proxy::bypass(&self.testbed.scenario.cluster))
+    }
+
+    async fn await_ready(&self, rendered: &RenderedPart, span: &Span) -> Result<()> {
+        // The health check waits for these pods while it checks the rest of the cluster.
+        if !self.testbed.was_healthy() && self.testbed.scenario.cluster.workload.is_default() {
+            return Ok(());
+        }
+        let pods = Pods::of(self.testbed, rendered);
+        let settle = match pods {
+            Pods::OfObjects => Duration::ZERO,
+            Pods::All | Pods::New(_) => self.testbed.fleet.timeout(SETTLE),
+        };
+        let mut ready_since = None;
+        loop {
+            match ready::lack(&self.client, rendered, pods, false).await {
+                Ok(None) if ready_since.get_or_insert_with(Instant::now).elapsed() >= settle => {
+                    return Ok(());
+                }
+                Ok(None) => {}
+                Ok(Some(lack)) if lack.is_final => return Err(broken(lack)),
+                Ok(Some(lack)) => {
+                    ready_since = None;
+                    span.progress(lack.to_string());
+                }
+                Err(error) => span.progress(error.to_string()),
+            }
+            sleep(2 * PAUSE).await;
+        }
+    }
+}
+
+/// The namespaces that a part uses, but does not create in time.
+pub(super) fn missing_namespaces(rendered: &RenderedPart) -> BTreeSet<&str> {
+    let objects = &rendered.manifest.objects;
+    let mut used: BTreeSet<&str> = objects.iter().map(|it| it.namespace.as_str()).collect();
+    for created in objects.iter().filter(|it| it.kind == "Namespace") {
+        used.remove(created.name.as_str());
+    }
+    // Helm keeps the release there.
+    used.insert(rendered.part.namespace());
+    used
+}

@@ -1,0 +1,133 @@
+//! What the workloads consist of before the first step. The health check needs this to miss an object or a
+//! pod of an operator: one that no longer exists cannot report that it is not ready.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::{Api, Client};
+use quorate_model::Object;
+use quorate_observers::probe::watch;
+
+use super::ready::Pods;
+use super::{objects, ready};
+use crate::testbed::Testbed;
+
+/// What must still be there after the last step.
+#[derive(Debug, Default)]
+pub(crate) struct Inventory {
+    objects: Vec<Object>,
+    controllers: Vec<Controller>,
+}
+
+/// An object that owns pods.
+#[derive(Debug)]
+struct Controller {
+    object: Object,
+    generation: Option<i64>,
+    pods: usize,
+}
+
+impl Inventory {
+    pub(super) async fn take(testbed: &Testbed, client: &Client) -> kube::Result<Self> {
+        let mut inventory = Self::default();
+        for rendered in testbed.workloads.parts() {
+            for object in &rendered.manifest.objects {
+                // Jobs can delete themselves.
+                let lasts = object.is_custom() || object.has_pods() && object.kind != "Job";
+                if lasts && objects::get(client, object).await?.is_some() {
+                    inventory.objects.push(object.clone());
+                }
+            }
+            if rendered.has_unknown_pods() {
+                let mut pods = permanent_pods(client).await?;
+                pods.retain(|pod| Pods::of(testbed, rendered).include(pod, rendered));
+                inventory.add_pods(client, &pods).await?;
+            }
+        }
+        Ok(inventory)
+    }
+
+    async fn add_pods(&mut self, client: &Client, pods: &[Pod]) -> kube::Result<()> {
+        for pod in pods {
+            let Some(object) = objects::controller(pod) else {
+                self.objects.push(objects::of_pod(pod));
+                continue;
+            };
+            if self.controllers.iter().all(|it| it.object != object)
+                && let Some(found) = objects::get(client, &object).await?
+            {
+                self.controllers.push(Controller {
+                    pods: count(pods, &object),
+                    generation: found.metadata.generation,
+                    object,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// What is missing now, if anything.
+    pub(super) async fn lack(&self, client: &Client) -> kube::Result<Option<String>> {
+        for object in &self.objects {
+            if objects::get(client, object).await?.is_none() {
+                return Ok(Some(format!("{object} no longer exists")));
+            }
+        }
+        if self.controllers.is_empty() {
+            return Ok(None);
+        }
+        let pods = permanent_pods(client).await?;
+        for controller in &self.controllers {
+            if let Some(found) = objects::get(client, &controller.object).await?
+                && let Some(lack) = controller.lack(found.metadata.generation, &pods)
+            {
+                return Ok(Some(lack));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl Controller {
+    /// With another generation, it has another specification, which may ask for fewer pods.
+    fn lack(&self, generation: Option<i64>, pods: &[Pod]) -> Option<String> {
+        let found = count(pods, &self.object);
+        (generation == self.generation && found < self.pods)
+            .then(|| format!("{} has {found} of its {} pods", self.object, self.pods))
+    }
+}
+
+async fn permanent_pods(client: &Client) -> kube::Result<Vec<Pod>> {
+    let pods: Api<Pod> = Api::all(client.clone());
+    let pods = pods.list(&ListParams::default()).await?;
+    Ok(pods
+        .into_iter()
+        .filter(|it| ready::is_permanent(it) && watch::application(it).is_some())
+        .collect())
+}
+
+fn count(pods: &[Pod], controller: &Object) -> usize {
+    let controllers = pods.iter().filter_map(objects::controller);
+    controllers.filter(|it| it == controller).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_operator_must_replace_its_pods_unless_it_was_asked_for_something_else() {
+        let owner = json!({ "apiVersion": "a.b/v1", "kind": "Database", "name": "db", "uid": "1", "controller": true });
+        let pod = json!({ "metadata": { "namespace": "default", "ownerReferences": [owner] } });
+        let pod: Pod = serde_json::from_value(pod).unwrap();
+        let controller = Controller {
+            object: objects::controller(&pod).unwrap(),
+            generation: Some(1),
+            pods: 1,
+        };
+        assert_eq!(controller.lack(Some(1), &[pod]), None);
+        assert!(controller.lack(Some(1), &[Pod::default()]).is_some());
+        assert_eq!(controller.lack(Some(2), &[]), None);
+    }
+}

@@ -1,0 +1,185 @@
+//! Breaks a run in which a check has named a workload that never existed. A typo must neither be
+//! blamed on the cluster nor make a `not` true.
+//!
+//! This is decided at the end, because any step or operator may create the workload until then.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kube::Client;
+use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::scenario::{Step, StepSource};
+use quorate_model::event::{EventKind, NO_LINE};
+use quorate_model::problem::Problem;
+use quorate_model::{DEFAULT_NAMESPACE, Object, Replicated};
+use quorate_steps::check::Check;
+
+use super::objects;
+use crate::testbed::Testbed;
+
+/// The time limit for asking the API, which a fault may have stopped.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The workloads that checks have named, and those that the observers have seen.
+#[derive(Debug, Default)]
+struct Names {
+    /// Each with the line of its check.
+    named: Vec<(u32, Object)>,
+    /// As events write the owner of a pod.
+    seen: BTreeSet<String>,
+}
+
+impl Names {
+    /// Notes what a step names, when it begins.
+    fn add_step(&mut self, step: &Step) {
+        self.add(step.line(), step.check());
+    }
+
+    fn add(&mut self, line: u32, check: Option<&Check>) {
+        let Some((kind, name)) = check.and_then(|it| it.spec().workload) else {
+            return;
+        };
+        let (namespace, name) = name.split_once('/').unwrap_or((DEFAULT_NAMESPACE, name));
+        let object = Object {
+            api_version: "apps/v1".to_owned(),
+            ..Object::core(kind, namespace, name)
+        };
+        self.named.push((line, object));
+    }
+
+    fn observe(&mut self, what: EventKind, steps: &[Step]) {
+        match what {
+            EventKind::Pod(pod) => _ = self.seen.insert(pod.owner),
+            EventKind::DaemonSet { name, .. } => _ = self.seen.insert(name),
+            EventKind::SpanStarted {
+                step: Some(index), ..
+            } if index < steps.len() => self.add_step(&steps[index]),
+            _ => {}
+        }
+    }
+
+    fn unseen(&self) -> impl Iterator<Item = &(u32, Object)> {
+        self.named
+            .iter()
+            .filter(|(_, it)| !self.seen.contains(&owner(it)))
+    }
+}
+
+fn owner(object: &Object) -> String {
+    let name = object.qualified_name();
+    match Replicated::WORDS
+        .iter()
+        .find(|(word, _)| *word == object.kind)
+    {
+        Some((_, kind)) => kind.owner(&name),
+        None => name,
+    }
+}
+
+/// Awaits the steps. Their verdict stands only if each workload that a check has named did exist.
+pub(crate) async fn guard(
+    testbed: &Testbed,
+    client: &Client,
+    late_steps: &RefCell<Vec<Step>>,
+    steps: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let mut names = Names::default();
+    let ended = observe_during(testbed, &mut names, steps).await;
+    if matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted)) {
+        return ended;
+    }
+    for step in late_steps.take() {
+        let is_typed = testbed.scenario.steps_from == StepSource::Console;
+        names.add(if is_typed { NO_LINE } else { step.line() }, step.check());
+    }
+    for always in &testbed.scenario.always {
+        names.add(always.line, always.invariant.check());
+    }
+    for (line, object) in names.unseen() {
+        if !exists_without_pods(testbed, client, object).await {
+            let step = match *line {
+                NO_LINE => "a step".to_owned(),
+                line => format!("line {line}"),
+            };
+            return Err(broken(Problem::new(
+                format!("{step} needs {object}, which Quorate has never seen in the cluster"),
+                "correct the name; write `NAMESPACE/NAME` if it is not in `default`",
+            )));
+        }
+    }
+    ended
+}
+
+async fn observe_during<T>(
+    testbed: &Testbed,
+    names: &mut Names,
+    work: impl Future<Output = T>,
+) -> T {
+    let Testbed {
+        scenario,
+        monitor,
+        recorder,
+        ..
+    } = testbed;
+    let mut events = recorder.follow();
+    let owners = monitor
+        .history()
+        .pods
+        .values()
+        .map(|it| it.owner.clone())
+        .collect();
+    names.seen = owners;
+    let steps = scenario.planned_steps();
+    let mut work = std::pin::pin!(work);
+    let done = loop {
+        tokio::select! {
+            biased;
+            Some(event) = events.recv() => names.observe(event.what, steps),
+            done = &mut work => break done,
+        }
+    };
+    while let Ok(event) = events.try_recv() {
+        names.observe(event.what, steps);
+    }
+    done
+}
+
+async fn exists_without_pods(testbed: &Testbed, client: &Client, object: &Object) -> bool {
+    let mut parts = testbed.workloads.parts();
+    if parts.any(|it| it.manifest.objects.contains(object)) {
+        return true;
+    }
+    let limit = testbed.fleet.timeout(LOOKUP_TIMEOUT);
+    let found = tokio::time::timeout(limit, objects::get(client, object)).await;
+    matches!(found, Ok(Ok(Some(_))))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_steps::check::reach::{PORT, PodsConnected};
+
+    use super::*;
+
+    #[test]
+    fn a_name_is_a_typo_until_its_workload_appears() {
+        let mut names = Names::default();
+        let check = Check::new(PodsConnected {
+            of: "shop/web".into(),
+            port: PORT,
+        });
+        names.add(7, Some(&!check));
+        for (name, unseen) in [("web", 1), ("shop/wep", 1), ("shop/web", 0)] {
+            names.observe(
+                EventKind::DaemonSet {
+                    name: name.into(),
+                    exists: true,
+                    desired: 1,
+                    ready: 0,
+                },
+                &[],
+            );
+            assert_eq!(names.unseen().count(), unseen, "{name}");
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! The default storage class. Its provisioner is in `cluster/volumes.rs`.
+
+use quorate_engine::failure::Result;
+use quorate_model::STORAGE_CLASS;
+
+use super::CHANGE_TIMEOUT;
+use super::install::Installer;
+
+/// Creates the class, unless nothing can use it, or the workload has a class of the same name.
+pub(super) async fn provide(installer: &Installer<'_>) -> Result<()> {
+    let testbed = installer.testbed;
+    let mut objects = testbed
+        .workloads
+        .parts()
+        .flat_map(|it| &it.manifest.objects);
+    if !testbed.scenario.runs_user_code()
+        || objects.any(|it| it.kind == "StorageClass" && it.name == STORAGE_CLASS)
+    {
+        return Ok(());
+    }
+    let work = installer.apply(include_str!("storage-class.yaml"), None);
+    installer
+        .step("create the storage class", CHANGE_TIMEOUT, work)
+        .await
+}

@@ -1,0 +1,428 @@
+//! Notices if a run has changed the workload of the topology, for example by scaling it or by moving
+//! a pod. The next run would otherwise get another verdict than on a new cluster.
+//!
+//! It looks at the whole cluster, because operators and commands create objects that no manifest has.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use futures::future::try_join_all;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::api::ListParams;
+use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::{Api, Client, ResourceExt};
+use quorate_engine::failure::{Result, broken};
+use quorate_model::Object;
+use quorate_model::event::EventKind;
+use quorate_observers::probe;
+use serde_json::{Value as Json, json};
+use sha2::{Digest, Sha256};
+
+use super::{ask, objects, ready, test_namespace};
+use crate::testbed::Testbed;
+
+/// How many changes a note names.
+const MOST_DIFFERENCES: usize = 4;
+/// The kinds of which all objects are compared, with their API groups.
+const KINDS: [(&str, &str); 11] = [
+    ("apps", "Deployment"),
+    ("apps", "StatefulSet"),
+    ("apps", "DaemonSet"),
+    ("", "Service"),
+    ("", "ConfigMap"),
+    ("", "Secret"),
+    ("", "PersistentVolumeClaim"),
+    ("networking.k8s.io", "NetworkPolicy"),
+    ("policy", "PodDisruptionBudget"),
+    (
+        "admissionregistration.k8s.io",
+        "MutatingWebhookConfiguration",
+    ),
+    (
+        "admissionregistration.k8s.io",
+        "ValidatingWebhookConfiguration",
+    ),
+];
+
+/// Remembers the state of a new cluster that has passed the health check, or compares a reused one with it.
+/// People work with the cluster of `quorate up`, so a change there is only a note under the verdict.
+pub(crate) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Result<()> {
+    if !testbed.scenario.cluster.disposable {
+        return Ok(());
+    }
+    if !file(testbed).exists() {
+        return Versions::current(testbed, client)
+            .await?
+            .save(&file(testbed));
+    }
+    if testbed.standing.is_none() {
+        return compare(testbed, client).await;
+    }
+    let current = Versions::current(testbed, client).await?;
+    let mut installed = Versions::load(&file(testbed))?;
+    if let Ok(before) = Versions::load(&file_before(testbed)) {
+        installed.follow(&before, &current);
+        installed.save(&file(testbed))?;
+        std::fs::remove_file(file_before(testbed)).map_err(broken)?;
+    }
+    let differences = current.differences(&installed);
+    if !differences.is_empty() {
+        let (shown, rest) = differences.split_at(differences.len().min(MOST_DIFFERENCES));
+        let more = if rest.is_empty() {
+            String::new()
+        } else {
+            format!(", and {} more", rest.len())
+        };
+        let message = format!(
+            "the cluster is no longer as `quorate up` built it: {}{more}",
+            shown.join(", ")
+        );
+        testbed.recorder.record(EventKind::Caveat { message });
+    }
+    Ok(())
+}
+
+/// What changes from now until the cluster has passed the health check counts as built.
+pub(crate) async fn expect_changes(testbed: &Testbed, client: &Client) -> Result<()> {
+    if file_before(testbed).exists() || !file(testbed).exists() {
+        return Ok(());
+    }
+    Versions::current(testbed, client)
+        .await?
+        .save(&file_before(testbed))
+}
+
+/// These objects and their pods no longer belong to the cluster as it was built.
+pub(crate) fn forget(testbed: &Testbed, objects: &[Object]) -> Result<()> {
+    let Ok(mut installed) = Versions::load(&file(testbed)) else {
+        return Ok(());
+    };
+    installed
+        .0
+        .retain(|description, _| !objects.iter().any(|it| is_about(description, it)));
+    installed.save(&file(testbed))
+}
+
+fn is_about(description: &str, object: &Object) -> bool {
+    let Object {
+        kind,
+        namespace,
+        name,
+        ..
+    } = object;
+    let replica_set = format!("a pod of the ReplicaSet `{}-", object.qualified_name());
+    let hash = description
+        .strip_prefix(&replica_set)
+        .and_then(|it| it.split('`').next());
+    description == format!("the {kind} `{namespace}/{name}`")
+        || description.contains(&object.to_string())
+        || kind == "Deployment" && hash.is_some_and(|it| !it.contains('-'))
+}
+
+/// Fails unless the workload is as it was installed.
+pub(super) async fn compare(testbed: &Testbed, client: &Client) -> Result<()> {
+    let installed = Versions::load(&file(testbed))?;
+    match Versions::current(testbed, client)
+        .await?
+        .differences(&installed)
+        .first()
+    {
+        Some(difference) => Err(broken(difference)),
+        None => Ok(()),
+    }
+}
+
+/// The state before the changes that are expected.
+fn file_before(testbed: &Testbed) -> PathBuf {
+    file(testbed).with_file_name("workload-before.json")
+}
+
+/// It is next to the credentials, which belong to the cluster and not to one run.
+fn file(testbed: &Testbed) -> PathBuf {
+    testbed.access.identity().with_file_name("workload.json")
+}
+
+/// Digests of what a run must leave as it is, by description. Several pods can have the same one.
+#[derive(Debug, Default)]
+struct Versions(BTreeMap<String, Vec<String>>);
+
+impl Versions {
+    fn load(path: &Path) -> Result<Self> {
+        let json = std::fs::read(path).map_err(broken)?;
+        serde_json::from_slice(&json).map(Self).map_err(broken)
+    }
+
+    fn save(&self, path: &Path) -> Result<()> {
+        std::fs::write(path, json!(self.0).to_string()).map_err(broken)
+    }
+
+    async fn current(testbed: &Testbed, client: &Client) -> Result<Self> {
+        let mut versions = ask(testbed, async || Self::read(testbed, client).await).await?;
+        let machines = testbed
+            .fleet
+            .machines()
+            .filter(|_| testbed.standing.is_some());
+        let each = machines.map(async |machine| {
+            let ssh = testbed.fleet.ssh(&machine.name).map_err(broken)?;
+            let sums = ssh
+                .script(include_str!("configuration.sh"), &[])
+                .output()
+                .await;
+            Result::<_>::Ok((&machine.name, sums.map_err(broken)?.stdout))
+        });
+        for (machine, sums) in try_join_all(each).await? {
+            for (sum, file) in sums.lines().filter_map(|it| it.split_once("  ")) {
+                versions.add(format!("{file} on {machine}"), sum.into());
+            }
+        }
+        Ok(versions)
+    }
+
+    /// Takes over what has changed from one state to another, and nothing else.
+    fn follow(&mut self, before: &Self, after: &Self) {
+        for description in after.changed(before) {
+            match after.0.get(description) {
+                Some(digests) => self.0.insert(description.clone(), digests.clone()),
+                None => self.0.remove(description),
+            };
+        }
+    }
+
+    async fn read(testbed: &Testbed, client: &Client) -> kube::Result<Self> {
+        let mut versions = Self::default();
+        let all = ListParams::default();
+        let kinds = kinds(client).await?;
+        let lists = try_join_all(kinds.iter().map(|kind| list(client, kind))).await?;
+        for (kind, objects) in kinds.iter().zip(lists) {
+            for object in objects {
+                versions.add_object(&kind.kind, object);
+            }
+        }
+        let parts = testbed.workloads.shared.iter();
+        let standing = testbed.standing.as_ref().map_or(&[][..], |it| &it.objects);
+        let others = parts
+            .flat_map(|it| &it.manifest.objects)
+            .filter(|it| !standing.contains(it));
+        for object in others.chain(standing) {
+            if !kinds.iter().any(|listed| listed.kind == object.kind)
+                && let Some(found) = objects::get(client, object).await?
+            {
+                versions.add_object(&object.kind, found);
+            }
+        }
+        for pod in Api::<Pod>::all(client.clone()).list(&all).await? {
+            versions.add_pod(&pod);
+        }
+        for node in Api::<Node>::all(client.clone()).list(&all).await? {
+            versions.add_node(node);
+        }
+        Ok(versions)
+    }
+
+    fn add_object(&mut self, kind: &str, mut object: DynamicObject) {
+        if belongs_to_run(&object) || changes_by_itself(kind, &object) {
+            return;
+        }
+        if let Some(fields) = object.data.as_object_mut() {
+            fields.remove("status");
+        }
+        // Leaders renew their lock in the annotations of these kinds.
+        if matches!(kind, "ConfigMap" | "Endpoints") {
+            object.annotations_mut().clear();
+        }
+        let namespace = object.namespace().map(|it| it + "/").unwrap_or_default();
+        self.add(
+            format!("the {kind} `{namespace}{}`", object.name_any()),
+            json!([
+                object.uid(),
+                object.labels(),
+                object.annotations(),
+                object.data
+            ]),
+        );
+    }
+
+    /// A replacement on the same node is as good as the original. Labels count, because they say
+    /// which pod of a database is the primary.
+    fn add_pod(&mut self, pod: &Pod) {
+        if belongs_to_run(pod) || !ready::is_permanent(pod) {
+            return;
+        }
+        let Some(spec) = &pod.spec else { return };
+        let node = spec.node_name.as_deref().unwrap_or("no node");
+        let description = match objects::controller(pod) {
+            Some(controller) => format!("a pod of {controller} on {node}"),
+            None => format!("{} on {node}", objects::of_pod(pod)),
+        };
+        let images: Vec<_> = spec.containers.iter().map(|it| &it.image).collect();
+        self.add(description, json!([pod.labels(), images]));
+    }
+
+    fn add_node(&mut self, mut node: Node) {
+        let spec = node.spec.take().unwrap_or_default();
+        let mut taints = spec.taints.unwrap_or_default();
+        // These follow the health of the node, which the health check checks.
+        taints.retain(|it| {
+            it.key != "node.kubernetes.io/not-ready" && it.key != "node.kubernetes.io/unreachable"
+        });
+        self.add(
+            format!("the Node `{}`", node.name_any()),
+            json!([node.labels(), taints, spec.unschedulable == Some(true)]),
+        );
+    }
+
+    fn add(&mut self, description: String, mut content: Json) {
+        content.sort_all_objects();
+        let digests = self.0.entry(description).or_default();
+        digests.push(format!("{:x}", Sha256::digest(content.to_string())));
+        digests.sort();
+    }
+
+    /// The descriptions of all that differs from an earlier state.
+    fn changed<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a String> {
+        let new = self.0.keys().filter(|it| !earlier.0.contains_key(*it));
+        earlier
+            .0
+            .keys()
+            .filter(|it| earlier.0.get(*it) != self.0.get(*it))
+            .chain(new)
+    }
+
+    /// All that is not as it was installed, in words.
+    fn differences(&self, installed: &Self) -> Vec<String> {
+        let each = self
+            .changed(installed)
+            .map(|it| match (installed.0.get(it), self.0.get(it)) {
+                (_, None) => format!("{it} is gone"),
+                (None, _) => format!("{it} is new"),
+                _ => format!("{it} has changed"),
+            });
+        each.collect()
+    }
+}
+
+/// [`KINDS`], and the custom kinds of the cluster.
+async fn kinds(client: &Client) -> kube::Result<Vec<ApiResource>> {
+    let mut kinds: Vec<ApiResource> = KINDS
+        .iter()
+        .map(|(group, kind)| ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", kind)))
+        .collect();
+    let definitions: Api<CustomResourceDefinition> = Api::all(client.clone());
+    for definition in definitions.list(&ListParams::default()).await? {
+        let spec = definition.spec;
+        if let Some(version) = spec.versions.iter().find(|it| it.storage && it.served) {
+            let kind = GroupVersionKind::gvk(&spec.group, &version.name, &spec.names.kind);
+            kinds.push(ApiResource::from_gvk_with_plural(&kind, &spec.names.plural));
+        }
+    }
+    Ok(kinds)
+}
+
+async fn list(client: &Client, kind: &ApiResource) -> kube::Result<Vec<DynamicObject>> {
+    let api = Api::all_with(client.clone(), kind);
+    match api.list(&ListParams::default()).await {
+        // The definition of a custom kind may just have been deleted.
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
+        listed => Ok(listed?.items),
+    }
+}
+
+/// Whether it is in a namespace that Quorate clears between runs.
+fn belongs_to_run(object: &impl ResourceExt) -> bool {
+    let namespace = object.namespace().unwrap_or_default();
+    namespace == probe::NAMESPACE || test_namespace::is_namespace_of_test(&namespace)
+}
+
+fn changes_by_itself(kind: &str, object: &DynamicObject) -> bool {
+    match kind {
+        "Job" | "Lease" => true,
+        // Calico keeps the addresses of pods in these.
+        "IPAMBlock" | "IPAMHandle" => true,
+        // What kubeadm needs for joins expires.
+        "ConfigMap" => object.name_any() == "cluster-info",
+        "Secret" => {
+            object.name_any() == "kubeadm-certs"
+                || object.data["type"] == "bootstrap.kubernetes.io/token"
+                || object.data["type"] == "kubernetes.io/service-account-token"
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::from_value;
+
+    use super::*;
+
+    fn pod(controller: &str) -> Json {
+        let owner = json!({ "apiVersion": "a/v1", "kind": controller, "name": "db", "uid": "1", "controller": !controller.is_empty() });
+        json!({
+            "metadata": { "name": "db-1", "namespace": "default", "labels": {}, "ownerReferences": [owner] },
+            "spec": { "nodeName": "master2", "containers": [] },
+        })
+    }
+
+    fn versions(cluster: &Json) -> Versions {
+        let mut versions = Versions::default();
+        for pod in ["replica", "operated", "bare", "daemon"] {
+            versions.add_pod(&from_value(cluster[pod].clone()).unwrap());
+        }
+        for kind in ["Service", "ConfigMap"] {
+            versions.add_object(kind, from_value(cluster[kind].clone()).unwrap());
+        }
+        versions.add_node(from_value(cluster["node"].clone()).unwrap());
+        versions
+    }
+
+    /// The difference after one field of a cluster has got this value.
+    fn difference(field: &str, value: Json) -> Option<String> {
+        let mut cluster = json!({
+            "replica": pod("ReplicaSet"), "operated": pod("Database"), "bare": pod(""), "daemon": pod("DaemonSet"),
+            "Service": { "metadata": { "name": "db" } },
+            "ConfigMap": { "metadata": { "name": "db" } },
+            "node": { "metadata": { "name": "master2" } },
+        });
+        let installed = versions(&cluster);
+        *field.split('.').fold(&mut cluster, |it, key| &mut it[key]) = value;
+        versions(&cluster)
+            .differences(&installed)
+            .into_iter()
+            .next()
+    }
+
+    #[test]
+    fn a_moved_pod_and_a_changed_object_or_node_are_noticed() {
+        for (field, value) in [
+            ("replica.spec.nodeName", json!("master1")),
+            ("operated.spec.nodeName", json!("master1")),
+            ("operated.metadata.labels.role", json!("primary")),
+            ("bare.status.phase", json!("Failed")),
+            ("Service.spec.selector.app", json!("other")),
+            ("ConfigMap.data.mode", json!("other")),
+            ("node.spec.unschedulable", json!(true)),
+            (
+                "node.spec.taints",
+                json!([{ "key": "a", "effect": "NoSchedule" }]),
+            ),
+            ("node.metadata.labels.zone", json!("b")),
+        ] {
+            assert!(difference(field, value).is_some(), "{field}");
+        }
+    }
+
+    #[test]
+    fn a_reboot_changes_nothing() {
+        let taint = json!({ "key": "node.kubernetes.io/unreachable", "effect": "NoSchedule" });
+        for (field, value) in [
+            ("replica.metadata.name", json!("db-2")),
+            ("daemon.status.phase", json!("Failed")),
+            ("Service.status.conditions", json!([])),
+            ("ConfigMap.metadata.annotations.renewed", json!("now")),
+            ("node.spec.taints", json!([taint])),
+        ] {
+            assert_eq!(difference(field, value), None, "{field}");
+        }
+    }
+}
