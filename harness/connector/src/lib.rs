@@ -20,9 +20,10 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use rustls::client::Resumption;
+use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -526,4 +527,12 @@ pub fn expiry(certificate: &[u8]) -> Option<u64> {
     let certificate = CertificateInner::<Raw>::from_der(certificate).ok()?;
     let not_after = certificate.tbs_certificate().validity().not_after;
     Some(not_after.to_unix_duration().as_secs())
+}
+
+/// Whether a certificate in DER is valid for a host name or an IP address. `None` if either cannot be read.
+pub fn is_valid_for(certificate: &[u8], host: &str) -> Option<bool> {
+    let certificate = CertificateDer::from(certificate);
+    let certificate = ParsedCertificate::try_from(&certificate).ok()?;
+    let name = ServerName::try_from(host).ok()?;
+    Some(verify_server_name(&certificate, &name).is_ok())
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints what HAProxy thinks of its servers, and for SECONDS the connections that get no answer: calls.sh SECONDS
-# Fields are separated by tabs, and lines may repeat. This changes nothing.
+# See records.rs for the output format. Lines may repeat. This changes nothing.
 exec 2> /dev/null
 
 backends() {
@@ -12,19 +12,25 @@ backends() {
 }
 
 # Prints the peer, the process id and the program for each connection that is being opened, or has to repeat its packets.
-unanswered() { # PID...: one process of each network namespace
-  local pid
-  for pid; do
-    nsenter --target "$pid" --net ss --no-header --tcp --numeric --processes --options state syn-sent state established
+unanswered() { # TABLE...: the TCP sockets of each network namespace, in /proc
+  local pid previous=''
+  # `ss --processes` reads the open files of all processes, so it runs only in the namespaces that have such a connection.
+  grep --files-with-matches --extended-regexp ':[0-9A-F]{4} (02 |01 [0-9A-F:]{17} 01:[0-9A-F]{8} 0*[1-9A-F])' "$@" | while IFS=/ read -r _ _ pid _; do
+    [ "$pid" = "$previous" ] || nsenter --target "$pid" --net ss --no-header --tcp --numeric --processes --options state syn-sent state established
+    previous=$pid
   done | sed -nE '/^SYN-SENT|timer:\(on,[^,]*,[1-9]/s/.*[ :]([0-9.]+)\]?(:[0-9]+) +users:\(\("([^"]*)",pid=([0-9]+).*/\1\2 \4 \3/p'
 }
 
 backends
-mapfile -t namespaces < <(lsns --type net --noheadings --raw --output PID)
+tables=()
+for pid in $(lsns --type net --noheadings --raw --output PID); do tables+=("/proc/$pid/net/tcp"{,6}); done
 SECONDS=0
 while :; do
-  unanswered "${namespaces[@]}" | sort --unique | while read -r to pid program; do
-    printf 'call\t%s\t%s\t%s\n' "$program" "$(grep -oPm 1 'pod\K[0-9a-f_-]{32,36}' "/proc/$pid/cgroup" | head -n 1 | tr _ -)" "$to"
+  unanswered "${tables[@]}" | while read -r to pid program; do
+    groups='' pod=''
+    read -rd '' groups < "/proc/$pid/cgroup"
+    [[ $groups =~ pod([0-9a-f_-]{32,36}) ]] && pod=${BASH_REMATCH[1]//_/-}
+    printf 'call\t%s\t%s\t%s\n' "$program" "$pod" "$to"
   done
   ((SECONDS < $1)) || break
   sleep 0.5

@@ -37,11 +37,17 @@ pub(crate) fn differences(machines: &[MachineFlags]) -> Vec<Difference> {
             let values = peers
                 .iter()
                 .filter_map(|(machine, flags)| Some((*machine, flags.get(flag)?)));
-            let without = peers.iter().filter(|(_, flags)| !flags.contains_key(flag));
+            let values = Vec::from_iter(values);
+            // A file's digest is also absent if its program does not run, or reading timed out.
+            let is_digest =
+                flag.starts_with('/') && values.iter().any(|(_, value)| !value.is_empty());
+            let without = peers
+                .iter()
+                .filter(|(_, flags)| !is_digest && !flags.contains_key(flag));
             differences.push(Difference {
                 program: program.clone(),
                 flag: flag.clone(),
-                with: by_value(&Vec::from_iter(values)),
+                with: by_value(&values),
                 without: without.map(|(machine, _)| machine.name.clone()).collect(),
             });
         }
@@ -83,6 +89,7 @@ mod tests {
                 ("--odd".to_owned(), (number == 1).to_string()),
             ]);
             flags.extend((number == 1).then(|| ("--extra".to_owned(), String::new())));
+            flags.extend((number == 1).then(|| ("/ca.crt".to_owned(), "digest".to_owned())));
             MachineFlags {
                 name,
                 address,

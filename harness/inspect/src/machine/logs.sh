@@ -1,20 +1,31 @@
 #!/usr/bin/env bash
-# Prints the logs of the last SECONDS: logs.sh SECONDS NAMESPACE...
-# Fields are separated by tabs. This changes nothing.
+# Prints the logs of the last SECONDS, without the lines that are marked as informational: logs.sh SECONDS NAMESPACE...
+# See records.rs for the output format. This changes nothing. Only tests set FAKE_ROOT.
 shopt -s nullglob
+export LC_ALL=C
 exec 2> /dev/null
 since=$(($(date +%s) - $1))
 shift
+# A program that keeps crashing can log megabytes per minute, so only the end of each pod's log is read.
+tail_bytes=400000
+
+journal() {
+  local unit
+  for unit in $(journalctl --field _SYSTEMD_UNIT | grep -xE '(containerd|crio|etcd|haproxy|keepalived|kubelet|nginx)\.service'); do
+    journalctl --quiet --output short-iso --since "@$since" "_SYSTEMD_UNIT=$unit" | tail -n 1000 | sed -nE "s/^([0-9][^ ]*) [^:]*: /log\t${unit%.*}\t\1\t/p"
+  done
+}
+
+pods() { # NAMESPACE...
+  local namespace files=()
+  # shellcheck disable=SC2206 # it may be a pattern
+  for namespace; do files+=("${FAKE_ROOT-}"/var/log/pods/${namespace}_*/*/*.log); done
+  find -L /dev/null "${files[@]}" -type f -newermt "@$since" -exec tail --verbose --bytes "$tail_bytes" {} + |
+    awk -v from="$(date --date "@$since" +%FT%T)" '
+      /^==> / { count = split($2, path, "/"); container = path[count - 1] }
+      /^[0-9]+-[0-9]+-[0-9]+T[^ ]* std/ && $1 >= from { time = $1; sub(/^[^ ]* [^ ]* [^ ]* /, ""); print "log\t" container "\t" time "\t" $0 }'
+}
 
 printf 'now\t%s\n' "$(date --iso-8601=seconds)"
-for unit in containerd crio etcd haproxy keepalived kubelet nginx; do
-  journalctl --quiet --output short-iso --since "@$since" "_SYSTEMD_UNIT=$unit.service" | tail -n 1000 | sed -nE "s/^([0-9][^ ]*) [^:]*: /log\t$unit\t\1\t/p"
-done
-from=$(date --date "@$since" +%FT%T)
-for namespace; do
-  # shellcheck disable=SC2231 # it may be a pattern
-  for file in /var/log/pods/${namespace}_*/*/*.log; do
-    container=${file%/*}
-    tail -n 1000 "$file" | awk -v from="$from" -v name="${container##*/}" '$1 >= from { time = $1; sub(/^[^ ]* [^ ]* [^ ]* /, ""); print "log\t" name "\t" time "\t" $0 }'
-  done
-done
+{ journal; pods "$@"; } | grep --text -vE $'\tI[0-9]{4} |level=info|"level":"info"'
+exit 0

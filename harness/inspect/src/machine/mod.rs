@@ -1,24 +1,32 @@
-//! The part of a snapshot that comes from a machine.
+//! The part of a snapshot that comes from the machines.
+//!
+//! Each machine runs a few read-only scripts at the same time, and `records` parses their output.
 
 pub(crate) mod flags;
+mod records;
+#[cfg(test)]
+mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use futures::future::{join_all, join3};
-use jiff::Timestamp;
-use quorate_diagnosis::logs::new_errors;
-use quorate_model::snapshot::{
-    LoggedError, MachineSnapshot, ProgramFile, Snapshot, UnansweredConnection, UnitSnapshot,
-};
+use futures::future::{OptionFuture, join_all, join3, join4};
+use quorate_model::snapshot::{Snapshot, Unknown};
 use quorate_model::{Layout, Machine};
 use quorate_remote::ssh::Ssh;
 use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use self::flags::{Flags, MachineFlags};
+use self::flags::MachineFlags;
+use self::records::Reading;
+
+const SETTINGS: &str = include_str!("settings.sh");
+const PROGRAMS: &str = include_str!("programs.sh");
+const BOOT: &str = include_str!("boot.sh");
+const CALLS: &str = include_str!("calls.sh");
+const LOGS: &str = include_str!("logs.sh");
 
 /// An error that was logged this long before the fault is not new.
 const BEFORE_FAULT: Duration = Duration::from_secs(20);
@@ -53,95 +61,85 @@ pub struct Activity<'a> {
 
 /// Returns a snapshot that has only the parts that come from machines.
 pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
-    let each = machines.all.iter().map(async |(machine, ssh)| {
-        let ssh = ssh.as_ref()?;
-        let state = match &machines.activity {
-            Some(activity) => all(machines, ssh, activity).await,
-            None => settings(machines, ssh).await,
-        };
-        Some((*machine, state?))
+    let each = machines.all.iter().map(async |(machine, ssh)| match ssh {
+        Some(ssh) => (*machine, read_machine(machines, ssh).await),
+        None => (*machine, None),
     });
-    let (states, flags): (_, Vec<_>) = join_all(each)
-        .await
-        .into_iter()
-        .flatten()
-        .map(|(machine, (state, flags))| {
-            let flags = MachineFlags {
-                name: machine.name.to_string(),
-                address: machine.ip.to_string(),
-                role: machine.role,
-                flags,
-            };
-            ((machine.name.to_string(), state), flags)
-        })
-        .unzip();
-    Snapshot {
-        addresses: machines
-            .all
-            .iter()
-            .map(|(machine, _)| (machine.name.to_string(), machine.ip.to_string()))
-            .collect(),
-        machines: states,
-        differences: flags::differences(&flags),
-        ..Snapshot::default()
+    let mut snapshot = Snapshot::default();
+    let mut all_flags = Vec::new();
+    // The machines on which a part is unknown, by that part and the reason.
+    let mut unknown: BTreeMap<(String, String), Vec<&str>> = BTreeMap::new();
+    for (machine, reading) in join_all(each).await {
+        let name = machine.name.as_str();
+        let address = machine.ip.to_string();
+        snapshot.addresses.insert(name.to_owned(), address.clone());
+        let Some(reading) = reading else {
+            let key = ("everything".to_owned(), "no answer over ssh".to_owned());
+            unknown.entry(key).or_default().push(name);
+            continue;
+        };
+        for Unknown { what, reason } in reading.unknown {
+            unknown.entry((what, reason)).or_default().push(name);
+        }
+        snapshot.machines.insert(name.to_owned(), reading.machine);
+        all_flags.push(MachineFlags {
+            name: name.to_owned(),
+            address,
+            role: machine.role,
+            flags: reading.flags,
+        });
     }
+    snapshot.differences = flags::differences(&all_flags);
+    for ((what, reason), names) in unknown {
+        let what = format!("{what} on {}", names.join(", "));
+        snapshot.unknown.push(Unknown::new(what, reason));
+    }
+    snapshot
 }
 
-/// Its settings, units and routes. The flags are separate, because their values must not be stored.
-async fn settings(machines: &Machines<'_>, ssh: &Ssh) -> Option<(MachineSnapshot, Flags)> {
-    let script = include_str!("settings.sh");
-    let printed = run(machines, ssh, script, &[machines.layout.manifests]).await;
-    // A missing line would look like a missing setting.
-    if !printed.is_complete {
+/// Returns `None` if the settings are incomplete, because a missing line would look like a missing
+/// setting. Every record of the other scripts is valid on its own.
+async fn read_machine(machines: &Machines<'_>, ssh: &Ssh) -> Option<Reading> {
+    let activity = machines.activity.as_ref();
+    let (settings, programs, boot, observed) = join4(
+        run(machines, ssh, SETTINGS, &[machines.layout.manifests]),
+        run(machines, ssh, PROGRAMS, &[]),
+        run(machines, ssh, BOOT, &[]),
+        OptionFuture::from(activity.map(|activity| observe(machines, ssh, activity))),
+    )
+    .await;
+    if !settings.is_complete {
         return None;
     }
-    let mut machine = MachineSnapshot::default();
-    let mut flags = Flags::new();
-    let file = |program: &str, path: &str| ProgramFile {
-        program: program.to_owned(),
-        path: path.to_owned(),
-    };
-    for fields in printed.records() {
-        match fields[..] {
-            ["file", path, line] => machine
-                .files
-                .entry(path.to_owned())
-                .or_default()
-                .push(line.to_owned()),
-            ["flag", program, setting] => {
-                let (flag, value) = setting.split_once(['=', ' ']).unwrap_or((setting, ""));
-                let of_program = flags.entry(program.to_owned()).or_default();
-                of_program.insert(flag.to_owned(), value.to_owned());
-            }
-            ["edited", program, path] => machine.edited.push(file(program, path)),
-            ["expired", program, path] => machine.expired.push(file(program, path)),
-            ["drop", packets, rule] => {
-                let packets = packets.parse().unwrap_or_default();
-                machine.firewall.insert(rule.to_owned(), packets);
-            }
-            ["route", route] => machine.routes.push(route.to_owned()),
-            ["etcd-in-memory", folder] => machine.etcd_in_memory = Some(folder.to_owned()),
-            ["unit", name, state, at_boot] => {
-                machine.units.insert(
-                    name.to_owned(),
-                    UnitSnapshot {
-                        state: state.to_owned(),
-                        at_boot: at_boot.to_owned(),
-                    },
-                );
-            }
-            _ => {}
-        }
+    let mut reading = Reading::default();
+    for printed in [&settings, &programs, &boot] {
+        reading.add(&printed.lines);
     }
-    Some((machine, flags))
+    if !programs.is_complete || !boot.is_complete {
+        let unknown = Unknown::new("some effects of a reboot", "reading timed out");
+        reading.unknown.push(unknown);
+    }
+    if let Some((activity, (targets, calls, logs))) = activity.zip(observed) {
+        reading.add(&Vec::from_iter(BTreeSet::from_iter(calls.lines)));
+        let machine = &mut reading.machine;
+        machine.is_incomplete = !(targets.is_complete && calls.is_complete && logs.is_complete);
+        machine.errors = records::errors(&logs.lines, activity.age_of_fault);
+        machine.service_targets = targets
+            .lines
+            .iter()
+            .filter_map(|line| line.split_once(' '))
+            .map(|(address, service)| (address.to_owned(), service.to_owned()))
+            .collect();
+    }
+    Some(reading)
 }
 
-/// The same with what it is doing.
-async fn all(
+/// Reads the targets of Services, the unanswered connections and the logs.
+async fn observe(
     machines: &Machines<'_>,
     ssh: &Ssh,
     activity: &Activity<'_>,
-) -> Option<(MachineSnapshot, Flags)> {
+) -> (Printed, Printed, Printed) {
     let seconds = (activity.age_of_fault + BEFORE_FAULT)
         .as_secs_f64()
         .ceil()
@@ -149,77 +147,18 @@ async fn all(
     let mut log_args = vec![seconds.as_str()];
     log_args.extend(activity.namespaces.iter().copied());
     let call_args = [if activity.is_active { WATCH_CALLS } else { "0" }];
-    // First, because they say the most and cost the least.
-    let (mut machine, flags) = settings(machines, ssh).await?;
-    let (targets, calls, logs) = join3(
+    join3(
         run(machines, ssh, SERVICE_TARGETS, &[]),
-        run(machines, ssh, include_str!("calls.sh"), &call_args),
-        run(machines, ssh, include_str!("logs.sh"), &log_args),
+        run(machines, ssh, CALLS, &call_args),
+        run(machines, ssh, LOGS, &log_args),
     )
-    .await;
-
-    machine.is_incomplete = [&targets, &calls, &logs].iter().any(|it| !it.is_complete);
-    machine.service_targets = targets
-        .lines
-        .iter()
-        .filter_map(|it| it.split_once(' '))
-        .map(|(address, service)| (address.to_owned(), service.to_owned()))
-        .collect();
-    add_calls(&mut machine, &calls);
-    machine.errors = errors(&logs, activity.age_of_fault);
-    Some((machine, flags))
+    .await
 }
 
-fn add_calls(machine: &mut MachineSnapshot, printed: &Printed) {
-    for fields in BTreeSet::from_iter(printed.records()) {
-        match fields[..] {
-            ["backend", address, status] => {
-                machine
-                    .backends
-                    .insert(address.to_owned(), status.to_owned());
-            }
-            ["call", program, pod, to] => machine.calls.push(UnansweredConnection {
-                program: program.to_owned(),
-                pod: pod.to_owned(),
-                to: to.to_owned(),
-            }),
-            _ => {}
-        }
-    }
-}
-
-fn errors(printed: &Printed, age_of_fault: Duration) -> Vec<LoggedError> {
-    // The machine has a clock of its own.
-    let mut now = Timestamp::now();
-    let mut logs = Vec::new();
-    for fields in printed.records() {
-        match fields[..] {
-            ["now", time] => now = time.parse().unwrap_or(now),
-            ["log", program, time, line] => logs.extend(time.parse().map(|time| {
-                (
-                    now.duration_since(time).try_into().unwrap_or_default(),
-                    program,
-                    line,
-                )
-            })),
-            _ => {}
-        }
-    }
-    // Some of these times are whole seconds.
-    new_errors(logs.into_iter(), age_of_fault + Duration::from_secs(2))
-}
-
-/// What a script has printed before its deadline.
-#[derive(Default)]
+/// The output of a script until its deadline.
 struct Printed {
     lines: Vec<String>,
     is_complete: bool,
-}
-
-impl Printed {
-    fn records(&self) -> impl Iterator<Item = Vec<&str>> {
-        self.lines.iter().map(|it| it.splitn(4, '\t').collect())
-    }
 }
 
 async fn run(machines: &Machines<'_>, ssh: &Ssh, script: &str, args: &[&str]) -> Printed {

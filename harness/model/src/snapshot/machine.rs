@@ -169,3 +169,32 @@ pub struct LoggedError {
     /// How often it was logged.
     pub count: usize,
 }
+
+/// Splits a URL or a `HOST:PORT` pair into its host and its port. An IPv6 address loses its brackets.
+pub fn host_and_port(address: &str) -> (&str, Option<u16>) {
+    let after_scheme = address.split_once("://").map_or(address, |(_, rest)| rest);
+    let authority = after_scheme.split('/').next().unwrap_or(after_scheme);
+    let with_port = authority
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host, Some(port.parse().ok()?))));
+    let (host, port) = with_port.unwrap_or((authority, None));
+    (host.trim_matches(['[', ']']), port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_and_port_accepts_urls_and_pairs() {
+        for (address, expected) in [
+            ("https://192.0.2.1:6443/api", ("192.0.2.1", Some(6443))),
+            ("https://api.example.com", ("api.example.com", None)),
+            ("master1:6443", ("master1", Some(6443))),
+            ("https://[2001:db8::1]:2380", ("2001:db8::1", Some(2380))),
+            ("https://[2001:db8::1]", ("2001:db8::1", None)),
+        ] {
+            assert_eq!(host_and_port(address), expected);
+        }
+    }
+}

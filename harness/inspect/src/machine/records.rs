@@ -1,0 +1,176 @@
+//! Parses the output of the scripts.
+//!
+//! Each line is a record of up to four fields, separated by tabs. The first field is the record's
+//! type, and the patterns in [`Reading::add`] and [`errors`] list the others. Unknown lines, such as
+//! warnings from ssh, are ignored.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use jiff::Timestamp;
+use quorate_connector::{expiry, is_valid_for};
+use quorate_diagnosis::logs::new_errors;
+use quorate_model::secret;
+use quorate_model::snapshot::{
+    BootChange, EtcdMember, LoggedError, MachineSnapshot, ProgramFile, UnansweredConnection,
+    UnitSnapshot, Unknown, host_and_port,
+};
+use serde_json::Value;
+
+use super::flags::Flags;
+
+/// Everything that the scripts have reported about one machine.
+#[derive(Default)]
+pub(super) struct Reading {
+    pub(super) machine: MachineSnapshot,
+    /// Kept apart from `machine`, because their values must not be stored.
+    pub(super) flags: Flags,
+    pub(super) unknown: Vec<Unknown>,
+}
+
+impl Reading {
+    /// Adds the complete or partial output of one script.
+    pub(super) fn add(&mut self, lines: &[String]) {
+        let machine = &mut self.machine;
+        let mut now = Timestamp::now();
+        let mut member_list = "";
+        let mut active_peers = BTreeSet::new();
+        let mut has_metrics = false;
+        for line in lines {
+            match fields(line) {
+                ["now", time, ..] => now = time.parse().unwrap_or(now),
+                ["unknown", what, reason, _] => self.unknown.push(Unknown::new(what, reason)),
+                ["file", path, line, _] => {
+                    let lines = machine.files.entry(path.to_owned()).or_default();
+                    lines.push(line.to_owned());
+                }
+                ["flag", program, setting, _] => {
+                    let (flag, value) = setting.split_once(['=', ' ']).unwrap_or((setting, ""));
+                    let of_program = self.flags.entry(program.to_owned()).or_default();
+                    of_program.insert(flag.to_owned(), value.to_owned());
+                }
+                ["unit", name, state, at_boot] => {
+                    let unit = UnitSnapshot {
+                        state: state.to_owned(),
+                        at_boot: at_boot.to_owned(),
+                    };
+                    machine.units.insert(name.to_owned(), unit);
+                }
+                ["route", route, ..] => machine.routes.push(route.to_owned()),
+                ["drop", packets, rule, _] => {
+                    let packets = packets.parse().unwrap_or_default();
+                    machine.firewall.insert(rule.to_owned(), packets);
+                }
+                ["boot", kind, item, file] => {
+                    let kind = serde_json::from_value(kind.into()).ok();
+                    machine.boot_changes.extend(kind.map(|kind| BootChange {
+                        kind,
+                        item: item.to_owned(),
+                        file: file.to_owned(),
+                    }));
+                }
+                ["edited", program, path, _] => machine.edited.push(file(program, path)),
+                ["missing", program, path, _] => machine.missing.push(file(program, path)),
+                ["volatile", program, path, _] => machine.volatile.push(file(program, path)),
+                ["certificate", program, path, details] => {
+                    add_certificate(machine, file(program, path), details, now);
+                }
+                ["invalid", program, error, _] => {
+                    let error = secret::mask(error);
+                    machine.invalid.insert(program.to_owned(), error);
+                }
+                ["etcd-in-memory", path, ..] => machine.etcd_in_memory = Some(path.to_owned()),
+                ["etcd-members", json, ..] => member_list = json,
+                ["etcd-peer", id, ..] => active_peers.extend(u64::from_str_radix(id, 16).ok()),
+                ["etcd-metrics", ..] => has_metrics = true,
+                ["backend", address, status, _] => {
+                    let (address, status) = (address.to_owned(), status.to_owned());
+                    machine.backends.insert(address, status);
+                }
+                ["call", program, pod, to] => machine.calls.push(UnansweredConnection {
+                    program: program.to_owned(),
+                    pod: pod.to_owned(),
+                    to: to.to_owned(),
+                }),
+                _ => {}
+            }
+        }
+        if let Ok(response) = serde_json::from_str::<Value>(member_list) {
+            machine.etcd_members = etcd_members(&response, has_metrics.then_some(&active_peers));
+        }
+    }
+}
+
+/// Splits a record. Fields that it lacks are empty.
+fn fields(line: &str) -> [&str; 4] {
+    let mut fields = line.splitn(4, '\t');
+    std::array::from_fn(|_| fields.next().unwrap_or_default())
+}
+
+fn file(program: &str, path: &str) -> ProgramFile {
+    ProgramFile {
+        program: program.to_owned(),
+        path: path.to_owned(),
+    }
+}
+
+/// `details` is the certificate in base64, and optionally the URLs that its program advertises.
+/// `now` is the time on the machine.
+fn add_certificate(
+    machine: &mut MachineSnapshot,
+    file: ProgramFile,
+    details: &str,
+    now: Timestamp,
+) {
+    let (encoded, urls) = details.split_once(' ').unwrap_or((details, ""));
+    let certificate = STANDARD.decode(encoded).unwrap_or_default();
+    let mut urls = urls.split(',').filter(|url| url.starts_with("https://"));
+    if expiry(&certificate).is_some_and(|end| end <= now.as_second().unsigned_abs()) {
+        machine.expired.push(file);
+    } else if urls.any(|url| is_valid_for(&certificate, host_and_port(url).0) == Some(false)) {
+        machine.misnamed.push(file);
+    }
+}
+
+/// Converts a response of `/v3/cluster/member/list`. `active_peers` has the IDs of the members to
+/// which the responding member is connected, if they are known.
+fn etcd_members(response: &Value, active_peers: Option<&BTreeSet<u64>>) -> Vec<EtcdMember> {
+    let members = response["members"].as_array().into_iter().flatten();
+    let converted = members.map(|member| {
+        let id = member["ID"].as_str().and_then(|id| id.parse::<u64>().ok());
+        let is_local = member["ID"] == response["header"]["member_id"];
+        let url = member["peerURLs"][0].as_str().unwrap_or_default();
+        EtcdMember {
+            name: member["name"].as_str().unwrap_or_default().to_owned(),
+            address: host_and_port(url).0.to_owned(),
+            is_learner: member["isLearner"] == true,
+            is_local,
+            is_connected: active_peers
+                .zip(id)
+                .filter(|_| !is_local)
+                .map(|(peers, id)| peers.contains(&id)),
+        }
+    });
+    converted.collect()
+}
+
+/// Finds the new errors in the output of `logs.sh`.
+pub(super) fn errors(lines: &[String], age_of_fault: Duration) -> Vec<LoggedError> {
+    // The machine has a clock of its own.
+    let mut now = Timestamp::now();
+    let mut logs = Vec::new();
+    for line in lines {
+        match fields(line) {
+            ["now", time, ..] => now = time.parse().unwrap_or(now),
+            ["log", program, time, line] => logs.extend(time.parse().map(|time| {
+                let age = now.duration_since(time).try_into().unwrap_or_default();
+                (age, program, line)
+            })),
+            _ => {}
+        }
+    }
+    // Some of these times are whole seconds.
+    new_errors(logs.into_iter(), age_of_fault + Duration::from_secs(2))
+}

@@ -1,0 +1,191 @@
+//! Runs the scripts against a fake machine, and parses their output.
+
+use std::process::Command;
+use std::time::Duration;
+
+use quorate_model::snapshot::{BootChangeKind, MachineSnapshot, ProgramFile};
+
+use super::records::{Reading, errors};
+use super::{BOOT, LOGS, PROGRAMS, SETTINGS};
+
+/// The output of scripts, after the shell commands in `change` have modified the healthy machine.
+fn output(change: &str, scripts: &[&str], args: &[&str]) -> Vec<String> {
+    let root = tempfile::tempdir().unwrap();
+    let machine = include_str!("tests/fake-machine.sh");
+    let run_each = r#"for script in "$FIRST" "$SECOND" "$THIRD"; do (eval "$script"); done"#;
+    let output = Command::new("bash")
+        .args(["-c", &format!("{machine}\n{change}\n{run_each}"), "bash"])
+        .args(args)
+        .envs(["FIRST", "SECOND", "THIRD"].iter().zip(scripts))
+        .env("FAKE_ROOT", root.path())
+        .output()
+        .unwrap();
+    assert!(output.stderr.is_empty(), "{output:?}");
+    let text = String::from_utf8(output.stdout).unwrap();
+    Vec::from_iter(text.lines().map(|line| line.trim_end().to_owned()))
+}
+
+fn read(change: &str, scripts: &[&str]) -> Reading {
+    let mut reading = Reading::default();
+    reading.add(&output(change, scripts, &["/etc/kubernetes/manifests"]));
+    reading
+}
+
+fn programs(change: &str) -> MachineSnapshot {
+    read(change, &[PROGRAMS]).machine
+}
+
+fn paths(files: &[ProgramFile]) -> Vec<&str> {
+    let mut paths = Vec::from_iter(files.iter().map(|file| file.path.as_str()));
+    paths.sort_unstable();
+    paths
+}
+
+#[test]
+fn a_healthy_machine_has_no_restart_hazards_and_reveals_no_secrets() {
+    let reading = read("", &[SETTINGS, PROGRAMS, BOOT]);
+    let machine = reading.machine;
+    assert!(reading.unknown.is_empty());
+    assert!(reading.flags["etcd"].contains_key("--initial-cluster-token"));
+    assert_eq!(
+        machine.files["/etc/haproxy/haproxy.cfg"],
+        ["listen api", "server master1 192.0.2.10:6443 check"]
+    );
+    assert_eq!(machine.units["containerd"].at_boot, "indirect");
+    assert!(!format!("{machine:?}").contains("hunter2"));
+    let without_hazards = MachineSnapshot {
+        files: machine.files.clone(),
+        units: machine.units.clone(),
+        routes: machine.routes.clone(),
+        firewall: machine.firewall.clone(),
+        etcd_members: machine.etcd_members.clone(),
+        ..MachineSnapshot::default()
+    };
+    assert_eq!(machine, without_hazards);
+}
+
+#[test]
+fn programs_script_prints_no_key_from_a_certificate_file() {
+    assert!(!output("", &[PROGRAMS], &[]).concat().contains("hunter2"));
+}
+
+#[test]
+fn missing_tools_are_reported_as_unknown() {
+    let change = "systemctl() { false; }; iptables-save() { false; }; curl() { false; }";
+    assert_eq!(read(change, &[SETTINGS, PROGRAMS]).unknown.len(), 3);
+}
+
+#[test]
+fn etcd_members_are_read_with_their_connections() {
+    let members = programs("").etcd_members;
+    let states = members.iter().map(|member| {
+        let address = member.address.as_str();
+        (
+            address,
+            member.is_local,
+            member.is_learner,
+            member.is_connected,
+        )
+    });
+    assert_eq!(
+        Vec::from_iter(states),
+        [
+            ("192.0.2.10", true, false, None),
+            ("192.0.2.20", false, false, Some(true)),
+            ("192.0.2.30", false, true, Some(false)),
+        ]
+    );
+}
+
+#[test]
+fn edited_files_are_reported_and_validated() {
+    let machine = programs("started_long_ago");
+    assert_eq!(
+        paths(&machine.edited),
+        [
+            "/etc/haproxy/haproxy.cfg",
+            "/etc/kubernetes/kubelet.conf",
+            "/pki/peer.pem",
+            "/usr/sbin/haproxy",
+            "/var/lib/kubelet/config.yaml",
+        ]
+    );
+    assert!(machine.invalid.is_empty());
+    let machine = programs("started_long_ago; echo bogus >> etc/haproxy/haproxy.cfg");
+    assert_eq!(Vec::from_iter(machine.invalid.keys()), ["haproxy"]);
+}
+
+#[test]
+fn missing_and_volatile_files_are_reported() {
+    let machine = programs("rm var/lib/kubelet/client.key");
+    assert_eq!(paths(&machine.missing), ["/var/lib/kubelet/client.key"]);
+
+    let in_memory = "write run/resolv.conf ''; write var/lib/kubelet/config.yaml 'resolvConf: /run/resolv.conf'";
+    assert_eq!(paths(&programs(in_memory).volatile), ["/run/resolv.conf"]);
+    let recreated = programs(&format!("{in_memory}; enable_unit systemd-resolved"));
+    assert!(recreated.volatile.is_empty());
+}
+
+#[test]
+fn expired_and_misnamed_certificates_are_reported() {
+    let machine = programs("date() { echo 2200-01-01T00:00:00+00:00; }");
+    assert_eq!(paths(&machine.expired), ["/pki/peer.pem"]);
+    let machine = programs("sed -i s/192.0.2.10/192.0.2.20/ proc/12/cmdline");
+    assert_eq!(paths(&machine.misnamed), ["/pki/peer.pem"]);
+}
+
+#[test]
+fn differences_from_the_boot_configuration_are_reported() {
+    use BootChangeKind as Kind;
+
+    let swap = "sed -i 's/^#//' etc/fstab";
+    let bind = "echo '  bind 192.0.2.222:8404' >> etc/haproxy/haproxy.cfg";
+    let tolerate_swap = format!("{swap}; echo 'failSwapOn: false' >> var/lib/kubelet/config.yaml");
+    let bind_nonlocal = format!("{bind}; write etc/sysctl.d/lb.conf net.ipv4.ip_nonlocal_bind=1");
+    for (change, expected) in [
+        (swap, Some(Kind::Swap)),
+        (tolerate_swap.as_str(), None),
+        (bind, Some(Kind::LostAddress)),
+        (bind_nonlocal.as_str(), None),
+        ("rm dev/disk/by-uuid/12-ab", Some(Kind::MissingDevice)),
+        ("rm etc/fstab", Some(Kind::LostMount)),
+        ("rm etc/sysctl.d/*", Some(Kind::LostSysctl)),
+        ("rm etc/modules-load.d/*", Some(Kind::LostModule)),
+        ("rm etc/fstab etc/modules-load.d/*; touch .dockerenv", None),
+        ("rm usr/local/bin/routes", Some(Kind::LostRoute)),
+        ("rm usr/local/bin/routes; write proc/9/comm flanneld", None),
+        ("write etc/hostname master9", Some(Kind::NewHostname)),
+        (
+            "sed -i 's/FORWARD ACCEPT/FORWARD DROP/' etc/iptables/rules.v4",
+            Some(Kind::NewFirewallRule),
+        ),
+        (
+            "sed -i /6443/d etc/iptables/rules.v4",
+            Some(Kind::LostFirewallRule),
+        ),
+        (
+            "unit site ActiveState=active UnitFileState=disabled",
+            Some(Kind::LostUnit),
+        ),
+        (
+            "unit site ActiveState=inactive UnitFileState=enabled WantedBy=multi-user.target",
+            Some(Kind::NewUnit),
+        ),
+    ] {
+        let changes = read(change, &[SETTINGS, BOOT]).machine.boot_changes;
+        let kinds = Vec::from_iter(changes.iter().map(|change| change.kind));
+        assert_eq!(kinds, Vec::from_iter(expected), "{change}");
+    }
+}
+
+#[test]
+fn logs_script_reads_only_the_end_of_a_large_log() {
+    let flood = r#"line="$(date +%FT%T%:z) stderr F E0101 00:00:00 1 a.go:1] cannot start $(printf %01000d 0)"
+        mkdir -p var/log/pods/shop_web_1/web
+        yes "$line" | head -n 5000 > var/log/pods/shop_web_1/web/0.log"#;
+    let lines = output(flood, &[LOGS], &["60", "shop"]);
+    let found = errors(&lines, Duration::from_secs(60));
+    assert_eq!(found.len(), 1);
+    assert_eq!(found[0].program, "web");
+    assert!((300..400).contains(&found[0].count), "{}", found[0].count);
+}
