@@ -14,7 +14,7 @@ use quorate_model::Moment;
 use quorate_model::event::{Crash, EventKind, Phase, UNHEALTHY, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::{MachineName, State};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 
 use super::snapshot;
@@ -22,6 +22,8 @@ use crate::testbed::{Testbed, secrets};
 
 /// The time limit for asking the API. It is short, because the faults are still active.
 const API_TIMEOUT: Duration = Duration::from_secs(8);
+/// The time limit for connecting to a machine, which a fault may have cut off.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Records the warnings of Kubernetes, and crashes if the run has failed or is broken. What cannot
 /// be found out does not fail the run.
@@ -30,6 +32,7 @@ pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
         return record_warnings(testbed).await;
     }
     let span = testbed.recorder.span(Phase::CleanUp, "look for the cause");
+    secrets::learn(testbed).await;
     let deadline = snapshot::deadline(testbed);
     let machines = testbed
         .scenario
@@ -37,7 +40,7 @@ pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
         .machines
         .keys()
         .map(|name| async move {
-            let recorded = timeout_at(deadline, record_crashes(testbed, name, deadline)).await;
+            let recorded = timeout_at(deadline, record_crashes(testbed, name)).await;
             let error = recorded
                 .unwrap_or_else(|_| Err("it did not answer in time".into()))
                 .err()?;
@@ -48,7 +51,6 @@ pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
             Box::pin(snapshot::record(testbed, deadline)).await;
         }
     };
-    secrets::learn(testbed).await;
     let (gaps, (), ()) = join3(join_all(machines), record_warnings(testbed), state).await;
     for message in gaps.into_iter().flatten() {
         testbed.recorder.record(EventKind::Caveat { message });
@@ -56,19 +58,13 @@ pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
     span.end(Verdict::Passed, None);
 }
 
-async fn record_crashes(
-    testbed: &Testbed,
-    name: &MachineName,
-    deadline: Instant,
-) -> Result<(), Error> {
+async fn record_crashes(testbed: &Testbed, name: &MachineName) -> Result<(), Error> {
     let fleet = &testbed.fleet;
     let cancel = CancellationToken::new();
     if fleet.state(name, &cancel).await?.state != State::Running {
         return Ok(());
     }
-    let session = fleet
-        .connect_to(name, deadline - Instant::now(), &cancel)
-        .await?;
+    let session = fleet.connect_to(name, CONNECT_TIMEOUT, &cancel).await?;
     let command = session
         .script(include_str!("crashed.sh"), &[])
         .label(format!("finding crashes on {name}"));

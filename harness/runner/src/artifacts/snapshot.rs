@@ -12,8 +12,9 @@ use tokio::time::Instant;
 use super::logs::visible_namespaces;
 use crate::testbed::Testbed;
 
-/// The time limit for reading the state.
-const LIMIT: Duration = Duration::from_secs(19);
+/// The time limit for reading the state. Reading usually takes a few seconds, but a failing cluster
+/// can starve its host.
+const LIMIT: Duration = Duration::from_secs(40);
 
 /// When Quorate stops reading, if it begins now.
 pub(crate) fn deadline(testbed: &Testbed) -> Instant {

@@ -129,8 +129,8 @@ impl World for RealWorld<'_> {
     }
 
     async fn record_snapshot(&self) {
-        let deadline = snapshot::deadline(self.testbed);
         secrets::learn(self.testbed).await;
+        let deadline = snapshot::deadline(self.testbed);
         Box::pin(snapshot::record(self.testbed, deadline)).await;
     }
 
