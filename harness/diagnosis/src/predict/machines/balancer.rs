@@ -1,0 +1,250 @@
+//! HAProxy and nginx configurations that do not avoid a failed API server.
+
+use std::collections::BTreeSet;
+
+use quorate_model::snapshot::{MachineSnapshot, Snapshot, host_and_port};
+
+use super::{api_servers, has_static_pod, lines, proxy, resolve};
+use crate::finding::list;
+use crate::predict::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger};
+
+const DEFAULT_API_PORT: u16 = 6443;
+/// A health check is slow if it needs at least this many seconds to notice a failed server.
+const SLOW_CHECK: u64 = 30;
+/// The default `proxy_connect_timeout` of nginx, in seconds.
+const NGINX_CONNECT_TIMEOUT: u64 = 60;
+
+/// A HAProxy backend or an nginx upstream with API servers of this cluster.
+struct Backend<'a> {
+    /// The machine of the load balancer.
+    machine: &'a str,
+    program: &'static str,
+    path: &'a str,
+    /// The lines that apply to all servers, with defaults first.
+    settings: Vec<&'a str>,
+    servers: Vec<Server<'a>>,
+}
+
+struct Server<'a> {
+    line: &'a str,
+    /// `None` if the address belongs to no known machine.
+    machine: Option<&'a str>,
+}
+
+pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
+    let masters = api_servers(snapshot);
+    for (name, machine) in &snapshot.machines {
+        let backends = backends(snapshot, name, machine);
+        // A node may run a proxy for another purpose.
+        if backends.is_empty() && proxy(machine).is_some() && !machine.runs("kubelet") {
+            let what = format!("the load balancer on {name}");
+            forecast.unknown(what, "its configuration names no known API server");
+        }
+        for backend in backends {
+            if let Some(prediction) = backend.missing_servers(&masters) {
+                forecast.add(prediction);
+            }
+            // With one server, there is nothing to fail over to.
+            if backend.servers.len() > 1 {
+                backend.check_failover(snapshot, forecast);
+            }
+        }
+    }
+}
+
+fn backends<'a>(
+    snapshot: &'a Snapshot,
+    name: &'a str,
+    machine: &'a MachineSnapshot,
+) -> Vec<Backend<'a>> {
+    let Some(program) = proxy(machine) else {
+        return Vec::new();
+    };
+    let api_port = snapshot
+        .machines
+        .values()
+        .flat_map(|machine| lines(machine, "/kube-apiserver.yaml"))
+        .find_map(|line| line.strip_prefix("--secure-port=")?.parse().ok())
+        .unwrap_or(DEFAULT_API_PORT);
+    let server = |line: &'a str| {
+        // HAProxy has a name before the address.
+        let position = usize::from(program == "haproxy");
+        let address = line.strip_prefix("server ")?.split(' ').nth(position)?;
+        let (host, port) = host_and_port(address.trim_end_matches(';'));
+        (port == Some(api_port)).then(|| Server {
+            line,
+            machine: resolve(snapshot, name, host),
+        })
+    };
+
+    let directory = format!("/etc/{program}/");
+    let mut defaults = Vec::new();
+    let mut sections = Vec::new();
+    for (path, lines) in &machine.files {
+        if !path.starts_with(&directory) {
+            continue;
+        }
+        for section in lines.chunk_by(|_, next| !starts_section(next)) {
+            let section = Vec::from_iter(section.iter().map(String::as_str));
+            // These nginx settings are outside the upstream.
+            defaults.extend(
+                section.iter().copied().filter(|line| {
+                    section[0].starts_with("defaults") || line.starts_with("proxy_")
+                }),
+            );
+            sections.push((path.as_str(), section));
+        }
+    }
+    let backends = sections.into_iter().map(|(path, section)| {
+        let own = section.iter().filter(|line| !line.starts_with("server "));
+        Backend {
+            machine: name,
+            program,
+            path,
+            settings: defaults.iter().chain(own).copied().collect(),
+            servers: section.iter().copied().filter_map(server).collect(),
+        }
+    });
+    backends
+        .filter(|backend| backend.servers.iter().any(|known| known.machine.is_some()))
+        .collect()
+}
+
+fn starts_section(line: &str) -> bool {
+    let keyword = line.split(' ').next().unwrap_or_default();
+    ["defaults", "frontend", "backend", "listen", "upstream"].contains(&keyword)
+}
+
+impl Backend<'_> {
+    fn prediction(&self, severity: Severity, rule: Rule, consequence: &str) -> Prediction {
+        let subject = Subject::Component {
+            component: Component::LoadBalancer,
+            on: vec![self.machine.to_owned()],
+        };
+        let summary = format!("{} on {} {consequence}", self.program, self.machine);
+        Prediction::new(severity, rule, subject, summary)
+    }
+
+    fn has_setting(&self, start: &str) -> bool {
+        self.settings.iter().any(|line| line.starts_with(start))
+    }
+
+    fn missing_servers(&self, masters: &BTreeSet<&str>) -> Option<Prediction> {
+        let listed = self.servers.iter().map(|server| server.machine);
+        let listed = listed.collect::<Option<BTreeSet<&str>>>()?;
+        let missing = Vec::from_iter(masters.difference(&listed).copied());
+        // A proxy for only the local API server fails together with it.
+        if missing.is_empty() || listed.iter().all(|name| *name == self.machine) {
+            return None;
+        }
+        let consequence = format!("lists only {} as an API server", list(&listed));
+        let prediction = match listed.len() {
+            1 => self
+                .prediction(Severity::Critical, Rule::SingleServer, &consequence)
+                .when(Trigger::Fails, listed),
+            _ => self
+                .prediction(Severity::Warning, Rule::SingleServer, "omits an API server")
+                .when(Trigger::Now, [self.machine]),
+        };
+        let servers = self.servers.iter();
+        Some(
+            prediction
+                .evidence(servers.map(|server| format!("{}: {}", self.path, server.line)))
+                .fix(format!("add a `server` line for {}", list(missing))),
+        )
+    }
+
+    fn check_failover(&self, snapshot: &Snapshot, forecast: &mut Forecast) {
+        for server in &self.servers {
+            let Some(master) = server.machine else {
+                continue;
+            };
+            // A load balancer does not survive its own machine.
+            if let Some(prediction) = self.after_loss(server).filter(|_| master != self.machine) {
+                forecast.add(prediction.when(Trigger::Fails, [master]));
+            }
+            let uses_own_etcd = snapshot.machines.get(master).is_some_and(|machine| {
+                has_static_pod(machine, "etcd")
+                    && lines(machine, "/kube-apiserver.yaml")
+                        .any(|line| line.starts_with("--etcd-servers=") && !line.contains(','))
+            });
+            if uses_own_etcd && !self.has_setting("option httpchk") {
+                let consequence = "keeps using an API server that has lost its etcd member";
+                let service = "etcd".to_owned();
+                forecast.add(
+                    self.prediction(Severity::Warning, Rule::NoFailover, consequence)
+                        .when(Trigger::ServiceStops { service }, [master])
+                        .evidence([format!("{}: no HTTP health check", self.path)])
+                        .fix("check /readyz, with `option httpchk GET /readyz` in HAProxy"),
+                );
+            }
+        }
+    }
+
+    /// The problem that remains after the machine of a server has failed, if any.
+    fn after_loss(&self, server: &Server<'_>) -> Option<Prediction> {
+        let slow = |consequence: &str, seconds: u64| Prediction {
+            downtime_seconds: Some(seconds),
+            ..self.prediction(Severity::Warning, Rule::SlowFailover, consequence)
+        };
+        if self.program == "nginx" {
+            return (!self.has_setting("proxy_connect_timeout")).then(|| {
+                let consequence =
+                    format!("waits {NGINX_CONNECT_TIMEOUT} s for the failed API server");
+                slow(&consequence, NGINX_CONNECT_TIMEOUT)
+                    .evidence([format!("{}: no `proxy_connect_timeout`", self.path)])
+                    .fix("set `proxy_connect_timeout 1s`")
+            });
+        }
+
+        let defaults = self.settings.iter().copied();
+        let option_lines = defaults
+            .filter(|line| line.starts_with("default-server "))
+            .chain([server.line]);
+        let options = Vec::from_iter(
+            option_lines.flat_map(|line| line.split(' ').take_while(|word| !word.starts_with('#'))),
+        );
+        if !options.contains(&"check") && !options.contains(&"track") {
+            // With this option, HAProxy retries a failed connection on another server.
+            let severity = match self.has_setting("option redispatch") {
+                true => Severity::Warning,
+                false => Severity::Critical,
+            };
+            let consequence = "keeps sending requests to the failed API server";
+            return Some(
+                self.prediction(severity, Rule::NoFailover, consequence)
+                    .evidence([format!("{}: the server has no health check", self.path)])
+                    .fix("add `check` to each `server` line"),
+            );
+        }
+
+        let option = |name: &str, default: &'static str| {
+            let mut pairs = options.windows(2);
+            let value = pairs.rfind(|pair| pair[0] == name).map(|pair| pair[1]);
+            value.unwrap_or(default)
+        };
+        let (interval, fall) = (option("inter", "2s"), option("fall", "3"));
+        let failures = u64::from(fall.parse::<u8>().ok()?);
+        // `fastinter` applies after the first failure.
+        let later = milliseconds(option("fastinter", "")).or(milliseconds(interval))?;
+        let seconds = (milliseconds(interval)? + later * failures.saturating_sub(1)) / 1000;
+        (seconds >= SLOW_CHECK).then(|| {
+            let consequence = format!("uses the failed API server for up to {seconds} s");
+            slow(&consequence, seconds)
+                .evidence([format!("{}: inter {interval} fall {fall}", self.path)])
+                .fix("lower `inter` and `fall`")
+        })
+    }
+}
+
+/// Parses a duration of HAProxy, such as `500` or `2s`.
+fn milliseconds(duration: &str) -> Option<u64> {
+    let number = duration.trim_end_matches(char::is_alphabetic);
+    let unit = match &duration[number.len()..] {
+        "" | "ms" => 1,
+        "s" => 1000,
+        "m" => 60_000,
+        _ => return None,
+    };
+    Some(u64::from(number.parse::<u32>().ok()?) * unit)
+}

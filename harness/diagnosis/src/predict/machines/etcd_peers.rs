@@ -1,0 +1,64 @@
+//! etcd members that run, but cannot reach each other. The cluster works as long as its leader
+//! reaches a majority, so this stays unnoticed until the next election.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_model::snapshot::{EtcdMember, Snapshot};
+
+use crate::predict::{Component, Forecast, Prediction, Rule, Severity, Trigger};
+
+pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
+    // The machines on which etcd has answered, by peer address.
+    let mut running = BTreeMap::new();
+    for (name, machine) in &snapshot.machines {
+        if let Some(local) = machine.etcd_members.iter().find(|member| member.is_local) {
+            running.insert(local.address.as_str(), (name.as_str(), machine));
+        }
+    }
+
+    let mut evidence = BTreeSet::new();
+    for (name, machine) in running.values() {
+        let members = machine.etcd_members.iter();
+        let cut_off = members.filter(|member| member.is_connected == Some(false));
+        for (peer, other) in cut_off.filter_map(|member| running.get(member.address.as_str())) {
+            evidence.insert(format!("{name} has no connection to {peer}"));
+            let rules = other.firewall.keys().filter(|rule| rule.contains("2380"));
+            evidence.extend(rules.map(|rule| format!("firewall of {peer}: {rule}")));
+        }
+    }
+    if evidence.is_empty() {
+        return;
+    }
+
+    let has_leader_without = |lost: &str| {
+        let mut candidates = running.iter().filter(|(address, _)| **address != lost);
+        candidates.any(|(_, (_, machine))| reaches_majority(&machine.etcd_members, lost))
+    };
+    let indispensable = running
+        .iter()
+        .filter(|(address, _)| !has_leader_without(address))
+        .map(|(_, (name, _))| *name);
+    let indispensable = Vec::from_iter(indispensable);
+    let prediction = |severity: Severity, summary: &str| {
+        Prediction::new(severity, Rule::Quorum, Component::Etcd.into(), summary)
+            .evidence(&evidence)
+            .fix("open port 2380 between all members, and check their peer certificates")
+    };
+    forecast.add(if indispensable.is_empty() {
+        let summary = "some etcd members cannot reach each other";
+        prediction(Severity::Warning, summary)
+            .when(Trigger::Now, running.values().map(|(name, _)| *name))
+    } else {
+        let summary = "etcd loses its quorum: the other members cannot reach each other";
+        prediction(Severity::Critical, summary).when(Trigger::Fails, indispensable)
+    });
+}
+
+/// Whether the member with this view gets a majority of votes without the member at the address `lost`.
+fn reaches_majority(members: &[EtcdMember], lost: &str) -> bool {
+    let voters = members.iter().filter(|member| !member.is_learner);
+    let reachable = voters
+        .clone()
+        .filter(|member| member.address != lost && member.is_connected != Some(false));
+    reachable.count() > voters.count() / 2
+}

@@ -1,0 +1,105 @@
+//! keepalived configurations in which the virtual IP does not move to a working machine.
+
+use std::collections::BTreeMap;
+
+use quorate_model::snapshot::{MachineSnapshot, Snapshot};
+
+use super::{lines, proxy, runs, runs_api_server};
+use crate::finding::list;
+use crate::predict::{Component, Forecast, Prediction, Rule, Severity, Trigger};
+
+const CONFIG: &str = "/etc/keepalived/keepalived.conf";
+
+pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
+    // The machines that can hold the virtual IP, each with the service that answers there.
+    let mut holders = BTreeMap::new();
+    let mut unusable = Vec::new();
+    for (name, machine) in &snapshot.machines {
+        if !machine.files.contains_key(CONFIG) {
+            continue;
+        }
+        let service = proxy(machine).or(runs_api_server(machine).then_some("kube-apiserver"));
+        match service {
+            _ if !runs(machine, "keepalived") => unusable.push((name, "keepalived")),
+            Some(service) => _ = holders.insert(name.as_str(), (machine, service)),
+            // On a worker, the virtual IP has another purpose.
+            None if machine.runs("kubelet") => {}
+            None => unusable.push((name, "the load balancer")),
+        }
+    }
+
+    if holders.len() == 1 && unusable.is_empty() {
+        let reason = format!("no inspected machine but {} runs it", list(holders.keys()));
+        forecast.unknown("the failover of keepalived", reason);
+    } else if holders.len() == 1 {
+        let stopped = unusable.iter();
+        forecast.add(
+            no_failover("no working load balancer takes over the virtual IP".to_owned())
+                .when(Trigger::Fails, holders.keys().copied())
+                .evidence(stopped.map(|(name, what)| format!("{what} does not run on {name}")))
+                .fix("start and enable keepalived and the load balancer on every standby"),
+        );
+    }
+
+    for (name, (machine, service)) in &holders {
+        if has_setting(machine, "include") {
+            let what = format!("the health checks of keepalived on {name}");
+            forecast.unknown(what, "its configuration includes other files");
+            continue;
+        }
+        let others = holders.iter().filter(|(other, _)| *other != name);
+        let rival = others
+            .filter_map(|(_, (machine, _))| number(machine, "priority"))
+            .max();
+        if let Some((setting, fix)) = reason_to_stay(machine, rival) {
+            let summary = format!("keepalived keeps the virtual IP although {service} is down");
+            let service = (*service).to_owned();
+            forecast.add(
+                no_failover(summary)
+                    .when(Trigger::ServiceStops { service }, [*name])
+                    .evidence([format!("{CONFIG}: {setting}")])
+                    .fix(fix),
+            );
+        }
+    }
+}
+
+fn no_failover(summary: String) -> Prediction {
+    let subject = Component::LoadBalancer.into();
+    Prediction::new(Severity::Critical, Rule::NoFailover, subject, summary)
+}
+
+/// The setting that keeps the virtual IP on a machine whose service has stopped, and its fix. `rival`
+/// is the highest priority of the other machines.
+fn reason_to_stay(machine: &MachineSnapshot, rival: Option<i32>) -> Option<(String, &'static str)> {
+    const REMOVE_WEIGHT: &str = "remove `weight`, so that a failed check releases the virtual IP";
+
+    if !has_setting(machine, "track_") {
+        let fix = "add a `track_script` that fails when the service is down";
+        return Some(("no `track_script`".to_owned(), fix));
+    }
+    // With a weight, a failed check only changes the priority.
+    let weight = number(machine, "weight").filter(|weight| *weight != 0)?;
+    if has_setting(machine, "nopreempt") {
+        return Some((format!("`weight {weight}` and `nopreempt`"), REMOVE_WEIGHT));
+    }
+    let lead = number(machine, "priority")?.saturating_sub(rival?);
+    (lead > weight.saturating_abs()).then(|| {
+        let setting = format!("`weight {weight}`, but the priority leads by {lead}");
+        (setting, REMOVE_WEIGHT)
+    })
+}
+
+fn has_setting(machine: &MachineSnapshot, start: &str) -> bool {
+    lines(machine, CONFIG).any(|line| line.starts_with(start))
+}
+
+/// The value of a setting. `None` if several scripts or instances have one, because the snapshot
+/// does not show which belong together.
+fn number(machine: &MachineSnapshot, key: &str) -> Option<i32> {
+    let mut values = lines(machine, CONFIG).filter_map(|line| line.strip_prefix(key));
+    match (values.next(), values.next()) {
+        (Some(value), None) => value.split_whitespace().next()?.parse().ok(),
+        _ => None,
+    }
+}

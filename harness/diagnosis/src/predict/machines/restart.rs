@@ -1,0 +1,211 @@
+//! Differences between what runs on a machine and what a restart would load.
+
+use std::collections::BTreeMap;
+
+use quorate_model::snapshot::{BootChangeKind, MachineSnapshot, ProgramFile, Snapshot};
+
+use super::{component, has_static_pod};
+use crate::predict::Severity::{Critical, Warning};
+use crate::predict::{Component, Forecast, Prediction, Rule, Severity, Trigger};
+
+/// The values of systemd's `UnitFileState` with which a unit does not start at the next boot.
+const NOT_AT_BOOT: [&str; 5] = [
+    "disabled",
+    "enabled-runtime",
+    "linked",
+    "masked",
+    "transient",
+];
+
+pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
+    for (name, machine) in &snapshot.machines {
+        let after_reboot = [
+            units(machine),
+            unusable_files(machine),
+            edited_files(snapshot, machine),
+            boot_changes(machine),
+        ];
+        for prediction in after_reboot.into_iter().flatten() {
+            forecast.add(prediction.when(Trigger::Reboots, [name]));
+        }
+        // etcd reads its certificates for each new connection, so any machine's restart reveals this.
+        for (program, paths) in by_program(&machine.misnamed) {
+            let summary = format!(
+                "{program} cannot reconnect to its peers: its certificate is for another machine"
+            );
+            forecast.add(
+                restart(Critical, component(program), summary)
+                    .when(Trigger::Now, [name])
+                    .evidence(paths)
+                    .fix("issue a certificate for the address that this machine advertises"),
+            );
+        }
+    }
+}
+
+fn restart(severity: Severity, component: Component, summary: impl Into<String>) -> Prediction {
+    Prediction::new(severity, Rule::Restart, component.into(), summary)
+}
+
+fn by_program(files: &[ProgramFile]) -> BTreeMap<&str, Vec<&str>> {
+    let mut paths: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for file in files {
+        paths.entry(&file.program).or_default().push(&file.path);
+    }
+    paths.values_mut().for_each(|paths| paths.sort_unstable());
+    paths
+}
+
+fn units(machine: &MachineSnapshot) -> Vec<Prediction> {
+    let each = machine.units.iter().filter_map(|(name, unit)| {
+        let (state, at_boot) = (unit.state.as_str(), unit.at_boot.as_str());
+        let (severity, consequence, fix) = match (state, at_boot) {
+            ("active", _) if NOT_AT_BOOT.contains(&at_boot) => (
+                Critical,
+                "does not start at boot",
+                format!("run `systemctl enable {name}`"),
+            ),
+            ("inactive" | "failed", "enabled") if has_static_pod(machine, name) => (
+                Critical,
+                "starts twice, and the unit takes the ports of the static pod",
+                format!("run `systemctl disable {name}`"),
+            ),
+            ("inactive" | "failed", "enabled") => (
+                Warning,
+                "starts at boot, although it does not run now",
+                "start the unit now, or disable it".to_owned(),
+            ),
+            _ => return None,
+        };
+        let prediction = restart(severity, component(name), format!("{name} {consequence}"));
+        let evidence = format!("{name}.service is {state} and {at_boot}");
+        Some(prediction.evidence([evidence]).fix(fix))
+    });
+    each.collect()
+}
+
+fn unusable_files(machine: &MachineSnapshot) -> Vec<Prediction> {
+    let mut predictions = Vec::new();
+    for (files, consequence, fix) in [
+        (
+            &machine.missing,
+            "needs a file that no longer exists",
+            "restore the file, or remove the setting that names it",
+        ),
+        (
+            &machine.volatile,
+            "needs a file that is stored only in memory",
+            "move the file to a disk",
+        ),
+        (
+            &machine.expired,
+            "cannot open new connections: its certificate has expired",
+            "renew the certificate, and restart the program",
+        ),
+    ] {
+        for (program, paths) in by_program(files) {
+            let summary = format!("{program} {consequence}");
+            let prediction = restart(Critical, component(program), summary);
+            predictions.push(prediction.evidence(paths).fix(fix));
+        }
+    }
+    predictions.extend(machine.etcd_in_memory.iter().map(|directory| {
+        restart(Critical, Component::Etcd, "etcd loses its data")
+            .evidence([format!("{directory} is on a tmpfs")])
+            .fix("put etcd's `--data-dir` on a disk")
+    }));
+    predictions
+}
+
+fn edited_files(snapshot: &Snapshot, machine: &MachineSnapshot) -> Vec<Prediction> {
+    let mut edited = by_program(&machine.edited);
+    // A failed reload hides the edit, but not the validator's error.
+    for program in machine.invalid.keys() {
+        edited.entry(program).or_default();
+    }
+    let differs_from_peers = |path: &&str| {
+        let mut differences = snapshot.differences.iter();
+        differences.any(|difference| difference.flag == *path && difference.with.len() > 1)
+    };
+    let each = edited.into_iter().map(|(program, paths)| {
+        let error = machine.invalid.get(program);
+        let (severity, consequence, fix) = match error {
+            // keepalived skips the lines that it cannot parse.
+            Some(_) if program == "keepalived" => (
+                Warning,
+                "loads a configuration with errors",
+                "correct the configuration",
+            ),
+            Some(_) => (
+                Critical,
+                "does not work with the configuration on disk",
+                "correct the configuration",
+            ),
+            None if paths.iter().any(differs_from_peers) => (
+                Critical,
+                "loads keys or certificates that differ from those of the other masters",
+                "give all masters the same file, including the keys that are in use",
+            ),
+            None => (
+                Warning,
+                "loads files that have changed since it started",
+                "review the changes, and restart the program while the other machines are healthy",
+            ),
+        };
+        let summary = format!("{program} {consequence}");
+        restart(severity, component(program), summary)
+            .evidence(paths)
+            .evidence(error)
+            .fix(fix)
+    });
+    each.collect()
+}
+
+fn boot_changes(machine: &MachineSnapshot) -> Vec<Prediction> {
+    let mut by_kind: BTreeMap<BootChangeKind, Vec<String>> = BTreeMap::new();
+    for change in &machine.boot_changes {
+        let evidence = match change.file.as_str() {
+            "" => change.item.clone(),
+            file => format!("{file}: {}", change.item),
+        };
+        by_kind.entry(change.kind).or_default().push(evidence);
+    }
+    let each = by_kind.into_iter();
+    each.map(|(kind, evidence)| boot_change(kind).evidence(evidence))
+        .collect()
+}
+
+/// Most of these are warnings, because a script or a network plugin may restore the state at boot.
+fn boot_change(kind: BootChangeKind) -> Prediction {
+    use BootChangeKind as Kind;
+    use Component::{Kubelet, LoadBalancer, Machine, PodNetwork};
+
+    match kind {
+        Kind::Swap => restart(Critical, Kubelet, "kubelet will not start: swap is enabled")
+            .fix("remove the swap entry, or set `failSwapOn: false`"),
+        Kind::MissingDevice => restart(Critical, Machine, "the boot waits for a missing device")
+            .fix("remove the entry, or add the option `nofail`"),
+        Kind::LostAddress => restart(Critical, LoadBalancer, "the load balancer cannot bind")
+            .fix("assign the address at boot, or set `net.ipv4.ip_nonlocal_bind = 1`"),
+        Kind::LostMount => restart(Warning, Machine, "a data directory is not mounted again")
+            .fix("add the mount to /etc/fstab"),
+        Kind::LostSysctl => restart(Warning, PodNetwork, "a sysctl that pods need is turned off")
+            .fix("set it to 1 in /etc/sysctl.d"),
+        Kind::LostModule => restart(Warning, PodNetwork, "a kernel module is not loaded again")
+            .fix("add it to /etc/modules-load.d"),
+        Kind::LostRoute => restart(Warning, PodNetwork, "routes are not added again")
+            .fix("add them to the network configuration"),
+        Kind::LostFirewallRule => restart(Warning, Machine, "the firewall no longer opens a port")
+            .fix("save the running rules"),
+        Kind::NewFirewallRule => {
+            restart(Warning, Machine, "the firewall drops more than it does now")
+                .fix("make the saved rules match the running ones")
+        }
+        Kind::LostUnit => restart(Warning, Machine, "active units do not start at boot")
+            .fix("run `systemctl enable` for those that the cluster needs"),
+        Kind::NewUnit => restart(Warning, Machine, "units that do not run now start at boot")
+            .fix("start them now to test them, or disable them"),
+        Kind::NewHostname => restart(Warning, Kubelet, "the host name changes")
+            .fix("write the current name to /etc/hostname, because it names the node"),
+    }
+}
