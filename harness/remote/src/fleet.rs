@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use quorate_model::event::EventKind;
-use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::{Cluster, Machine, MachineName, State};
@@ -97,12 +96,7 @@ impl Fleet {
         capability: Capability,
     ) -> bool {
         let names: Vec<MachineName> = names.into_iter().cloned().collect();
-        self.lacks(&names, capability).await.is_none()
-    }
-
-    /// Returns the reason why one of these machines lacks a capability, or `None` if all have it.
-    pub async fn lacks(&self, names: &[MachineName], capability: Capability) -> Option<Problem> {
-        self.power.lacks(names, capability).await
+        self.power.lacks(&names, capability).await.is_none()
     }
 
     /// A timeout for these machines, which is longer on a slow host.

@@ -10,10 +10,9 @@ use ipnet::Ipv4Net;
 use quorate_model::problem::Problem;
 use quorate_model::{Cluster, Machine, State};
 use quorate_providers::artifact::ImageFormat;
-use quorate_providers::machine::driver::{PowerDriver, Switch};
 use quorate_providers::machine::finding::Finding;
 use quorate_providers::machine::host::Host;
-use quorate_providers::machine::provider::Provider;
+use quorate_providers::machine::provider::{Provider, Switch};
 use quorate_providers::machine::site::MachineSite;
 use quorate_providers::machine::vagrant::Vagrant;
 use quorate_remote::capability::Capability;
@@ -254,7 +253,7 @@ async fn docker(args: &[&str]) -> Result<(), MachineError> {
 }
 
 #[async_trait]
-impl PowerDriver for Liar {
+impl Provider for Liar {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
         let is_ignored = match to {
             Switch::On | Switch::Off => false,
@@ -305,10 +304,7 @@ impl PowerDriver for Liar {
             observed
         })
     }
-}
 
-#[async_trait]
-impl Provider for Liar {
     fn name(&self) -> &'static str {
         self.honest.name()
     }

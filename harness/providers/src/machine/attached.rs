@@ -15,8 +15,8 @@ use quorate_remote::ssh::{self, HostKeys, Ssh};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
-use super::commands::Commands;
-use super::driver::{PowerDriver, Switch};
+use super::commands::{self, Commands};
+use super::provider::{Provider, Switch};
 use super::{providers, vagrant};
 
 /// The timeout for logging in with the configuration that worked before.
@@ -39,9 +39,15 @@ pub struct AttachedMachines {
 #[derive(Debug)]
 struct MachineControl {
     login: Login,
-    power: Box<dyn PowerDriver>,
+    power: Backend,
     /// The machine's id for `power`.
     id: String,
+}
+
+#[derive(Debug)]
+enum Backend {
+    Provider(Box<dyn Provider>),
+    Commands(Commands),
 }
 
 impl AttachedMachines {
@@ -64,9 +70,9 @@ impl AttachedMachines {
                     (id.clone(), providers::by_name(provider).ok())
                 }
             };
-            let power: Box<dyn PowerDriver> = match (power, provider) {
-                (None, Some(provider)) => provider,
-                (commands, _) => Box::new(Commands(commands.clone())),
+            let power = match (power, provider) {
+                (None, Some(provider)) => Backend::Provider(provider),
+                (commands, _) => Backend::Commands(Commands(commands.clone())),
             };
             Ok((
                 name.clone(),
@@ -90,9 +96,17 @@ impl AttachedMachines {
         })
     }
 
-    fn control(&self, machine: &MachineName) -> (&dyn PowerDriver, &str) {
-        let control = &self.machines[machine];
-        (control.power.as_ref(), &control.id)
+    /// Returns the provider of a machine and its id there. The user's commands can only switch a
+    /// machine off and on.
+    fn provider(&self, machine: &MachineName) -> Result<(&dyn Provider, &str), Problem> {
+        let MachineControl { power, id, .. } = &self.machines[machine];
+        match power {
+            Backend::Provider(provider) => Ok((provider.as_ref(), id.as_str())),
+            Backend::Commands(_) => Err(commands::no(
+                "pause or unplug this machine",
+                "use `kill` or `partition`",
+            )),
+        }
     }
 }
 
@@ -102,7 +116,10 @@ impl Power for AttachedMachines {
         let mut names = Vec::new();
         let mut lacks = None;
         for machine in machines {
-            let missing = self.machines.get(machine)?.power.lacks(capability).await;
+            let missing = match &self.machines.get(machine)?.power {
+                Backend::Provider(provider) => provider.lacks(capability).await,
+                Backend::Commands(commands) => commands.lacks(capability),
+            };
             names.extend(missing.is_some().then(|| machine.clone()));
             lacks = lacks.or(missing);
         }
@@ -153,8 +170,11 @@ impl Power for AttachedMachines {
     }
 
     async fn state(&self, machine: &MachineName) -> Result<PowerReport, MachineError> {
-        let (driver, id) = self.control(machine);
-        driver.state(id).await
+        let MachineControl { power, id, .. } = &self.machines[machine];
+        match power {
+            Backend::Provider(provider) => provider.state(id).await,
+            Backend::Commands(commands) => commands.state(id).await,
+        }
     }
 
     async fn start(
@@ -162,12 +182,17 @@ impl Power for AttachedMachines {
         machine: &MachineName,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
-        let (driver, id) = self.control(machine);
-        let report = interruptible(cancel, driver.state(id)).await;
+        let report = interruptible(cancel, self.state(machine)).await;
         if report.is_ok_and(|report| report.state == State::Running) {
             return Ok(());
         }
-        interruptible(cancel, driver.switch(id, Switch::On)).await
+        let MachineControl { power, id, .. } = &self.machines[machine];
+        match power {
+            Backend::Provider(provider) => {
+                interruptible(cancel, provider.switch(id, Switch::On)).await
+            }
+            Backend::Commands(commands) => interruptible(cancel, commands.on(id)).await,
+        }
     }
 
     async fn kill(
@@ -175,9 +200,13 @@ impl Power for AttachedMachines {
         machine: &MachineName,
         together: PowerCutBarrier,
     ) -> Result<Option<String>, MachineError> {
-        let (driver, id) = self.control(machine);
         together.ready().await;
-        driver.switch(id, Switch::Off).await.map(|()| None)
+        let MachineControl { power, id, .. } = &self.machines[machine];
+        match power {
+            Backend::Provider(provider) => provider.switch(id, Switch::Off).await?,
+            Backend::Commands(commands) => commands.off(id).await?,
+        }
+        Ok(None)
     }
 
     async fn set_paused(
@@ -186,23 +215,23 @@ impl Power for AttachedMachines {
         paused: bool,
         cancel: &CancellationToken,
     ) -> Result<(), MachineError> {
-        let (driver, id) = self.control(machine);
+        let (provider, id) = self.provider(machine)?;
         let to = if paused {
             Switch::Pause
         } else {
             Switch::Resume
         };
-        interruptible(cancel, driver.switch(id, to)).await
+        interruptible(cancel, provider.switch(id, to)).await
     }
 
     async fn set_link(&self, machine: &MachineName, up: bool) -> Result<(), MachineError> {
-        let (driver, id) = self.control(machine);
-        driver.set_link(id, self.network, up).await
+        let (provider, id) = self.provider(machine)?;
+        provider.set_link(id, self.network, up).await
     }
 
     async fn link(&self, machine: &MachineName) -> Result<Link, MachineError> {
-        let (driver, id) = self.control(machine);
-        driver.link(id, self.network).await
+        let (provider, id) = self.provider(machine)?;
+        provider.link(id, self.network).await
     }
 }
 

@@ -18,9 +18,8 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
-use super::driver::Switch;
 use super::fence::Destination;
-use super::provider::Provider;
+use super::provider::{Provider, Switch};
 use super::site::MachineSite;
 use super::vagrant::{self, Vagrant};
 use super::{docker, vm};

@@ -1,15 +1,11 @@
 //! Switches machines with the user's own commands.
 
-use async_trait::async_trait;
-use ipnet::Ipv4Net;
 use quorate_model::problem::Problem;
 use quorate_model::{PowerCommands, State};
 use quorate_remote::capability::Capability;
 use quorate_remote::error::MachineError;
-use quorate_remote::power::{Link, PowerReport};
+use quorate_remote::power::PowerReport;
 use quorate_remote::process::Command;
-
-use super::driver::{PowerDriver, Switch};
 
 /// Commands that switch a machine. Without them, the machine cannot be switched.
 #[derive(Debug)]
@@ -34,11 +30,8 @@ impl Commands {
             .label(format!("power.{name} of {id}"));
         Ok(run.output().await?.stdout)
     }
-}
 
-#[async_trait]
-impl PowerDriver for Commands {
-    async fn lacks(&self, capability: Capability) -> Option<Problem> {
+    pub(super) fn lacks(&self, capability: Capability) -> Option<Problem> {
         match capability {
             Capability::Power if self.0.is_none() => Some(no_power()),
             Capability::Pause => Some(no(
@@ -53,7 +46,7 @@ impl PowerDriver for Commands {
         }
     }
 
-    async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
+    pub(super) async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
         if self.0.is_none() {
             return Ok(PowerReport::new(
                 State::Running,
@@ -69,28 +62,18 @@ impl PowerDriver for Commands {
         Ok(PowerReport::new(state, proof))
     }
 
-    async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
-        match to {
-            Switch::On => self.run("on", |commands| &commands.on, id).await.map(drop),
-            Switch::Off => self
-                .run("off", |commands| &commands.off, id)
-                .await
-                .map(drop),
-            Switch::Pause => Err(no("pause this machine", "`kill` it").into()),
-            Switch::Resume => Err(no("resume this machine", "start it").into()),
-        }
+    pub(super) async fn on(&self, id: &str) -> Result<(), MachineError> {
+        self.run("on", |commands| &commands.on, id).await.map(drop)
     }
 
-    async fn set_link(&self, _: &str, _: Ipv4Net, _: bool) -> Result<(), MachineError> {
-        Err(no("take this machine off its network", "use `partition`").into())
-    }
-
-    async fn link(&self, _: &str, _: Ipv4Net) -> Result<Link, MachineError> {
-        Err(no("check the cable of this machine", "use `partition`").into())
+    pub(super) async fn off(&self, id: &str) -> Result<(), MachineError> {
+        self.run("off", |commands| &commands.off, id)
+            .await
+            .map(drop)
     }
 }
 
-fn no(action: &str, alternative: &str) -> Problem {
+pub(super) fn no(action: &str, alternative: &str) -> Problem {
     Problem::new(format!("Quorate cannot {action} from outside"), alternative)
 }
 
@@ -157,9 +140,9 @@ mod tests {
             on: format!("echo on > {path}"),
             state: format!("cat {path}"),
         }));
-        commands.switch("m", Switch::On).await.unwrap();
+        commands.on("m").await.unwrap();
         assert_eq!(commands.state("m").await.unwrap().state, State::Running);
-        commands.switch("m", Switch::Off).await.unwrap();
+        commands.off("m").await.unwrap();
         assert_eq!(commands.state("m").await.unwrap().state, State::Stopped);
         std::fs::write(file.path(), "broken").unwrap();
         let error = commands.state("m").await.unwrap_err().to_string();
@@ -172,7 +155,7 @@ mod tests {
     #[tokio::test]
     async fn a_machine_without_commands_cannot_be_switched() {
         let commands = Commands(None);
-        assert!(commands.lacks(Capability::Power).await.is_some());
-        assert!(commands.switch("m", Switch::Off).await.is_err());
+        assert!(commands.lacks(Capability::Power).is_some());
+        assert!(commands.off("m").await.is_err());
     }
 }

@@ -24,10 +24,9 @@ use quorate_remote::power::{Link, PowerCutBarrier, PowerReport};
 use quorate_remote::process::Command;
 use tokio_util::sync::CancellationToken;
 
-use super::driver::{PowerDriver, Switch};
 use super::finding::Finding;
 use super::host::Host;
-use super::provider::{Provider, ResourceKind};
+use super::provider::{Provider, ResourceKind, Switch};
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
 use crate::artifact::ImageFormat;
@@ -41,7 +40,7 @@ const LABEL: &str = "quorate.run";
 pub(super) struct Docker;
 
 #[async_trait]
-impl PowerDriver for Docker {
+impl Provider for Docker {
     async fn lacks(&self, capability: Capability) -> Option<Problem> {
         kernel::lacks(capability, &Host::here()).await
     }
@@ -78,10 +77,7 @@ impl PowerDriver for Docker {
             Err(error) => Err(error.into()),
         }
     }
-}
 
-#[async_trait]
-impl Provider for Docker {
     fn name(&self) -> &'static str {
         "docker"
     }

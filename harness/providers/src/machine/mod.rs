@@ -2,7 +2,7 @@
 //!
 //! [`built`] machines are created with Vagrant and a [`Provider`]. [`attached`] machines belong to
 //! an existing cluster, and Quorate only switches them. Both implement
-//! [`quorate_remote::power::Power`] on top of a [`driver`].
+//! [`quorate_remote::power::Power`].
 
 pub mod approval;
 pub mod attached;
@@ -11,7 +11,6 @@ mod commands;
 pub mod disk;
 mod docker;
 pub mod doctor;
-pub mod driver;
 pub mod fence;
 pub mod finding;
 pub mod host;

@@ -4,26 +4,27 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use ipnet::Ipv4Net;
+use quorate_model::problem::Problem;
 use quorate_model::{Cluster, Machine};
+use quorate_remote::capability::Capability;
 use quorate_remote::error::MachineError;
-use quorate_remote::power::PowerCutBarrier;
+use quorate_remote::power::{Link, PowerCutBarrier, PowerReport};
 use quorate_remote::process::{Command, ProcessError, is_on_path};
 use tokio_util::sync::CancellationToken;
 
-use super::driver::{PowerDriver, Switch};
 use super::finding::Finding;
 use super::host::Host;
 use super::site::MachineSite;
 use super::vagrant::Vagrant;
 use crate::artifact::ImageFormat;
 
-/// Creates and removes machines. Vagrant does most of the work; a provider does what Vagrant has no
+/// Creates, switches and removes machines. Vagrant does most of the work; a provider does what Vagrant has no
 /// command for.
 ///
-/// In all methods, `id` is the id that Vagrant recorded for a machine, and `prefix` is the run's
-/// [`MachineSite::prefix`].
+/// In all methods, `id` is the id that Vagrant recorded for a machine, `network` is the private
+/// network of the machines, and `prefix` is the run's [`MachineSite::prefix`].
 #[async_trait]
-pub trait Provider: PowerDriver {
+pub trait Provider: std::fmt::Debug + Send + Sync {
     /// Its name, which is also Vagrant's name for it.
     fn name(&self) -> &'static str;
 
@@ -63,6 +64,23 @@ pub trait Provider: PowerDriver {
         machine: &Machine,
     ) -> Result<String, MachineError>;
 
+    /// Why the machines lack a capability, or `None` if they have it.
+    async fn lacks(&self, _capability: Capability) -> Option<Problem> {
+        None
+    }
+
+    /// Reads the state of a machine. The proof must change when the machine is restarted.
+    async fn state(&self, id: &str) -> Result<PowerReport, MachineError>;
+
+    /// Switches a machine.
+    async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError>;
+
+    /// Plugs in or pulls the cable of a machine's private network.
+    async fn set_link(&self, id: &str, network: Ipv4Net, up: bool) -> Result<(), MachineError>;
+
+    /// Reads whether the cable of a machine's private network is plugged in.
+    async fn link(&self, id: &str, network: Ipv4Net) -> Result<Link, MachineError>;
+
     /// Cuts the power to a machine that it has created: no more packets reach `network`, and unsynced
     /// data is lost. Returns the proof, if that takes more than switching the machine off.
     async fn cut_power(
@@ -101,6 +119,19 @@ pub trait Provider: PowerDriver {
     async fn unrestored(&self) -> Option<String> {
         None
     }
+}
+
+/// What can be done to the power of a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Switch {
+    /// Powers the machine on.
+    On,
+    /// Cuts the power.
+    Off,
+    /// Freezes it.
+    Pause,
+    /// Lets it continue.
+    Resume,
 }
 
 /// A kind of object that a provider creates, such as networks. The names start with the run's

@@ -9,10 +9,9 @@ use quorate_model::Cluster;
 use quorate_remote::power::PowerReport;
 use quorate_remote::process::Command;
 
-use super::driver::Switch;
 use super::finding::Finding;
 use super::host::Host;
-use super::provider::ResourceKind;
+use super::provider::{ResourceKind, Switch};
 use super::vm::{Hypervisor, observed, value};
 
 /// The tool VBoxManage.

@@ -14,10 +14,9 @@ use quorate_remote::power::{Link, PowerReport};
 use quorate_remote::process::{Command, Output, ProcessError};
 use tokio_util::sync::CancellationToken;
 
-use super::driver::{PowerDriver, Switch};
 use super::finding::Finding;
 use super::host::Host;
-use super::provider::{Provider, ResourceKind};
+use super::provider::{Provider, ResourceKind, Switch};
 use super::site::{MachineSite, VmBox};
 use super::vagrant::Vagrant;
 use super::{network, tools, vagrant};
@@ -107,7 +106,7 @@ pub(super) fn observed(status: &str, proof: String, since: Option<Timestamp>) ->
 pub(super) struct Vms<H>(pub(super) H);
 
 #[async_trait]
-impl<H: Hypervisor> PowerDriver for Vms<H> {
+impl<H: Hypervisor> Provider for Vms<H> {
     async fn switch(&self, id: &str, to: Switch) -> Result<(), MachineError> {
         self.run(&self.0.switch(id, to)).await?;
         Ok(())
@@ -139,10 +138,7 @@ impl<H: Hypervisor> PowerDriver for Vms<H> {
         };
         Ok(self.0.read_state(&output.stdout))
     }
-}
 
-#[async_trait]
-impl<H: Hypervisor> Provider for Vms<H> {
     fn name(&self) -> &'static str {
         H::NAME
     }

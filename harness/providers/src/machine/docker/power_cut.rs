@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Docker, docker};
-use crate::machine::driver::{PowerDriver, Switch};
+use crate::machine::provider::{Provider, Switch};
 
 const SCRIPT: &str = include_str!("power-cut.pl");
 
