@@ -12,9 +12,8 @@ use std::collections::BTreeSet;
 
 use futures::future::{OptionFuture, join};
 use quorate_model::snapshot::Snapshot;
-use serde_json::Value;
 
-pub use self::api::ApiServers;
+pub use self::api::{ApiError, ApiServers, Objects};
 pub use self::machine::{Activity, Machines};
 
 /// The sources from which to read a snapshot.
@@ -31,19 +30,33 @@ pub struct Inspection<'a> {
 }
 
 impl Inspection<'_> {
-    /// Reads the snapshot. Also returns the underlying API objects as a JSON array, without the fields
-    /// that may contain secrets.
-    pub async fn read(&self) -> (Snapshot, Value) {
-        let objects = Box::pin(api::objects::read(&self.api, &self.namespaces));
+    /// Reads the snapshot, and also returns the API objects behind it. Parts that cannot be read are
+    /// listed in [`Snapshot::unknown`].
+    pub async fn read(&self) -> (Snapshot, Objects) {
+        let objects = Box::pin(Objects::list(&self.api));
         let machines = OptionFuture::from(self.machines.as_ref().map(machine::read));
-        let ((mut snapshot, objects), machines) = join(objects, machines).await;
+        let (objects, machines) = join(objects, machines).await;
+        let mut snapshot = api::snapshot(&objects, &self.namespaces);
         snapshot.api.clone_from(&self.url);
         if let Some(from_machines) = machines {
+            // Machines show the flags of static pods too, and many more settings.
+            if !from_machines.machines.is_empty() {
+                snapshot.differences = from_machines.differences;
+            }
             snapshot.addresses = from_machines.addresses;
             snapshot.machines = from_machines.machines;
-            snapshot.differences = from_machines.differences;
             snapshot.unknown.extend(from_machines.unknown);
         }
         (snapshot, objects)
+    }
+
+    /// Reads the snapshot, and then finds the pods that could not be recreated. This sends one
+    /// server-side dry run for each Deployment and StatefulSet, if the user may create pods.
+    pub async fn read_with_dry_runs(&self) -> Snapshot {
+        let (mut snapshot, objects) = self.read().await;
+        if !snapshot.pods.is_empty() {
+            Box::pin(api::recreate_pods(&self.api, &objects, &mut snapshot)).await;
+        }
+        snapshot
     }
 }

@@ -3,8 +3,15 @@
 //! Each rule is a pure function over a [`Snapshot`]. Rules must accept snapshots from earlier
 //! releases, in which newer fields are absent: absent means unknown.
 
+mod control_plane;
+mod instances;
 mod machines;
 mod prediction;
+mod quorum;
+#[cfg(test)]
+mod tests;
+mod timers;
+mod workloads;
 
 use std::collections::BTreeMap;
 
@@ -14,8 +21,14 @@ use serde::Serialize;
 
 pub use self::prediction::{Component, Prediction, Rule, Severity, Subject, Trigger};
 
-/// The groups of rules.
-const RULES: [fn(&Snapshot, &mut Forecast); 1] = [machines::predict];
+/// The groups of rules, in the order in which they run.
+const RULES: [fn(&Snapshot, &mut Forecast); 5] = [
+    quorum::predict,
+    control_plane::predict,
+    timers::predict,
+    machines::predict,
+    workloads::predict,
+];
 
 /// The result of applying all rules to a snapshot.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
@@ -42,10 +55,10 @@ impl Forecast {
 
 /// Applies all rules to a snapshot.
 pub fn predict(snapshot: &Snapshot) -> Forecast {
-    let mut forecast = Forecast {
-        findings: Vec::new(),
-        not_checked: snapshot.unknown.clone(),
-    };
+    let mut forecast = Forecast::default();
+    for unknown in &snapshot.unknown {
+        forecast.unknown(&unknown.what, &unknown.reason);
+    }
     for rules in RULES {
         rules(snapshot, &mut forecast);
     }

@@ -77,10 +77,10 @@ impl Prediction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
-    /// Something stays broken until the machine returns or somebody intervenes, or an outage affects
-    /// the whole cluster.
+    /// Something stays down until the machine returns or somebody intervenes, or cluster DNS or a
+    /// required webhook goes down.
     Critical,
-    /// An outage ends by itself, or the evidence shows only a risk.
+    /// An outage is partial or ends by itself, or the evidence shows only a risk.
     Warning,
 }
 
@@ -123,6 +123,16 @@ pub enum Subject {
         #[serde(skip_serializing_if = "Option::is_none")]
         provides: Option<Component>,
     },
+}
+
+impl Subject {
+    /// Returns the part of the platform that breaks, or `None` for an ordinary application.
+    pub fn component(&self) -> Option<Component> {
+        match self {
+            Self::Component { component, .. } => Some(*component),
+            Self::Workload { provides, .. } => *provides,
+        }
+    }
 }
 
 impl From<Component> for Subject {

@@ -1,59 +1,100 @@
-//! Reads objects from the Kubernetes API.
+//! Reads the half of a snapshot that comes from the Kubernetes API.
 
-pub(crate) mod objects;
+mod control_plane;
+mod dry_run;
+mod objects;
+mod obstacles;
+mod pods;
+mod servers;
+#[cfg(test)]
+mod tests;
 
-use std::fmt::{self, Debug};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
-use futures::future::select_ok;
-use kube::api::{Api, ListParams};
-use kube::{Client, Resource};
-use serde::de::DeserializeOwned;
-use tokio::time::{sleep, timeout};
+use k8s_openapi::api::core::v1::Node;
+use kube::ResourceExt;
+use quorate_model::snapshot::{NodeSnapshot, Snapshot};
+use serde_json::{Value, json};
 
-/// How long one API server is asked alone, before the next one is asked too.
-const HEAD_START: Duration = Duration::from_millis(300);
+pub(crate) use self::dry_run::recreate_pods;
+pub use self::objects::Objects;
+pub use self::servers::{ApiError, ApiServers};
 
-/// Clients for the API servers of one cluster. The first answer counts, so a fault may affect any of
-/// them.
-pub struct ApiServers {
-    clients: Vec<Client>,
-    timeout: Duration,
-}
-
-impl Debug for ApiServers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ApiServers").finish_non_exhaustive()
+/// Summarizes the objects. Pod settings and messages are kept only for the `visible` namespaces.
+pub(crate) fn snapshot(objects: &Objects, visible: &BTreeSet<&str>) -> Snapshot {
+    let webhooks = objects.webhooks.iter().map(|webhook| {
+        let service = &webhook["clientConfig"]["service"];
+        let namespace = text(&service["namespace"]);
+        let name = text(&service["name"]);
+        (text(&webhook["name"]), format!("{namespace}/{name}"))
+    });
+    let nodes = objects.nodes.iter().map(|one| node(one, objects));
+    let pods = pods::pods(objects, visible);
+    Snapshot {
+        nodes: nodes.collect(),
+        control_plane: control_plane::instances(objects),
+        leases: control_plane::leases(objects),
+        kube_proxy_server: control_plane::kube_proxy_server(objects),
+        differences: control_plane::differences(objects),
+        obstacles: obstacles::by_owner(objects, &pods),
+        pods,
+        services: pods::services(objects),
+        webhooks: webhooks.collect(),
+        unknown: objects.unknown.clone(),
+        ..Snapshot::default()
     }
 }
 
-impl ApiServers {
-    /// Asks `clients` in this order, and waits at most `timeout` for each answer.
-    pub fn new(clients: Vec<Client>, timeout: Duration) -> Self {
-        Self { clients, timeout }
+fn node(node: &Node, objects: &Objects) -> NodeSnapshot {
+    let status = json!(node.status);
+    let labels = node.labels().keys();
+    NodeSnapshot {
+        name: objects.machine(&node.name_any()),
+        addresses: items(&status["addresses"])
+            .map(|address| text(&address["address"]))
+            .collect(),
+        roles: labels
+            .filter_map(|label| label.strip_prefix("node-role.kubernetes.io/"))
+            .map(str::to_owned)
+            .collect(),
+        ready: condition(&status, "Ready")["status"] == "True",
+        version: text(&status["nodeInfo"]["kubeletVersion"]),
     }
+}
 
-    /// Lists the objects that match a field selector. If etcd has no quorum, they come from the cache
-    /// of an API server, and may be out of date. The error is the reason, for display.
-    pub async fn list<K>(&self, fields: &str) -> Result<Vec<K>, String>
-    where
-        K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
-    {
-        let current = ListParams::default().fields(fields);
-        for parameters in [current.clone(), current.match_any()] {
-            let each = (0..).zip(&self.clients).map(|(index, client)| {
-                let parameters = &parameters;
-                Box::pin(async move {
-                    sleep(HEAD_START * index).await;
-                    Api::<K>::all(client.clone()).list(parameters).await
-                })
-            });
-            if !self.clients.is_empty()
-                && let Ok(Ok((list, _))) = timeout(self.timeout, select_ok(each)).await
-            {
-                return Ok(list.items);
-            }
-        }
-        Err("no API server answered".to_owned())
+/// Whether the settings and messages of a namespace may be stored. `None` is for cluster-wide objects.
+fn is_visible(visible: &BTreeSet<&str>, namespace: Option<&str>) -> bool {
+    namespace.is_none_or(|name| visible.contains("*") || visible.contains(name))
+}
+
+/// Returns `NAMESPACE/NAME`.
+fn full_name(object: &impl ResourceExt) -> String {
+    let namespace = object.namespace().unwrap_or_default();
+    format!("{namespace}/{}", object.name_any())
+}
+
+/// Returns the condition of this type from the status of an object, or null.
+fn condition<'a>(status: &'a Value, kind: &str) -> &'a Value {
+    items(&status["conditions"])
+        .find(|condition| condition["type"] == kind)
+        .unwrap_or(&Value::Null)
+}
+
+/// Calls `visit` with each key and value in a JSON document, at any depth.
+fn walk<'a>(value: &'a Value, visit: &mut impl FnMut(&'a str, &'a Value)) {
+    for item in items(value) {
+        walk(item, visit);
     }
+    for (key, field) in value.as_object().into_iter().flatten() {
+        visit(key, field);
+        walk(field, visit);
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
 }

@@ -73,7 +73,7 @@ async fn read(
         machines: Some(machines),
     };
     let (snapshot, objects) = inspection.read().await;
-    let text = format!("{objects:#}\n");
+    let text = format!("{:#}\n", objects.readable(&inspection.namespaces));
     match std::fs::write(testbed.folder.path().join(file), secret::mask_output(&text)) {
         Ok(()) => testbed.recorder.log_file(file, FileRole::Log, None),
         Err(error) => tracing::debug!(%error, "the objects were not saved"),

@@ -1,0 +1,74 @@
+//! Quorum arithmetic: how many etcd members can fail.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_model::snapshot::Snapshot;
+
+use super::instances::{self, ETCD};
+use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
+use crate::finding::list;
+
+pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
+    let instances = instances::of(snapshot, ETCD);
+    let mut machines = BTreeSet::from_iter(instances::running(&instances));
+    let reporters = snapshot.machines.iter();
+    let reporters = reporters.filter(|(_, machine)| !machine.etcd_members.is_empty());
+    machines.extend(reporters.map(|(name, _)| name.as_str()));
+
+    let mut members = listed_members(snapshot);
+    if members.is_empty() {
+        if instances.is_empty() {
+            return forecast.unknown("etcd's quorum", "etcd does not run on any visible machine");
+        }
+        forecast.unknown(
+            "leftover entries in etcd's member list",
+            "the list is only available over ssh",
+        );
+        let each = instances.iter();
+        members.extend(each.map(|instance| (instance.machine.clone(), instance.ready)));
+    }
+    let stopped = members.iter().filter(|(_, runs)| !**runs);
+    let stopped = Vec::from_iter(stopped.map(|(name, _)| name));
+    let total = members.len();
+    let running = total - stopped.len();
+    let quorum = total / 2 + 1;
+
+    let finding = |severity: Severity, summary: &str| {
+        let noun = if total == 1 { "member" } else { "members" };
+        let counts = format!("etcd has {total} voting {noun}: {running} running, {quorum} needed");
+        let finding = Prediction::new(severity, Rule::Quorum, Component::Etcd.into(), summary);
+        if stopped.is_empty() {
+            return finding.evidence([counts]).fix("run three etcd members");
+        }
+        finding
+            .evidence([counts, format!("not running: {}", list(&stopped))])
+            .fix("start the stopped members, or remove them with `etcdctl member remove`")
+    };
+    if running < quorum {
+        forecast.add(finding(Severity::Critical, "etcd has no quorum"));
+    } else if running == quorum {
+        let summary = "etcd loses its quorum, and the API goes down";
+        forecast.add(finding(Severity::Critical, summary).when(Trigger::Fails, machines));
+    } else if running < total {
+        let summary = "etcd tolerates fewer failures than its size suggests";
+        forecast.add(finding(Severity::Warning, summary));
+    }
+}
+
+/// Returns whether each voting member in etcd's own list runs, by a description of the member.
+fn listed_members(snapshot: &Snapshot) -> BTreeMap<String, bool> {
+    let machines = snapshot.machines.values();
+    let reports = machines.flat_map(|machine| &machine.etcd_members);
+    let mut members: BTreeMap<String, bool> = BTreeMap::new();
+    for member in reports.filter(|member| !member.is_learner) {
+        let has_started = !member.name.is_empty();
+        let name = if has_started {
+            member.name.as_str()
+        } else {
+            "a member that never started"
+        };
+        let runs = members.entry(format!("{name} at {}", member.address));
+        *runs.or_default() |= member.is_local || member.is_connected.unwrap_or(has_started);
+    }
+    members
+}

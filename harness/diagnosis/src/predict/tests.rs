@@ -1,0 +1,438 @@
+//! Each test changes one thing in a healthy cluster, and expects exactly the findings for that change.
+
+use quorate_model::snapshot::{
+    EtcdMember, Instance, LeaseSnapshot, MachineSnapshot, NodeConstraint, NodeSnapshot, Obstacle,
+    PodSnapshot, ServiceSnapshot,
+};
+
+use super::instances::{API_SERVER, CONTROLLER_MANAGER, ETCD, SCHEDULER};
+use super::*;
+
+const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
+const LOAD_BALANCER: &str = "https://192.0.2.100:6443";
+const WEB: &str = "deployment/shop/web";
+
+/// Three masters and two workers, with DNS on both workers. master1 leads.
+fn healthy() -> Snapshot {
+    let names = MASTERS.into_iter().chain(["worker1", "worker2"]);
+    let nodes = names
+        .zip(1..)
+        .map(|(name, number): (&str, u8)| NodeSnapshot {
+            name: name.to_owned(),
+            addresses: vec![format!("192.0.2.{number}")],
+            roles: Vec::new(),
+            ready: true,
+            version: "v1.34.3".to_owned(),
+        });
+    let instances = [ETCD, API_SERVER, CONTROLLER_MANAGER, SCHEDULER].map(|program| {
+        MASTERS.map(|machine| Instance {
+            program: program.to_owned(),
+            machine: machine.to_owned(),
+            ready: true,
+            flags: BTreeMap::new(),
+        })
+    });
+    let lease = LeaseSnapshot {
+        holder: "master1".to_owned(),
+        seconds: 15,
+    };
+    let mut snapshot = Snapshot {
+        api: LOAD_BALANCER.to_owned(),
+        kube_proxy_server: Some(LOAD_BALANCER.to_owned()),
+        nodes: nodes.collect(),
+        control_plane: instances.concat(),
+        leases: BTreeMap::from([(CONTROLLER_MANAGER.to_owned(), lease)]),
+        services: vec![ServiceSnapshot {
+            name: "default/kubernetes".to_owned(),
+            endpoints: Vec::from_iter((1..=3).map(|number| format!("192.0.2.{number}"))),
+            ..ServiceSnapshot::default()
+        }],
+        ..Snapshot::default()
+    };
+    set_flag(
+        &mut snapshot,
+        API_SERVER,
+        "--etcd-servers",
+        "https://127.0.0.1:2379",
+    );
+    for node in ["worker1", "worker2"] {
+        let dns = pod(
+            "deployment/kube-system/coredns",
+            "kube-system/kube-dns",
+            node,
+        );
+        snapshot.pods.push(dns);
+    }
+    snapshot
+}
+
+fn pod(owner: &str, service: &str, node: &str) -> PodSnapshot {
+    PodSnapshot {
+        owner: owner.to_owned(),
+        node: node.to_owned(),
+        ready: true,
+        toleration_seconds: Some(300),
+        services: vec![service.to_owned()],
+        ..PodSnapshot::default()
+    }
+}
+
+/// A healthy cluster with a Deployment that has one pod on each of these nodes.
+fn with_web(nodes: &[&str]) -> Snapshot {
+    let mut snapshot = healthy();
+    let pods = nodes.iter().map(|node| pod(WEB, "shop/web", node));
+    snapshot.pods.extend(pods);
+    snapshot
+}
+
+fn web(snapshot: &mut Snapshot) -> &mut PodSnapshot {
+    snapshot.pods.last_mut().unwrap()
+}
+
+fn set_flag(snapshot: &mut Snapshot, program: &str, flag: &str, value: &str) {
+    for instance in &mut snapshot.control_plane {
+        if instance.program == program {
+            instance.flags.insert(flag.to_owned(), value.to_owned());
+        }
+    }
+}
+
+/// Returns the kind, trigger, machines and figures of each finding.
+fn findings(snapshot: &Snapshot) -> Vec<String> {
+    let each = predict(snapshot).findings.into_iter().map(|finding| {
+        let Prediction {
+            severity,
+            rule,
+            trigger,
+            ..
+        } = &finding;
+        let mut words = vec![format!("{severity:?} {rule:?}")];
+        words.extend(
+            finding
+                .subject
+                .component()
+                .map(|component| format!("{component:?}")),
+        );
+        words.push(format!("{trigger:?}"));
+        words.extend(finding.machines.clone());
+        words.extend(finding.downtime_seconds.map(|seconds| seconds.to_string()));
+        words.join(" ")
+    });
+    each.collect()
+}
+
+#[track_caller]
+fn assert_findings(snapshot: &Snapshot, expected: &[&str]) {
+    assert_eq!(findings(snapshot), expected);
+}
+
+#[test]
+fn predict_finds_nothing_in_a_healthy_cluster() {
+    assert_findings(&healthy(), &[]);
+    assert_findings(&with_web(&["worker1", "worker2"]), &[]);
+}
+
+#[test]
+fn predict_reports_missing_data_as_unknown() {
+    let failed_list = Unknown::new("pods", "forbidden");
+    let forecast = predict(&Snapshot {
+        unknown: vec![failed_list.clone(), failed_list.clone()],
+        ..Snapshot::default()
+    });
+    assert!(forecast.findings.is_empty());
+    assert_eq!(forecast.not_checked[0], failed_list);
+    assert_ne!(forecast.not_checked[1], failed_list);
+}
+
+#[test]
+fn a_managed_control_plane_is_unknown_but_workloads_are_checked() {
+    let mut snapshot = with_web(&["worker1"]);
+    let known = predict(&snapshot).not_checked.len();
+    snapshot.control_plane.clear();
+    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 355"]);
+    assert!(predict(&snapshot).not_checked.len() > known);
+}
+
+#[test]
+fn quorum_counts_members_that_are_not_ready() {
+    let mut snapshot = healthy();
+    snapshot.control_plane[2].ready = false;
+    assert_findings(&snapshot, &["Critical Quorum Etcd Fails master1 master2"]);
+    snapshot.control_plane[1].ready = false;
+    assert_findings(&snapshot, &["Critical Quorum Etcd Now"]);
+}
+
+#[test]
+fn quorum_counts_voting_members_that_never_started() {
+    for (is_learner, expected) in [
+        (
+            false,
+            &["Critical Quorum Etcd Fails master1 master2 master3"][..],
+        ),
+        (true, &[][..]),
+    ] {
+        let mut etcd_members = Vec::from(MASTERS.map(|name| EtcdMember {
+            name: name.to_owned(),
+            is_connected: Some(true),
+            ..EtcdMember::default()
+        }));
+        etcd_members.push(EtcdMember {
+            is_learner,
+            ..EtcdMember::default()
+        });
+        let machine = MachineSnapshot {
+            etcd_members,
+            ..MachineSnapshot::default()
+        };
+        let mut snapshot = healthy();
+        snapshot.machines.insert("master1".to_owned(), machine);
+        let mut found = findings(&snapshot);
+        found.retain(|finding| finding.contains("Quorum"));
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
+fn quorum_uses_node_roles_without_static_pods() {
+    let mut snapshot = healthy();
+    snapshot.control_plane.clear();
+    for node in &mut snapshot.nodes[..3] {
+        node.roles = vec!["control-plane".to_owned(), "etcd".to_owned()];
+    }
+    assert_findings(&snapshot, &[]);
+    snapshot.nodes[2].roles.pop();
+    assert_findings(&snapshot, &["Critical Quorum Etcd Fails master1 master2"]);
+}
+
+#[test]
+fn a_component_on_one_master_is_critical_and_blocks_replacements() {
+    let mut snapshot = with_web(&["master2"]);
+    snapshot
+        .control_plane
+        .retain(|instance| instance.program != SCHEDULER || instance.machine == "master2");
+    assert_findings(
+        &snapshot,
+        &[
+            "Critical SingleInstance Scheduler Fails master2",
+            "Critical NotReplaced Fails master2",
+        ],
+    );
+}
+
+#[test]
+fn clients_of_one_master_are_reported() {
+    let master2 = "https://192.0.2.2:6443";
+    let mut snapshot = healthy();
+    snapshot.kube_proxy_server = Some(master2.to_owned());
+    snapshot.api = "https://master3.example.com:6443".to_owned();
+    snapshot.services[0].endpoints.truncate(1);
+    assert_findings(
+        &snapshot,
+        &[
+            "Critical SingleServer ApiServer Fails master1",
+            "Critical SingleServer KubeProxy Fails master2",
+            "Warning SingleServer LoadBalancer Fails master3",
+        ],
+    );
+}
+
+#[test]
+fn flags_are_reported_only_with_harmful_values() {
+    let all = "master1 master2 master3";
+    for (program, flag, harmless, harmful, expected) in [
+        (
+            API_SERVER,
+            "--etcd-servers",
+            "https://192.0.2.1:2379,https://192.0.2.2:2379",
+            "https://192.0.2.1:2379",
+            "Critical SingleServer ApiServer Fails master1".to_owned(),
+        ),
+        (
+            API_SERVER,
+            "--endpoint-reconciler-type",
+            "lease",
+            "master-count",
+            format!("Critical NoFailover ApiServer Fails {all}"),
+        ),
+        (
+            ETCD,
+            "--force-new-cluster",
+            "false",
+            "",
+            format!("Critical Restart Etcd Reboots {all}"),
+        ),
+        (
+            ETCD,
+            "--election-timeout",
+            "5000",
+            "30000",
+            format!("Warning SlowFailover Etcd Fails {all} 45"),
+        ),
+        (
+            CONTROLLER_MANAGER,
+            "--controllers",
+            "*,-node-ipam-controller",
+            "*,-nodelifecycle",
+            format!("Critical NoFailover ControllerManager Fails {all}"),
+        ),
+        (
+            CONTROLLER_MANAGER,
+            "--node-monitor-grace-period",
+            "40s",
+            "5m0s",
+            format!("Warning SlowFailover ControllerManager Fails {all} worker1 worker2 300"),
+        ),
+        (
+            SCHEDULER,
+            "--leader-elect-lease-duration",
+            "15s",
+            "300s",
+            format!("Warning SlowFailover Scheduler Fails {all} 304"),
+        ),
+    ] {
+        let mut snapshot = healthy();
+        set_flag(&mut snapshot, program, flag, harmless);
+        assert_findings(&snapshot, &[]);
+        set_flag(&mut snapshot, program, flag, harmful);
+        assert_findings(&snapshot, &[&expected]);
+    }
+}
+
+#[test]
+fn downtime_follows_the_clusters_timers() {
+    let mut snapshot = with_web(&["worker1"]);
+    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 355"]);
+    web(&mut snapshot).toleration_seconds = Some(15);
+    web(&mut snapshot).startup_seconds = Some(10);
+    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 75"]);
+    for node in &mut snapshot.nodes {
+        node.version = "v1.31.0+k3s1".to_owned();
+    }
+    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 65"]);
+    set_flag(
+        &mut snapshot,
+        CONTROLLER_MANAGER,
+        "--node-monitor-grace-period",
+        "20s",
+    );
+    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 45"]);
+}
+
+/// The ranges cover all power cuts in `bugs/sick/evidence`, which ran with the default timers.
+#[test]
+fn time_until_not_ready_is_within_a_quarter_of_recorded_runs() {
+    let snapshot = healthy();
+    let timers = timers::NodeTimers::of(&snapshot);
+    for (node, measured) in [("master1", [66, 73]), ("master2", [41, 52])] {
+        let phases = timers.until_not_ready(node);
+        let predicted: u64 = phases.iter().map(|(seconds, _)| seconds).sum();
+        for seconds in measured {
+            assert!(
+                4 * predicted.abs_diff(seconds) <= seconds,
+                "{node}: {predicted} s"
+            );
+        }
+    }
+}
+
+#[test]
+fn dns_and_required_webhooks_on_one_node_are_critical() {
+    let mut snapshot = healthy();
+    snapshot.pods[1].node = "worker1".to_owned();
+    assert_findings(
+        &snapshot,
+        &["Critical SingleInstance Dns Fails worker1 355"],
+    );
+
+    let mut snapshot = with_web(&["worker1"]);
+    snapshot
+        .webhooks
+        .insert("policy.test".to_owned(), "shop/web".to_owned());
+    assert_findings(
+        &snapshot,
+        &["Critical SingleInstance Webhook Fails worker1 355"],
+    );
+    // Another Deployment keeps the webhook's Service up.
+    snapshot
+        .pods
+        .push(pod("deployment/shop/canary", "shop/web", "worker2"));
+    let is_warning = |finding: &Prediction| finding.severity == Severity::Warning;
+    assert!(predict(&snapshot).findings.iter().all(is_warning));
+}
+
+#[test]
+fn a_pod_that_cannot_move_has_no_downtime_estimate() {
+    let changes: [fn(&mut PodSnapshot); 5] = [
+        |pod| pod.toleration_seconds = None,
+        |pod| pod.tie = Some(NodeConstraint::Claim("data".to_owned())),
+        |pod| pod.tie = Some(NodeConstraint::Field("nodeSelector".to_owned())),
+        |pod| pod.owner = "statefulset/shop/web".to_owned(),
+        |pod| pod.owner = "pod/shop/web".to_owned(),
+    ];
+    for change in changes {
+        let mut snapshot = with_web(&["worker1"]);
+        change(web(&mut snapshot));
+        assert_findings(&snapshot, &["Critical NotReplaced Fails worker1"]);
+
+        let mut twin = with_web(&["worker1", "worker2"]);
+        twin.pods[2..].iter_mut().for_each(change);
+        assert_findings(&twin, &[]);
+    }
+}
+
+#[test]
+fn obstacles_depend_on_whether_other_pods_remain() {
+    let stuck = "Critical NotReplaced Fails worker1";
+    for (obstacle, alone, spread) in [
+        (Obstacle::NoOtherNode, stuck, None),
+        (Obstacle::LocalImage(String::new()), stuck, None),
+        (Obstacle::AttachedVolume(String::new()), stuck, None),
+        (Obstacle::OwnWebhook(String::new()), stuck, None),
+        (
+            Obstacle::Quota(String::new()),
+            "Warning NotReplaced Fails worker1",
+            None,
+        ),
+        (
+            Obstacle::Rejected(String::new()),
+            stuck,
+            Some("Warning NotReplaced Fails worker1 worker2"),
+        ),
+        (
+            Obstacle::MissingConfigMap(String::new()),
+            stuck,
+            Some("Critical NotReplaced Reboots worker1 worker2"),
+        ),
+    ] {
+        let mut snapshot = with_web(&["worker1"]);
+        snapshot.obstacles.insert(WEB.to_owned(), [obstacle].into());
+        assert_findings(&snapshot, &[alone]);
+        snapshot.pods.push(pod(WEB, "shop/web", "worker2"));
+        assert_findings(&snapshot, spread.as_slice());
+    }
+}
+
+#[test]
+fn a_service_that_publishes_unready_pods_is_reported_unless_it_is_headless() {
+    let mut snapshot = with_web(&["worker1", "worker2"]);
+    snapshot.services.push(ServiceSnapshot {
+        name: "shop/web".to_owned(),
+        publishes_not_ready: true,
+        ..ServiceSnapshot::default()
+    });
+    assert_findings(&snapshot, &[]);
+    snapshot.services[1].address = "10.96.0.7".to_owned();
+    assert_findings(&snapshot, &["Warning NoFailover Fails worker1 worker2"]);
+}
+
+#[test]
+fn a_cluster_with_one_node_gets_one_finding_for_all_workloads() {
+    let mut snapshot = with_web(&["worker1"]);
+    snapshot.control_plane.clear();
+    snapshot.nodes.retain(|node| node.name == "worker1");
+    snapshot.pods.retain(|pod| pod.node == "worker1");
+    assert_findings(
+        &snapshot,
+        &["Critical SingleInstance Machine Fails worker1"],
+    );
+}

@@ -1,0 +1,372 @@
+//! Workloads that depend on one node, and pods that could not be replaced.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_model::snapshot::{NodeConstraint, Obstacle, PodSnapshot, Snapshot};
+
+use super::timers::{NodeTimers, about};
+use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger};
+use crate::finding::{application, list};
+
+const SPREAD: &str = "run two or more pods on different nodes (`topologySpreadConstraints`)";
+/// The assumed time from scheduling a pod until it is ready, if the snapshot does not show it.
+const STARTUP_SECONDS: u64 = 5;
+/// The most workloads that one line names.
+const MOST_NAMES: usize = 5;
+
+/// The ready pods of one controller.
+struct Workload<'a> {
+    owner: &'a str,
+    pods: Vec<&'a PodSnapshot>,
+    nodes: BTreeSet<&'a str>,
+    services: BTreeSet<&'a str>,
+    obstacles: Vec<&'a Obstacle>,
+}
+
+/// A reason why a pod is not replaced, with the change that removes the reason.
+type Blocker = (String, &'static str);
+
+/// Must run after the other rules, whose findings show which failures stop the control plane.
+pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
+    if snapshot.pods.is_empty() {
+        return forecast.unknown("workloads, DNS and webhooks", "no pods could be read");
+    }
+    let workloads = workloads(snapshot, forecast);
+    let mut nodes = BTreeSet::from_iter(snapshot.nodes.iter().map(|node| node.name.as_str()));
+    nodes.extend(
+        workloads
+            .iter()
+            .flat_map(|workload| workload.nodes.iter().copied()),
+    );
+    if nodes.len() == 1 {
+        let subject = Component::Machine.into();
+        let summary = "all workloads are down until the node returns";
+        return forecast.add(
+            Prediction::new(Severity::Critical, Rule::SingleInstance, subject, summary)
+                .when(Trigger::Fails, nodes)
+                .evidence(["the cluster has only one node"])
+                .fix("add nodes"),
+        );
+    }
+    forecast.unknown(
+        "whether the remaining nodes can fit replacement pods",
+        "the scheduler is not simulated",
+    );
+    let context = Context::new(snapshot, &workloads, forecast);
+    for workload in &workloads {
+        let findings = if workload.nodes.len() == 1 {
+            Vec::from_iter(on_one_node(workload, &context))
+        } else {
+            on_several_nodes(workload, &context)
+        };
+        forecast.findings.extend(findings);
+    }
+}
+
+fn workloads<'a>(snapshot: &'a Snapshot, forecast: &mut Forecast) -> Vec<Workload<'a>> {
+    let mut by_owner: BTreeMap<&str, Vec<&PodSnapshot>> = BTreeMap::new();
+    for pod in &snapshot.pods {
+        if !pod.owner.is_empty() && !pod.terminating {
+            let ready = by_owner.entry(&pod.owner).or_default();
+            ready.extend(pod.ready.then_some(pod));
+        }
+    }
+    let (down, up): (Vec<_>, Vec<_>) = by_owner.into_iter().partition(|(_, pods)| pods.is_empty());
+    if !down.is_empty() {
+        let mut names = Vec::from_iter(
+            down.iter()
+                .take(MOST_NAMES)
+                .map(|(owner, _)| application(owner)),
+        );
+        names
+            .extend((down.len() > MOST_NAMES).then(|| format!("{} more", down.len() - MOST_NAMES)));
+        forecast.unknown(list(names), "no pod is ready");
+    }
+    let each = up.into_iter().map(|(owner, pods)| Workload {
+        owner,
+        nodes: pods.iter().map(|&pod| pod.node.as_str()).collect(),
+        services: pods
+            .iter()
+            .flat_map(|&pod| pod.services.iter().map(String::as_str))
+            .collect(),
+        obstacles: snapshot
+            .obstacles
+            .get(owner)
+            .into_iter()
+            .flatten()
+            .collect(),
+        pods,
+    });
+    each.collect()
+}
+
+/// The facts about the whole cluster that the rules need for each workload.
+struct Context<'a> {
+    timers: NodeTimers<'a>,
+    /// The nodes with ready pods of each Service.
+    service_nodes: BTreeMap<&'a str, BTreeSet<&'a str>>,
+    /// The names of the required webhooks, by their Services.
+    webhooks: BTreeMap<&'a str, Vec<&'a str>>,
+    /// The Services with a cluster IP that also route to pods that are not ready.
+    unready_services: BTreeSet<&'a str>,
+    /// The machines without which the control plane cannot replace pods.
+    essential: BTreeSet<String>,
+}
+
+impl<'a> Context<'a> {
+    fn new(snapshot: &'a Snapshot, workloads: &[Workload<'a>], forecast: &Forecast) -> Self {
+        let mut service_nodes: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for &pod in workloads.iter().flat_map(|workload| &workload.pods) {
+            for service in &pod.services {
+                service_nodes.entry(service).or_default().insert(&pod.node);
+            }
+        }
+        let mut webhooks: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (name, service) in &snapshot.webhooks {
+            webhooks.entry(service).or_default().push(name);
+        }
+        let services = snapshot.services.iter();
+        let unready =
+            services.filter(|service| service.publishes_not_ready && !service.address.is_empty());
+        let outages = forecast.findings.iter().filter(|finding| {
+            finding.severity == Severity::Critical
+                && finding.trigger == Trigger::Fails
+                && matches!(finding.rule, Rule::Quorum | Rule::SingleInstance)
+        });
+        Self {
+            timers: NodeTimers::of(snapshot),
+            service_nodes,
+            webhooks,
+            unready_services: unready.map(|service| service.name.as_str()).collect(),
+            essential: outages
+                .flat_map(|finding| finding.machines.clone())
+                .collect(),
+        }
+    }
+
+    /// Returns the part of the platform that fails with a workload's only node, and the consequence.
+    fn provided_by(&self, workload: &Workload<'_>) -> Option<(Component, String)> {
+        workload.services.iter().find_map(|&service| {
+            if self.service_nodes.get(service)?.len() > 1 {
+                return None;
+            }
+            if is_dns(service) {
+                return Some((Component::Dns, "meanwhile, no pod can resolve names".to_owned()));
+            }
+            let webhooks = list(self.webhooks.get(service)?);
+            let consequence =
+                format!("meanwhile, the API rejects requests that need its webhook {webhooks} (`failurePolicy: Fail`)");
+            Some((Component::Webhook, consequence))
+        })
+    }
+}
+
+fn is_dns(service: &str) -> bool {
+    let is_usual = service.ends_with("/kube-dns") || service.ends_with("coredns");
+    service.starts_with("kube-system/") && is_usual || service == "openshift-dns/dns-default"
+}
+
+impl Workload<'_> {
+    /// Returns the kind of its controller in lower case. DaemonSets have no meaningful one.
+    fn kind(&self) -> &str {
+        self.owner.split_once('/').map_or("", |(kind, _)| kind)
+    }
+
+    fn subject(&self, provides: Option<Component>) -> Subject {
+        Subject::Workload {
+            owner: self.owner.to_owned(),
+            services: self.services.iter().map(ToString::to_string).collect(),
+            provides,
+        }
+    }
+}
+
+fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Prediction> {
+    let node = *workload.nodes.first()?;
+    let kind = workload.kind();
+    let is_known_kind = ["deployment", "replicaset", "statefulset"].contains(&kind);
+    // Debugging pods, and DaemonSets for one special node, serve nobody else.
+    if !is_known_kind && workload.services.is_empty() {
+        return None;
+    }
+    let (provides, consequence) = context.provided_by(workload).unzip();
+    let placement = match workload.pods.len() {
+        1 => format!("its only ready pod runs on {node}"),
+        count => format!("all {count} ready pods run on {node}"),
+    };
+    let name = application(workload.owner);
+    let finding = |severity: Severity, rule: Rule, outage: &str| {
+        let severity = provides.map_or(severity, |_| Severity::Critical);
+        Prediction::new(
+            severity,
+            rule,
+            workload.subject(provides),
+            format!("{name} is down {outage}"),
+        )
+        .when(Trigger::Fails, [node])
+        .evidence([&placement])
+        .evidence(&consequence)
+        .fix(SPREAD)
+    };
+    if !is_known_kind && kind != "pod" {
+        let outage = "until the node returns, unless an operator replaces the pod";
+        return Some(finding(Severity::Warning, Rule::SingleInstance, outage));
+    }
+    let blockers = blockers(workload, node, context);
+    if let Some((_, fix)) = blockers.first() {
+        let fix = format!("{SPREAD}, and {fix}");
+        let reasons = blockers.into_iter().map(|(reason, _)| reason);
+        let finding = finding(
+            Severity::Critical,
+            Rule::NotReplaced,
+            "until the node returns",
+        );
+        return Some(finding.evidence(reasons).fix(fix));
+    }
+
+    let pods = || workload.pods.iter();
+    let toleration = pods().filter_map(|pod| pod.toleration_seconds).min()?;
+    let startup = pods().filter_map(|pod| pod.startup_seconds).min();
+    let mut phases = context.timers.until_not_ready(node);
+    phases.push((u64::try_from(toleration).unwrap_or_default(), "toleration"));
+    phases.push((startup.unwrap_or(STARTUP_SECONDS), "to start"));
+    let seconds: u64 = phases.iter().map(|(seconds, _)| seconds).sum();
+    let phases = Vec::from_iter(
+        phases
+            .iter()
+            .map(|(seconds, phase)| format!("{seconds} s {phase}")),
+    );
+    let phases = phases.join(" + ");
+
+    let quota = workload
+        .obstacles
+        .iter()
+        .find_map(|obstacle| match obstacle {
+            Obstacle::Quota(message) => Some(message),
+            _ => None,
+        });
+    if let Some(message) = quota {
+        let outage = format!("for more than {seconds} s ({phases})");
+        let reason = format!("the terminating pod fills the quota for a while; dry run: {message}");
+        let finding = finding(Severity::Warning, Rule::NotReplaced, &outage).evidence([reason]);
+        return Some(finding.fix(format!(
+            "{SPREAD}, and leave room in the quota for one more pod"
+        )));
+    }
+    let outage = format!("for {} ({phases})", about(seconds));
+    Some(Prediction {
+        downtime_seconds: Some(seconds),
+        ..finding(Severity::Warning, Rule::SingleInstance, &outage)
+    })
+}
+
+/// Returns the reasons why Kubernetes would not replace the pods of a failed node.
+fn blockers(workload: &Workload<'_>, node: &str, context: &Context<'_>) -> Vec<Blocker> {
+    let mut blockers = Vec::new();
+    let pods = || workload.pods.iter();
+    if pods().all(|pod| pod.tie.is_some()) {
+        blockers.extend(
+            pods()
+                .find_map(|pod| pod.tie.as_ref())
+                .map(|tie| match tie {
+                    NodeConstraint::Claim(claim) => (
+                        format!("the volume of its claim {claim} exists only on {node}"),
+                        "replicate the data or use storage that other nodes can mount",
+                    ),
+                    NodeConstraint::Field(field) => {
+                        (format!("its `{field}` names {node}"), "allow other nodes")
+                    }
+                }),
+        );
+    }
+    let is_tied = !blockers.is_empty();
+    let obstacles = workload.obstacles.iter().copied();
+    let obstacles = obstacles.filter(|obstacle| !(is_tied && **obstacle == Obstacle::NoOtherNode));
+    blockers.extend(obstacles.filter_map(blocker));
+
+    let of_controller = match workload.kind() {
+        "pod" => Some(("the pod has no controller", "use a Deployment")),
+        "statefulset" => Some((
+            "a StatefulSet does not replace a pod that is stuck terminating on a failed node",
+            "taint failed nodes with `node.kubernetes.io/out-of-service`",
+        )),
+        _ if pods().all(|pod| pod.toleration_seconds.is_none()) => Some((
+            "it tolerates an unreachable node forever",
+            "narrow its `tolerations` or set `tolerationSeconds`",
+        )),
+        _ => None,
+    };
+    blockers.extend(of_controller.map(|(reason, fix)| (reason.to_owned(), fix)));
+    if context.essential.contains(node) {
+        let reason = format!("the control plane cannot replace pods without {node}");
+        blockers.push((reason, "make the control plane redundant"));
+    }
+    blockers
+}
+
+/// Returns `None` for an obstacle that goes away by itself.
+fn blocker(obstacle: &Obstacle) -> Option<Blocker> {
+    Some(match obstacle {
+        Obstacle::Quota(_) => return None,
+        Obstacle::Rejected(message) => (
+            format!("the API rejects a new pod; dry run: {message}"),
+            "change the pod template or the policy that rejects it",
+        ),
+        Obstacle::MissingConfigMap(name) => (
+            format!("it needs the ConfigMap {name}, which no longer exists"),
+            "restore the ConfigMap",
+        ),
+        Obstacle::OwnWebhook(name) => (
+            format!("a new pod must be admitted by its own webhook {name}"),
+            "exclude its namespace with the webhook's `namespaceSelector`",
+        ),
+        Obstacle::LocalImage(image) => (
+            format!("it has `imagePullPolicy: Never`, and no other node has the image {image}"),
+            "push the image to a registry",
+        ),
+        Obstacle::AttachedVolume(claim) => (
+            format!(
+                "the ReadWriteOnce volume of its claim {claim} stays attached to a failed node"
+            ),
+            "taint failed nodes with `node.kubernetes.io/out-of-service`",
+        ),
+        Obstacle::NoOtherNode => (
+            "every other node is not ready, cordoned, tainted or excluded by its `nodeSelector`"
+                .to_owned(),
+            "provide a second node that accepts it",
+        ),
+    })
+}
+
+/// A workload on several nodes stays up, but may not recover fully.
+fn on_several_nodes(workload: &Workload<'_>, context: &Context<'_>) -> Vec<Prediction> {
+    let name = application(workload.owner);
+    let finding = |severity: Severity, rule: Rule, trigger: Trigger, summary: String| {
+        Prediction::new(severity, rule, workload.subject(None), summary)
+            .when(trigger, workload.nodes.iter().copied())
+    };
+    let not_replaced = workload.obstacles.iter().filter_map(|obstacle| {
+        let (severity, trigger) = match obstacle {
+            Obstacle::MissingConfigMap(_) => (Severity::Critical, Trigger::Reboots),
+            // A policy may treat the controller differently from the user who sent the dry run.
+            Obstacle::Rejected(_) => (Severity::Warning, Trigger::Fails),
+            _ => return None,
+        };
+        let (reason, fix) = blocker(obstacle)?;
+        let summary = format!("{name} loses a pod, and cannot start another one");
+        Some(
+            finding(severity, Rule::NotReplaced, trigger, summary)
+                .evidence([reason])
+                .fix(fix),
+        )
+    });
+    let services = workload.services.iter();
+    let unready = services.filter(|service| context.unready_services.contains(**service));
+    let unready = unready.map(|service| {
+        let summary = format!("the Service {service} keeps sending requests to the lost pod");
+        finding(Severity::Warning, Rule::NoFailover, Trigger::Fails, summary)
+            .evidence(["it has `publishNotReadyAddresses: true`"])
+            .fix("remove that setting, or give clients a second Service without it")
+    });
+    not_replaced.chain(unready).collect()
+}

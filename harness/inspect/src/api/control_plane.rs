@@ -1,0 +1,106 @@
+//! Reads the control plane's settings from its mirror pods and Leases.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use quorate_model::Role;
+use quorate_model::snapshot::{Difference, Instance, LeaseSnapshot};
+use serde_json::json;
+
+use super::{Objects, condition, items, text};
+use crate::machine::flags::{self, Flags, MachineFlags};
+
+const PROGRAMS: [&str; 4] = [
+    "etcd",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+];
+
+/// The flags that rules read. The values of other flags may be secret, and are never stored.
+const STORED_FLAGS: [&str; 7] = [
+    "--controllers",
+    "--election-timeout",
+    "--endpoint-reconciler-type",
+    "--etcd-servers",
+    "--force-new-cluster",
+    "--leader-elect-lease-duration",
+    "--node-monitor-grace-period",
+];
+
+pub(super) fn instances(objects: &Objects) -> Vec<Instance> {
+    let each = with_all_flags(objects).map(|(mut instance, _)| {
+        instance
+            .flags
+            .retain(|name, _| STORED_FLAGS.contains(&name.as_str()));
+        instance
+    });
+    each.collect()
+}
+
+/// Compares the flags of each component across the masters.
+pub(super) fn differences(objects: &Objects) -> Vec<Difference> {
+    let each = with_all_flags(objects).map(|(instance, address)| MachineFlags {
+        name: instance.machine,
+        address,
+        role: Role::Master,
+        flags: Flags::from([(instance.program, instance.flags)]),
+    });
+    flags::differences(&Vec::from_iter(each))
+}
+
+/// Returns each instance with the address of its node.
+fn with_all_flags(objects: &Objects) -> impl Iterator<Item = (Instance, String)> {
+    let is_static = |pod: &&Pod| {
+        let mut owners = pod.owner_references().iter();
+        owners.any(|owner| owner.kind == "Node")
+    };
+    objects
+        .pods
+        .iter()
+        .filter(is_static)
+        .filter_map(move |pod| {
+            let spec = json!(pod.spec);
+            let status = json!(pod.status);
+            let container = items(&spec["containers"])
+                .find(|container| PROGRAMS.iter().any(|name| container["name"] == *name))?;
+            let words = items(&container["command"]).chain(items(&container["args"]));
+            let flags = words
+                .filter_map(|word| word.as_str().filter(|word| word.starts_with("--")))
+                .map(|flag| flag.split_once(['=', ' ']).unwrap_or((flag, "")))
+                .map(|(name, value)| (name.to_owned(), value.to_owned()));
+            let instance = Instance {
+                program: text(&container["name"]),
+                machine: objects.machine(&text(&spec["nodeName"])),
+                ready: condition(&status, "Ready")["status"] == "True",
+                flags: flags.collect(),
+            };
+            Some((instance, text(&status["hostIP"])))
+        })
+}
+
+pub(super) fn leases(objects: &Objects) -> BTreeMap<String, LeaseSnapshot> {
+    let of_components = objects.leases.iter().filter(|lease| {
+        lease.metadata.namespace.as_deref() == Some("kube-system")
+            && PROGRAMS.contains(&lease.name_any().as_str())
+    });
+    let each = of_components.filter_map(|lease| {
+        let spec = json!(lease.spec);
+        // The identity is `HOST_UUID`.
+        let host = spec["holderIdentity"].as_str()?.split('_').next()?;
+        let snapshot = LeaseSnapshot {
+            holder: objects.machine(host),
+            seconds: spec["leaseDurationSeconds"].as_u64()?,
+        };
+        Some((lease.name_any(), snapshot))
+    });
+    each.collect()
+}
+
+pub(super) fn kube_proxy_server(objects: &Objects) -> Option<String> {
+    let files = objects.kube_proxy.as_ref()?.data.as_ref()?;
+    let mut lines = files.get("kubeconfig.conf")?.lines();
+    let server = lines.find_map(|line| line.trim().strip_prefix("server: "));
+    server.map(str::to_owned)
+}

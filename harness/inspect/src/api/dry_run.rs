@@ -1,0 +1,208 @@
+//! Finds running pods that could not be created again.
+//!
+//! Admission runs only when a pod is created, so a running pod can hide a policy that now rejects it.
+//! A server-side dry run asks the real admission chain, and stores nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use kube::core::PartialObjectMeta;
+use quorate_model::snapshot::{Obstacle, Snapshot, Unknown};
+use quorate_model::{qualified_name, secret};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::objects::known;
+use super::{ApiError, ApiServers, Objects, full_name, items, text, walk};
+
+/// The number of dry runs in flight. Each one may call the cluster's webhooks.
+const CONCURRENCY: usize = 8;
+/// The time limit for all dry runs together.
+const TIME_LIMIT: Duration = Duration::from_secs(30);
+/// Shorter values, such as `true`, are too common to be removed from messages.
+const SHORTEST_SECRET: usize = 8;
+
+/// Adds the obstacles that keep the API or kubelet from recreating pods.
+pub(crate) async fn recreate_pods(api: &ApiServers, objects: &Objects, snapshot: &mut Snapshot) {
+    let (config_maps, may_create) = tokio::join!(
+        api.list::<PartialObjectMeta<ConfigMap>>(""),
+        may_create_pods(api)
+    );
+    let is_complete = config_maps.is_ok();
+    let config_maps = known(config_maps, &mut snapshot.unknown);
+    if is_complete {
+        let existing = BTreeSet::from_iter(config_maps.iter().map(full_name));
+        add_missing_config_maps(objects, &existing, snapshot);
+    }
+    let reason = match may_create {
+        Ok(true) => return add_rejections(api, snapshot).await,
+        Ok(false) => "a dry run needs permission to create pods".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    let what = "whether the API admits replacement pods";
+    snapshot.unknown.push(Unknown::new(what, reason));
+}
+
+/// Asks once, because a forbidden request for each workload would look like an attack.
+async fn may_create_pods(api: &ApiServers) -> Result<bool, ApiError> {
+    let review = json!({
+        "apiVersion": "authorization.k8s.io/v1",
+        "kind": "SelfSubjectAccessReview",
+        "spec": { "resourceAttributes": { "verb": "create", "resource": "pods" } },
+    });
+    let answer = api
+        .dry_run::<SelfSubjectAccessReview>(None, &review)
+        .await?;
+    Ok(answer["status"]["allowed"] == true)
+}
+
+pub(super) fn add_missing_config_maps(
+    objects: &Objects,
+    existing: &BTreeSet<String>,
+    snapshot: &mut Snapshot,
+) {
+    for (pod, summary) in objects.pods.iter().zip(&snapshot.pods) {
+        if summary.owner.is_empty() || !summary.ready {
+            continue;
+        }
+        let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
+        walk(&json!(pod.spec), &mut |key, reference| {
+            if !["configMap", "configMapRef", "configMapKeyRef"].contains(&key)
+                || reference["optional"] == true
+            {
+                return;
+            }
+            if let Some(name) = reference["name"].as_str()
+                && !existing.contains(&format!("{namespace}/{name}"))
+            {
+                let obstacles = snapshot.obstacles.entry(summary.owner.clone()).or_default();
+                obstacles.insert(Obstacle::MissingConfigMap(name.to_owned()));
+            }
+        });
+    }
+}
+
+async fn add_rejections(api: &ApiServers, snapshot: &mut Snapshot) {
+    let (deployments, stateful_sets) =
+        tokio::join!(api.list::<Deployment>(""), api.list::<StatefulSet>(""));
+    let controllers = json!([
+        known(deployments, &mut snapshot.unknown),
+        known(stateful_sets, &mut snapshot.unknown)
+    ]);
+    let running = items(&controllers)
+        .flat_map(items)
+        .filter(|controller| controller["spec"]["replicas"] != 0);
+    let controllers = Vec::from_iter(running);
+    let answers: Vec<_> = stream::iter(&controllers)
+        .map(|&controller| async move { (controller, obstacle(api, controller).await) })
+        .buffer_unordered(CONCURRENCY)
+        .take_until(sleep(TIME_LIMIT))
+        .collect()
+        .await;
+
+    let mut unanswered = controllers.len() - answers.len();
+    let mut reason = ApiError::Timeout;
+    for (controller, answer) in answers {
+        match answer {
+            Ok(None) => {}
+            Ok(Some(obstacle)) => {
+                let obstacles = snapshot.obstacles.entry(owner(controller)).or_default();
+                obstacles.insert(obstacle);
+            }
+            Err(error) => {
+                unanswered += 1;
+                reason = error;
+            }
+        }
+    }
+    if unanswered > 0 {
+        let total = controllers.len();
+        let what = format!("dry runs for {unanswered} of {total} workloads");
+        snapshot
+            .unknown
+            .push(Unknown::new(what, reason.to_string()));
+    }
+}
+
+async fn obstacle(api: &ApiServers, controller: &Value) -> Result<Option<Obstacle>, ApiError> {
+    let pod = replacement(controller);
+    let namespace = controller["metadata"]["namespace"].as_str();
+    match api.dry_run::<Pod>(namespace, &pod).await {
+        Ok(_) => Ok(None),
+        Err(ApiError::Status { code, message }) => {
+            let message = without_values(message, &pod);
+            match code {
+                403 if message.contains("exceeded quota") => Ok(Some(Obstacle::Quota(message))),
+                400 | 403 | 422 => Ok(Some(Obstacle::Rejected(message))),
+                500 if message.contains("webhook") => Ok(Some(Obstacle::Rejected(message))),
+                _ => Err(ApiError::Status { code, message }),
+            }
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the owner of a controller's pods, as in a snapshot.
+fn owner(controller: &Value) -> String {
+    let [namespace, name] = ["namespace", "name"].map(|key| text(&controller["metadata"][key]));
+    let kind = text(&controller["kind"]).to_lowercase();
+    format!("{kind}/{}", qualified_name(&namespace, &name))
+}
+
+/// Builds a pod from a controller's template. A running pod would not do, because admission has
+/// already changed it.
+pub(super) fn replacement(controller: &Value) -> Value {
+    let metadata = &controller["metadata"];
+    let template = &controller["spec"]["template"];
+    let name = format!("{}-dry-run", text(&metadata["name"]));
+    let claims = items(&controller["spec"]["volumeClaimTemplates"]).map(|claim| {
+        let volume = text(&claim["metadata"]["name"]);
+        json!({ "name": volume, "persistentVolumeClaim": { "claimName": format!("{volume}-{name}") } })
+    });
+    let mut volumes = Vec::from_iter(claims);
+    for volume in items(&template["spec"]["volumes"]) {
+        if !volumes.iter().any(|other| other["name"] == volume["name"]) {
+            volumes.push(volume.clone());
+        }
+    }
+    let mut spec = template["spec"].clone();
+    spec["volumes"] = volumes.into();
+    json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "name": name,
+            "labels": template["metadata"]["labels"],
+            "annotations": template["metadata"]["annotations"],
+            // Some policies reject pods without a controller.
+            "ownerReferences": [{
+                "apiVersion": "apps/v1",
+                "kind": controller["kind"],
+                "name": metadata["name"],
+                "uid": metadata["uid"],
+                "controller": true,
+            }],
+        },
+        "spec": spec,
+    })
+}
+
+/// Masks a pod's environment values and arguments in a message, because policies may quote them.
+pub(super) fn without_values(mut message: String, pod: &Value) -> String {
+    let mut values = Vec::new();
+    walk(pod, &mut |key, field| match key {
+        "value" => values.push(field),
+        "args" | "command" => values.extend(items(field)),
+        _ => {}
+    });
+    for value in values.into_iter().filter_map(Value::as_str) {
+        if value.len() >= SHORTEST_SECRET {
+            message = message.replace(value, secret::MASK);
+        }
+    }
+    message.split_whitespace().collect::<Vec<_>>().join(" ")
+}

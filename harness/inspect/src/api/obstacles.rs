@@ -1,0 +1,135 @@
+//! Finds the reasons, visible in API objects, why a pod could not be replaced on another node.
+//!
+//! Only necessary conditions are tested. Resources, affinities and spread constraints are left to the
+//! scheduler.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use kube::ResourceExt;
+use kube::core::{Selector, SelectorExt};
+use quorate_model::snapshot::{Obstacle, PodSnapshot};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::pods::{claims, mounted_claim, toleration};
+use super::{Objects, condition, items, text};
+
+/// By default, a node lists at most this many of its images.
+const MOST_LISTED_IMAGES: usize = 50;
+
+/// `snapshots` has one entry for each pod of `objects`, in the same order.
+pub(super) fn by_owner(
+    objects: &Objects,
+    snapshots: &[PodSnapshot],
+) -> BTreeMap<String, BTreeSet<Obstacle>> {
+    let nodes = Vec::from_iter(objects.nodes.iter().map(|node| json!(node)));
+    let attached_claims = attached_claims(objects, &nodes);
+    let mut by_owner: BTreeMap<String, BTreeSet<Obstacle>> = BTreeMap::new();
+    for (pod, snapshot) in objects.pods.iter().zip(snapshots) {
+        if snapshot.owner.is_empty() || !snapshot.ready {
+            continue;
+        }
+        let spec = json!(pod.spec);
+        let others = || {
+            let all = nodes.iter();
+            all.filter(|node| node["metadata"]["name"] != spec["nodeName"])
+        };
+        let is_alone = !nodes.is_empty() && !others().any(|node| admits(node, &spec));
+        let local_image = never_pulled(&spec)
+            .find(|image| !nodes.is_empty() && !others().any(|node| may_have(node, image)));
+        let obstacles = [
+            is_alone.then_some(Obstacle::NoOtherNode),
+            local_image.map(Obstacle::LocalImage),
+            mounted_claim(pod, &spec, &attached_claims).map(Obstacle::AttachedVolume),
+            own_webhook(objects, pod, &snapshot.services).map(Obstacle::OwnWebhook),
+        ];
+        for obstacle in obstacles.into_iter().flatten() {
+            let owner = snapshot.owner.clone();
+            by_owner.entry(owner).or_default().insert(obstacle);
+        }
+    }
+    by_owner
+}
+
+/// Whether a node is ready and schedulable, and matches a pod's `nodeSelector` and tolerations.
+fn admits(node: &Value, pod: &Value) -> bool {
+    let mut selector = pod["nodeSelector"].as_object().into_iter().flatten();
+    let is_tolerated = |taint: &Value| {
+        let [key, value, effect] = ["key", "value", "effect"].map(|field| text(&taint[field]));
+        effect == "PreferNoSchedule" || toleration(pod, &key, &value, &effect).is_some()
+    };
+    condition(&node["status"], "Ready")["status"] == "True"
+        && node["spec"]["unschedulable"] != true
+        && selector.all(|(label, value)| node["metadata"]["labels"][label] == *value)
+        && items(&node["spec"]["taints"]).all(is_tolerated)
+}
+
+fn never_pulled(pod: &Value) -> impl Iterator<Item = String> {
+    items(&pod["initContainers"])
+        .chain(items(&pod["containers"]))
+        .filter(|container| container["imagePullPolicy"] == "Never")
+        .map(|container| text(&container["image"]))
+}
+
+/// Whether a node lists an image, or its list is missing or may be truncated.
+fn may_have(node: &Value, image: &str) -> bool {
+    let listed = Vec::from_iter(items(&node["status"]["images"]));
+    // A node adds the default registry and tag to the name in the pod.
+    let endings = [format!("/{image}"), format!("/{image}:latest")];
+    let mut names = listed.iter().flat_map(|entry| items(&entry["names"]));
+    !(1..MOST_LISTED_IMAGES).contains(&listed.len())
+        || names.any(|name| {
+            let name = format!("/{}", text(name));
+            endings.iter().any(|ending| name.ends_with(ending))
+        })
+}
+
+/// Returns the claims of attached CSI volumes that no second node can attach.
+fn attached_claims(objects: &Objects, nodes: &[Value]) -> BTreeSet<String> {
+    let volumes = nodes
+        .iter()
+        .flat_map(|node| items(&node["status"]["volumesAttached"]));
+    let attached = BTreeSet::from_iter(volumes.map(|volume| text(&volume["name"])));
+    claims(objects, |volume| {
+        let driver = text(&volume["csi"]["driver"]);
+        let handle = text(&volume["csi"]["volumeHandle"]);
+        attached.contains(&format!("kubernetes.io/csi/{driver}^{handle}"))
+            && items(&volume["accessModes"]).all(|mode| text(mode).starts_with("ReadWriteOnce"))
+    })
+}
+
+/// Returns the name of a webhook that a pod serves, and that must also admit the pod's replacement.
+fn own_webhook(objects: &Objects, pod: &Pod, services: &[String]) -> Option<String> {
+    let own = objects.webhooks.iter().find(|webhook| {
+        let service = &webhook["clientConfig"]["service"];
+        let service = format!("{}/{}", text(&service["namespace"]), text(&service["name"]));
+        services.contains(&service) && intercepts(webhook, pod, objects)
+    });
+    own.map(|webhook| text(&webhook["name"]))
+}
+
+/// Whether the API certainly calls a webhook to create this pod.
+fn intercepts(webhook: &Value, pod: &Pod, objects: &Objects) -> bool {
+    let includes = |list: &Value, wanted: &str| {
+        items(list).any(|item| item == wanted || item == "*" || item == "*/*")
+    };
+    let covers_pods = |rule: &Value| {
+        includes(&rule["apiGroups"], "")
+            && includes(&rule["resources"], "pods")
+            && includes(&rule["operations"], "CREATE")
+    };
+    let mut namespaces = objects.namespaces.iter();
+    let namespace = namespaces.find(|namespace| namespace.metadata.name == pod.metadata.namespace);
+    items(&webhook["rules"]).any(covers_pods)
+        && items(&webhook["matchConditions"]).next().is_none()
+        && selects(&webhook["objectSelector"], pod.labels())
+        && namespace
+            .is_some_and(|namespace| selects(&webhook["namespaceSelector"], namespace.labels()))
+}
+
+fn selects(selector: &Value, labels: &BTreeMap<String, String>) -> bool {
+    let selector = LabelSelector::deserialize(selector).unwrap_or_default();
+    Selector::try_from(selector).is_ok_and(|selector| selector.matches(labels))
+}

@@ -1,0 +1,191 @@
+//! Summarizes pods and Services.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Pod, Service};
+use kube::ResourceExt;
+use quorate_model::snapshot::{NodeConstraint, PodSnapshot, ServiceSnapshot};
+use quorate_observers::probe::watch;
+use serde_json::{Map, Value, json};
+
+use super::{Objects, condition, full_name, is_visible, items, text};
+
+const HOSTNAME: &str = "kubernetes.io/hostname";
+const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
+/// A pod that became ready later than this has probably recovered from a failure since its start.
+const LONGEST_STARTUP_SECONDS: u64 = 300;
+
+/// Returns one snapshot for each pod, in the same order.
+pub(super) fn pods(objects: &Objects, visible: &BTreeSet<&str>) -> Vec<PodSnapshot> {
+    let local_claims = claims(objects, |volume| {
+        selects_one_node(&volume["nodeAffinity"]["required"])
+    });
+    let each = objects.pods.iter().map(|one| {
+        let is_visible = is_visible(visible, one.metadata.namespace.as_deref());
+        pod(one, objects, &local_claims, is_visible)
+    });
+    each.collect()
+}
+
+/// The settings and messages of a pod are kept only if its namespace `is_visible`.
+fn pod(
+    pod: &Pod,
+    objects: &Objects,
+    local_claims: &BTreeSet<String>,
+    is_visible: bool,
+) -> PodSnapshot {
+    let spec = json!(pod.spec);
+    let status = json!(pod.status);
+    let containers =
+        items(&status["initContainerStatuses"]).chain(items(&status["containerStatuses"]));
+    let waiting = containers
+        .filter_map(|container| container["state"].get("waiting"))
+        .find(|state| state["reason"] != "PodInitializing");
+    let waiting = waiting.map(
+        |state| match state["message"].as_str().filter(|_| is_visible) {
+            Some(message) => format!("{} {message}", text(&state["reason"])),
+            None => text(&state["reason"]),
+        },
+    );
+    // The scheduler goes on to explain why it evicts no other pod.
+    let unscheduled = condition(&status, "PodScheduled")
+        [if is_visible { "message" } else { "reason" }]
+    .as_str()
+    .and_then(|message| message.split(". ").next());
+    let placement = ["nodeSelector", "affinity", "topologySpreadConstraints"].into_iter();
+    let placement =
+        Map::from_iter(placement.filter_map(|key| Some((key.to_owned(), spec.get(key)?.clone()))));
+    let ready = condition(&status, "Ready")["status"] == "True";
+    PodSnapshot {
+        name: watch::key(pod),
+        uid: pod.uid().unwrap_or_default(),
+        owner: watch::application(pod).unwrap_or_default(),
+        node: objects.machine(&text(&spec["nodeName"])),
+        address: text(&status["podIP"]),
+        ready,
+        terminating: pod.metadata.deletion_timestamp.is_some(),
+        toleration_seconds: toleration(&spec, UNREACHABLE, "", "NoExecute")
+            .map_or(Some(0), |toleration| {
+                toleration["tolerationSeconds"].as_i64()
+            }),
+        startup_seconds: startup_seconds(&status).filter(|_| ready),
+        placement: (is_visible && unscheduled.is_some() && !placement.is_empty())
+            .then(|| Value::from(placement).to_string()),
+        trouble: unscheduled.map(str::to_owned).or(waiting),
+        tie: tie(pod, &spec, local_claims),
+        services: objects
+            .services
+            .iter()
+            .filter(|service| selects(service, pod))
+            .map(full_name)
+            .collect(),
+    }
+}
+
+fn startup_seconds(status: &Value) -> Option<u64> {
+    let since = |kind: &str| {
+        let time = condition(status, kind)["lastTransitionTime"].as_str()?;
+        time.parse().ok().map(Timestamp::as_second)
+    };
+    let seconds = u64::try_from(since("Ready")? - since("PodScheduled")?).ok()?;
+    (seconds <= LONGEST_STARTUP_SECONDS).then_some(seconds)
+}
+
+/// Returns the first toleration in a pod's spec that matches a taint.
+pub(super) fn toleration<'a>(
+    spec: &'a Value,
+    key: &str,
+    value: &str,
+    effect: &str,
+) -> Option<&'a Value> {
+    items(&spec["tolerations"]).find(|toleration| {
+        let field = |name: &str| toleration[name].as_str().unwrap_or_default();
+        ["", key].contains(&field("key"))
+            && ["", effect].contains(&field("effect"))
+            && (field("operator") == "Exists" || field("value") == value)
+    })
+}
+
+/// Returns the claims, as `NAMESPACE/NAME`, of the volumes whose spec matches a predicate.
+pub(super) fn claims(objects: &Objects, matches: impl Fn(&Value) -> bool) -> BTreeSet<String> {
+    let specs = objects.volumes.iter().map(|volume| json!(volume.spec));
+    let claims = specs.filter(|spec| matches(spec)).map(|spec| {
+        let claim = &spec["claimRef"];
+        format!("{}/{}", text(&claim["namespace"]), text(&claim["name"]))
+    });
+    claims.collect()
+}
+
+/// Returns the name of the first of these `claims` that a pod mounts.
+pub(super) fn mounted_claim(pod: &Pod, spec: &Value, claims: &BTreeSet<String>) -> Option<String> {
+    let namespace = pod.namespace().unwrap_or_default();
+    items(&spec["volumes"])
+        .map(|volume| text(&volume["persistentVolumeClaim"]["claimName"]))
+        .find(|claim| claims.contains(&format!("{namespace}/{claim}")))
+}
+
+fn tie(pod: &Pod, spec: &Value, local_claims: &BTreeSet<String>) -> Option<NodeConstraint> {
+    let required =
+        &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    if let Some(claim) = mounted_claim(pod, spec, local_claims) {
+        Some(NodeConstraint::Claim(claim))
+    } else if spec["nodeSelector"].get(HOSTNAME).is_some() {
+        Some(NodeConstraint::Field("nodeSelector".to_owned()))
+    } else {
+        selects_one_node(required).then(|| NodeConstraint::Field("nodeAffinity".to_owned()))
+    }
+}
+
+fn selects_one_node(selector: &Value) -> bool {
+    let names_one = |expression: &Value| {
+        expression["key"] == HOSTNAME
+            && expression["operator"] == "In"
+            && items(&expression["values"]).count() == 1
+    };
+    let terms = Vec::from_iter(items(&selector["nodeSelectorTerms"]));
+    matches!(terms[..], [term] if items(&term["matchExpressions"]).any(names_one))
+}
+
+fn selects(service: &Service, pod: &Pod) -> bool {
+    let spec = service.spec.as_ref();
+    let selector = spec.and_then(|spec| spec.selector.as_ref());
+    service.metadata.namespace == pod.metadata.namespace
+        && selector.is_some_and(|labels| {
+            labels
+                .iter()
+                .all(|(label, value)| pod.labels().get(label) == Some(value))
+        })
+}
+
+pub(super) fn services(objects: &Objects) -> Vec<ServiceSnapshot> {
+    let endpoints = objects.endpoints.iter();
+    let subsets = BTreeMap::from_iter(
+        endpoints.filter_map(|list| Some((full_name(list), list.subsets.as_ref()?))),
+    );
+    let each = objects.services.iter().map(|service| {
+        let name = full_name(service);
+        let spec = service.spec.clone().unwrap_or_default();
+        let subsets = subsets.get(&name).copied().into_iter().flatten();
+        ServiceSnapshot {
+            endpoints: subsets
+                .flat_map(|subset| subset.addresses.iter().flatten())
+                .map(|address| address.ip.clone())
+                .collect(),
+            address: spec
+                .cluster_ip
+                .filter(|address| address != "None")
+                .unwrap_or_default(),
+            node_ports: spec
+                .ports
+                .iter()
+                .flatten()
+                .filter_map(|port| port.node_port?.try_into().ok())
+                .collect(),
+            has_selector: spec.selector.is_some(),
+            publishes_not_ready: spec.publish_not_ready_addresses == Some(true),
+            name,
+        }
+    });
+    each.collect()
+}
