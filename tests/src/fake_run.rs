@@ -7,6 +7,7 @@ use quorate_model::event::{
     Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, Verdict,
 };
 use quorate_model::{FaultAction, Moment, State};
+use quorate_steps::fault::testing::action;
 
 /// Builds the event log of a run. Events can be added in any order.
 #[derive(Debug)]
@@ -111,7 +112,7 @@ impl FakeRun {
             at,
             EventKind::Fault {
                 step: None,
-                verb,
+                verb: Box::new(verb),
                 machine,
                 reverted,
                 begun: wall(at - 0.5),
@@ -224,7 +225,7 @@ pub fn short(verdict: Verdict) -> FakeRun {
         run.node(10.0, node, true);
     }
     run.step(4, "kill master2", (19.0, 20.0), Verdict::Passed);
-    run.fault(20.0, FaultAction::Kill, "master2", &[]);
+    run.fault(20.0, action("kill"), "master2", &[]);
     run.machine(20.0, "master2", State::Stopped);
     run.step(
         5,
@@ -234,7 +235,7 @@ pub fn short(verdict: Verdict) -> FakeRun {
     );
     run.node(55.0, "master2", false);
     run.machine(60.0, "master2", State::Running);
-    run.fault(60.0, FaultAction::Start, "master2", &[FaultAction::Kill]);
+    run.fault(60.0, action("start"), "master2", &[action("kill")]);
     run.node(70.0, "master2", true);
     for quarter in 48..400_u32 {
         let at = f64::from(quarter) / 4.0;
@@ -315,14 +316,9 @@ pub fn hour() -> Vec<Event> {
     for n in 0..100_u32 {
         let at = 100.0 + f64::from(n) * 34.0;
         let machine = format!("master{}", n % 3 + 1);
-        run.fault(at, FaultAction::Kill, &machine, &[]);
+        run.fault(at, action("kill"), &machine, &[]);
         run.machine(at, &machine, State::Stopped);
-        run.fault(
-            at + 20.0,
-            FaultAction::Start,
-            &machine,
-            &[FaultAction::Kill],
-        );
+        run.fault(at + 20.0, action("start"), &machine, &[action("kill")]);
         run.machine(at + 20.0, &machine, State::Running);
     }
     let missing = 100_000 - 1 - u32::try_from(run.events.len()).unwrap();

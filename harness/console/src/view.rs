@@ -8,7 +8,6 @@ use quorate_model::history::{History, Outage, Request, between};
 use quorate_model::text::time;
 use quorate_model::text::whole_seconds;
 use quorate_model::{App, Cluster, Moment, Probe, output, secret};
-use quorate_steps::fault;
 use ratatui::style::{Color, Stylize};
 use ratatui::text::{Line, Span};
 
@@ -51,7 +50,7 @@ impl View {
         let faults = active.map(|it| {
             format!(
                 "{} ({})",
-                shown(&fault::describe(&it.verb, &it.machine)),
+                shown(&it.verb.describe(&it.machine)),
                 whole_seconds(history.now - it.begun)
             )
         });
@@ -374,7 +373,7 @@ pub(crate) mod tests {
             history,
             20.0,
             "fault",
-            json!({ "machine": "master2", "verb": "kill", "begun": WALL, "proof": "" }),
+            json!({ "machine": "master2", "verb": "kill", "mode": "lasting", "effects": ["powered-off"], "begun": WALL, "proof": "" }),
         );
         for tick in 0..160 {
             let at = f64::from(tick) / 4.0;

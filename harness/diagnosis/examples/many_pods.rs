@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use quorate_model::event::{Event, EventKind, Pod, Ready};
 use quorate_model::history::History;
-use quorate_model::{FaultAction, Moment};
+use quorate_model::{Effect, FaultAction, FaultMode, Moment};
 
 const PODS: usize = 5000;
 const NODES: usize = 10;
@@ -58,7 +58,12 @@ fn events() -> Vec<Event> {
     let kill = EventKind::Fault {
         step: None,
         machine: "node0".to_owned(),
-        verb: FaultAction::Kill,
+        verb: Box::new(FaultAction {
+            name: "kill".to_owned(),
+            mode: FaultMode::Lasting,
+            effects: vec![Effect::PoweredOff],
+            ..FaultAction::default()
+        }),
         reverted: Vec::new(),
         begun: Default::default(),
         proof: String::new(),

@@ -3,7 +3,7 @@
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Periods};
 use quorate_model::snapshot::{MachineSnapshot, ServiceSnapshot, Snapshot};
-use quorate_model::{Direction, FaultAction, Moment, Peers};
+use quorate_model::{Direction, Effect, Moment, Peers};
 
 /// Failures with these words are about data.
 const ABOUT_DATA: [&str; 6] = [
@@ -113,7 +113,7 @@ impl<'a> Case<'a> {
         let mut partitions = self
             .history
             .injected()
-            .filter(|it| matches!(it.verb, FaultAction::Partition { .. }));
+            .filter(|fault| fault.verb.partitioned_from().is_some());
         let is_cut_off = partitions
             .any(|it| it.machine == machine && it.period().contains(&self.at))
             && self.history.nodes.contains_key(machine)
@@ -197,8 +197,9 @@ impl<'a> Case<'a> {
 /// When a machine was off, unplugged, or cut off from all others.
 pub(crate) fn lost(history: &History, machine: &str) -> Periods {
     let others = history.first_snapshot.addresses.len().saturating_sub(1);
-    let partitions = history.faults_of(machine).filter(|it| {
-        matches!(&it.verb, FaultAction::Partition { from: Peers::Machines(peers), direction: Direction::Both } if peers.len() == others)
+    let partitions = history.faults_of(machine).filter(|fault| {
+        fault.verb.has(&Effect::Partitioned(Direction::Both))
+            && matches!(&fault.verb.from, Some(Peers::Machines(peers)) if peers.len() == others)
     });
     partitions
         .map(|it| it.period())

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 use quorate_model::event::Silence;
 use quorate_model::snapshot::{Difference, MachineSnapshot, ProgramFile, UnitSnapshot};
-use quorate_model::{FaultAction, Service};
+use quorate_model::{Effect, Service};
 
 use crate::case::{Case, settings};
 use crate::finding::{REMOVE_CAUSE, list};
@@ -133,12 +133,7 @@ pub(crate) fn stopped_together(case: &Case<'_>) -> Vec<Finding> {
         .injected()
         .filter(|it| it.period().contains(&case.at));
     let each = active.filter_map(|fault| {
-        let FaultAction::StopService {
-            service: unit @ (Service::Kubelet | Service::Containerd),
-        } = &fault.verb
-        else {
-            return None;
-        };
+        let unit = [Service::Kubelet, Service::Containerd].into_iter().find(|service| fault.verb.has(&Effect::ServiceStopped(*service)))?;
         let name = &fault.machine;
         let machine = case.snapshot.machines.get(name)?;
         let files = machine

@@ -26,7 +26,7 @@ impl Run {
             json!({ "kind": "readyz", "machine": "master2", "ready": true }),
         );
         let begun = "1970-01-01T00:00:00Z";
-        run.add(10.0, json!({ "kind": "fault", "machine": "master1", "verb": "kill", "begun": begun, "proof": "" }));
+        run.add(10.0, json!({ "kind": "fault", "machine": "master1", "verb": "kill", "mode": "lasting", "effects": ["powered-off"], "begun": begun, "proof": "" }));
         run
     }
 
@@ -49,7 +49,7 @@ impl Run {
 
     /// Starts master1 again after 20 s.
     fn with_start(mut self) -> Self {
-        self.add(20.0, json!({ "kind": "fault", "machine": "master1", "verb": "start", "reverted": [{ "verb": "kill" }], "begun": "1970-01-01T00:00:00Z", "proof": "" }));
+        self.add(20.0, json!({ "kind": "fault", "machine": "master1", "verb": "start", "mode": "revert", "effects": ["powered-on"], "reverted": [{ "verb": "kill", "mode": "lasting", "effects": ["powered-off"] }], "begun": "1970-01-01T00:00:00Z", "proof": "" }));
         self
     }
 
@@ -306,7 +306,7 @@ fn a_unit_is_blamed_if_stopping_it_has_stopped_etcd() {
     let files = json!({ "/etc/systemd/system/containerd.service": ["KillMode=control-group"], "/manifests/etcd.yaml": ["kind: Pod"] });
     for (silence, is_blamed) in [("down", true), ("unreached", false)] {
         let mut run = Run::new().with_start();
-        run.add(21.0, json!({ "kind": "fault", "machine": "master2", "verb": "stop-service", "service": "containerd", "begun": "1970-01-01T00:00:00Z", "proof": "" }));
+        run.add(21.0, json!({ "kind": "fault", "machine": "master2", "verb": "stop-service", "mode": "lasting", "effects": [{ "service-stopped": "containerd" }], "begun": "1970-01-01T00:00:00Z", "proof": "" }));
         run.add(
             22.0,
             json!({ "kind": "etcd", "machine": "master2", "healthy": false, "silence": silence }),

@@ -371,7 +371,7 @@ impl<'a> Engine<'a> {
             let history = self.monitor.history();
             let active = history.faults.iter().filter(|fault| fault.over.is_none());
             active
-                .map(|fault| format!("`{}`", fault::describe(&fault.verb, &fault.machine)))
+                .map(|fault| format!("`{}`", fault.verb.describe(&fault.machine)))
                 .collect()
         };
         if active.is_empty() {
@@ -744,7 +744,7 @@ impl<'a> Engine<'a> {
         let deadline = fault::LIMIT * slowness();
         let injected = tokio::time::timeout(deadline, async {
             let mut verb = verb.in_step(step);
-            let on = match verb.peers_mut() {
+            let on = match &mut verb.from {
                 Some(from) => self.sides(step, target, from, span).await?,
                 None => self.machines(step, target, span).await?,
             };
@@ -756,14 +756,13 @@ impl<'a> Engine<'a> {
                 self.no_breach(&self.monitor.history())?;
             }
             self.recorder.record(injection_began(&verb, &on));
-            match verb {
-                FaultAction::Restore => {
-                    let spared = self.spared_by(fault, &on);
-                    self.world
-                        .restore(step, &on, only.as_deref(), &spared)
-                        .await?;
-                }
-                verb => self.world.inject(step, &verb, &on).await?,
+            if verb.is_restore() {
+                let spared = self.spared_by(fault, &on);
+                self.world
+                    .restore(step, &on, only.as_deref(), &spared)
+                    .await?;
+            } else {
+                self.world.inject(step, &verb, &on).await?;
             }
             Ok(on)
         });

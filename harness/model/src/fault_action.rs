@@ -1,142 +1,150 @@
-//! What a step does to a machine, as events record it. How it is done is up to the engine.
+//! Faults as data, as they are recorded in events and in the ledger of a run.
+//!
+//! Each fault is declared in `quorate_steps::fault`. The rest of Quorate knows a fault only by the
+//! [`Effect`]s that it declares, and uses its name only for display.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use jiff::SignedDuration;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 
 use crate::named::named;
-use crate::{MachineName, Role, Selector, Service, Supervisor, Target};
+use crate::{Machine, MachineName, Role, Selector, Service, Target};
 
-/// What a step does to a machine: it injects a fault or reverts one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "verb", rename_all = "kebab-case")]
-#[allow(missing_docs, reason = "each variant explains its fields")]
-pub enum FaultAction {
-    /// Powers the machine off at once.
-    Kill,
-    /// Shuts the machine down.
-    Stop,
-    /// Powers the machine on.
-    Start,
-    /// Shuts the machine down and powers it on.
-    Reboot,
-    /// Restarts the machine at once, without shutting it down.
-    Crash,
-    /// Freezes the machine.
-    Pause,
-    /// Lets a paused machine continue.
-    Resume,
-    /// Stops a service until it is started.
-    StopService { service: Service },
-    /// Kills the processes of a service, which kubelet or systemd may start again.
-    KillService { service: Service },
-    /// Starts a stopped service.
-    StartService { service: Service },
-    /// Stops a service and starts it again.
-    RestartService { service: Service },
-    /// Stops a systemd unit until it is started.
-    StopUnit { unit: String },
-    /// Starts a stopped unit.
-    StartUnit { unit: String },
-    /// Kills the processes of a systemd unit.
-    KillUnit { unit: String },
-    /// Stops a systemd unit and starts it again.
-    RestartUnit { unit: String },
-    /// Kills all processes of the program with this file name.
-    KillProcess { name: String },
-    /// Deletes some pods, and waits until they are gone.
-    DeletePod { pods: Selector },
-    /// Kills the processes of some pods.
-    KillPod { pods: Selector },
-    /// Cordons the node, and evicts its pods within a time limit.
-    Drain { within: Duration },
-    /// Unplugs the cable of the private network.
-    Isolate,
-    /// Gives the machine another address on the private network.
-    ChangeAddress,
-    /// Drops all packets between the machine and others.
-    Partition { from: Peers, direction: Direction },
-    /// Drops packets to some TCP and UDP ports, of the machine (`In`) or of others (`Out`).
-    Block {
-        ports: Vec<u16>,
-        direction: Direction,
-    },
-    /// Slows down what the machine sends. At least one of the three is set.
-    Slow {
-        /// Bits per second.
-        rate: Option<u64>,
-        /// Added latency.
-        #[serde(with = "jiff::fmt::serde::unsigned_duration::friendly::compact::optional")]
-        delay: Option<Duration>,
-        /// Percentage of packets to drop.
-        loss: Option<u32>,
-    },
-    /// Pauses some pods of the machine, or disturbs their network, and spares the others.
-    InPods {
-        pods: Selector,
-        fault: Box<FaultAction>,
-        /// The step, once that has begun. In a later step, the same labels may mean other pods.
-        #[serde(rename = "injected-by")]
-        injected_by: Option<usize>,
-    },
-    /// Fills the volumes of some pods, or else etcd's disk, and leaves this many bytes free.
-    FillDisk {
-        leave: u64,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pods: Option<Selector>,
-    },
-    /// Limits how many bytes per second some pods can write to their volumes, or else etcd to its disk.
-    SlowDisk {
-        rate: u64,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pods: Option<Selector>,
-    },
-    /// Uses up the machine's memory until only this many bytes are available.
-    EatMemory { leave: u64 },
-    /// Uses up the quota of etcd's database, so that etcd raises an alarm and rejects writes.
-    FillEtcd,
-    /// Stops the etcd member and deletes its data.
-    Wipe,
-    /// Replaces a certificate of the control plane with one that has expired.
-    Expire { certificate: Certificate },
-    /// Sets the machine's clock ahead, or back if this is negative, and stops whatever would
-    /// correct it.
-    SkewClock {
-        #[serde(serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
-        by: SignedDuration,
-    },
-    /// Runs commands of the user's.
-    #[serde(rename = "fault")]
-    Custom(CustomFault),
-    /// As a step, ends any fault. As an event, it has ended one that no other verb reverts.
-    Restore,
+/// The action of a step that injects a fault into a machine, or reverts faults there.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct FaultAction {
+    /// The key of the step in scenario files, such as `stop-service`.
+    #[serde(rename = "verb")]
+    pub name: String,
+    /// Whether the action injects a lasting fault, injects a transient one, or reverts faults.
+    pub mode: FaultMode,
+    /// The effects that the fault declares. May be empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effects: Vec<Effect>,
+    /// The service, process, certificate or pods that the fault acts on, or the name of a custom
+    /// fault. Faults with different subjects can be active on the same machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// The parameters for display, such as `leaving 64MiB`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub details: String,
+    /// The parameters for the module that declares the fault: a JSON object, or null.
+    #[serde(default, skip_serializing_if = "Json::is_null")]
+    pub parameters: Json,
+    /// The pods that the fault is confined to. It then spares the rest of the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pods: Option<Selector>,
+    /// The index of the step that injected a fault in pods. In a later step, the same labels may
+    /// select other pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub injected_by: Option<usize>,
+    /// The peers that the fault cuts its machine or pods off from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<Peers>,
+    /// The commands of a custom fault. They may contain secrets, so they are never recorded. The
+    /// machine keeps a copy for the revert.
+    #[serde(skip)]
+    pub commands: Option<Box<CustomCommands>>,
 }
 
-/// A custom fault. Its commands may be secret, so events and ledgers have only its name. Its machine
-/// knows how to revert it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CustomFault {
-    /// Its name in reports.
-    pub name: String,
-    /// Bash that injects it.
-    #[serde(skip)]
+/// Distinguishes lasting faults, transient faults and reverts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FaultMode {
+    /// The fault ends by itself, like `reboot`.
+    #[default]
+    Transient,
+    /// The fault stays active until a step reverts it, like `kill`.
+    Lasting,
+    /// The action reverts faults: `restore` or `start`.
+    Revert,
+}
+
+/// A consequence of a fault that matters for planning, evaluating or explaining a run.
+///
+/// Effects apply to the whole machine. A fault that is confined to pods declares only
+/// [`PodsFrozen`](Self::PodsFrozen) or [`PodsKilled`](Self::PodsKilled), if any.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Effect {
+    /// The machine is off until a step powers it on.
+    PoweredOff,
+    /// The machine boots after being off.
+    PoweredOn,
+    /// The machine shuts down cleanly and boots again.
+    Rebooted,
+    /// The machine boots again without shutting down.
+    Reset,
+    /// The machine is frozen, and keeps its memory.
+    Paused,
+    /// The machine has no link to the private network.
+    Unplugged,
+    /// The machine is no longer reachable at its address.
+    Readdressed,
+    /// All packets between the machine and the peers in [`FaultAction::from`] are dropped.
+    Partitioned(Direction),
+    /// Packets to some ports are dropped.
+    PortsBlocked {
+        /// TCP and UDP ports.
+        ports: Vec<u16>,
+        /// `In` for the ports of this machine, `Out` for those of other machines.
+        direction: Direction,
+    },
+    /// The service is down until the fault is reverted.
+    ServiceStopped(Service),
+    /// The service is stopped and started again.
+    ServiceRestarted(Service),
+    /// The processes of the service are killed, and its supervisor may restart them.
+    ServiceKilled(Service),
+    /// The systemd unit in [`FaultAction::subject`] is stopped. A boot starts it again.
+    UnitStopped,
+    /// The processes of the pods are frozen.
+    PodsFrozen,
+    /// The processes of the pods are killed, and kubelet restarts their containers.
+    PodsKilled,
+    /// The clock of the machine is ahead by this duration, or behind if it is negative.
+    ClockOffset(SignedDuration),
+    /// The kernel may kill any process for lack of memory.
+    MemoryPressure,
+    /// The etcd member of the machine may drop out of its cluster, although nothing stops it.
+    EtcdImpaired,
+    /// The etcd member of the machine is stopped and has lost its data.
+    EtcdDataLost,
+}
+
+impl Effect {
+    /// The service that is stopped, restarted or killed.
+    pub fn service(&self) -> Option<Service> {
+        match self {
+            Self::ServiceStopped(service)
+            | Self::ServiceRestarted(service)
+            | Self::ServiceKilled(service) => Some(*service),
+            _ => None,
+        }
+    }
+}
+
+/// The Bash commands of a custom fault.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CustomCommands {
+    /// Injects the fault.
     pub inject: String,
-    /// Bash that says whether it is active.
-    #[serde(skip)]
+    /// Exits with 0 if the fault is active, and with 1 otherwise.
     pub verify: String,
-    /// Bash that reverts it.
-    #[serde(skip)]
+    /// Reverts the fault.
     pub revert: String,
-    /// The files beside the scenario that the commands name, by their relative paths.
-    #[serde(skip)]
+    /// The contents of the files that the commands refer to, by path relative to the scenario.
     pub files: BTreeMap<PathBuf, String>,
 }
 
-impl CustomFault {
-    /// Its commands and the texts of its files.
+impl CustomCommands {
+    /// The commands and the contents of their files.
     pub fn texts(&self) -> impl Iterator<Item = &String> {
         [&self.inject, &self.verify, &self.revert]
             .into_iter()
@@ -145,109 +153,170 @@ impl CustomFault {
 }
 
 impl FaultAction {
-    /// The other side, if it is a partition.
-    pub fn peers_mut(&mut self) -> Option<&mut Peers> {
-        match self {
-            Self::Partition { from, .. } => Some(from),
-            Self::InPods { fault, .. } => fault.peers_mut(),
+    /// Reads one of the [`parameters`](Self::parameters). A missing parameter reads as null.
+    /// Returns `None` if the value is not a `T`.
+    pub fn parameter<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        T::deserialize(&self.parameters[name]).ok()
+    }
+
+    /// Whether the fault declares this effect.
+    pub fn has(&self, effect: &Effect) -> bool {
+        self.effects.contains(effect)
+    }
+
+    /// Whether the fault stays active until a step reverts it.
+    pub fn lasts(&self) -> bool {
+        self.mode == FaultMode::Lasting
+    }
+
+    /// Whether the action reverts faults instead of injecting one.
+    pub fn reverts(&self) -> bool {
+        self.mode == FaultMode::Revert
+    }
+
+    /// Whether the action is `restore`, which reverts faults of any kind.
+    pub fn is_restore(&self) -> bool {
+        self.reverts() && !self.has(&Effect::PoweredOn)
+    }
+
+    /// Whether the fault is confined to pods. It then does not count as a fault of their machine.
+    pub fn hits_only_pods(&self) -> bool {
+        self.pods.is_some()
+    }
+
+    /// Whether nothing runs on the machine while the fault is active.
+    pub fn halts(&self) -> bool {
+        self.has(&Effect::PoweredOff) || self.has(&Effect::Paused)
+    }
+
+    /// Whether the machine is switched off, even if only for a restart.
+    pub fn powers_off(&self) -> bool {
+        self.has(&Effect::PoweredOff) || self.has(&Effect::Rebooted) || self.has(&Effect::Reset)
+    }
+
+    /// Whether the machine boots.
+    pub fn boots(&self) -> bool {
+        self.has(&Effect::PoweredOn) || self.has(&Effect::Rebooted) || self.has(&Effect::Reset)
+    }
+
+    /// Whether no other machine can reach the machine while the fault is active.
+    pub fn disconnects(&self) -> bool {
+        self.has(&Effect::Unplugged) || self.has(&Effect::Readdressed)
+    }
+
+    /// Whether the fault keeps the machine, or one of its services or units, from running.
+    pub fn stops_machine_or_service(&self) -> bool {
+        let is_stop =
+            |effect: &Effect| matches!(effect, Effect::ServiceStopped(_) | Effect::UnitStopped);
+        self.halts() || self.effects.iter().any(is_stop)
+    }
+
+    /// The service that the fault stops, restarts or kills.
+    pub fn service(&self) -> Option<Service> {
+        self.effects.iter().find_map(Effect::service)
+    }
+
+    /// Whether a service of the machine is unusable while the fault is active.
+    pub fn disables(&self, service: Service) -> bool {
+        self.halts()
+            || self.disconnects()
+            || self.has(&Effect::ServiceStopped(service))
+            || (service == Service::Etcd && self.has(&Effect::EtcdDataLost))
+    }
+
+    /// Whether etcd may lose the member on the machine while the fault is active.
+    pub fn takes_etcd(&self) -> bool {
+        self.disables(Service::Etcd) || self.has(&Effect::EtcdImpaired)
+    }
+
+    /// The peers that the whole machine is partitioned from.
+    pub fn partitioned_from(&self) -> Option<&Peers> {
+        let is_partition = |effect: &Effect| matches!(effect, Effect::Partitioned(_));
+        self.from
+            .as_ref()
+            .filter(|_| self.effects.iter().any(is_partition))
+    }
+
+    /// The ports that the fault blocks on the whole machine, and the direction.
+    pub fn blocked_ports(&self) -> Option<(&[u16], Direction)> {
+        self.effects.iter().find_map(|effect| match effect {
+            Effect::PortsBlocked { ports, direction } => Some((ports.as_slice(), *direction)),
             _ => None,
+        })
+    }
+
+    /// Whether this action can end a fault that is active on the same machine.
+    pub fn ends(&self, active: &Self) -> bool {
+        if active.has(&Effect::PoweredOff) {
+            self.has(&Effect::PoweredOn)
+        } else {
+            self.is_restore() || (self.boots() && active.has(&Effect::UnitStopped))
         }
     }
 
-    /// The same fault, as this step injects it.
+    /// Whether two faults have the same name and subject. A machine or pod can have only one of
+    /// them at a time.
+    pub fn repeats(&self, other: &Self) -> bool {
+        self.name == other.name && self.subject == other.subject
+    }
+
+    /// The value of `only` that selects this fault in a `restore` step: the stopped service, the
+    /// name of a custom fault, or else the name of the step.
+    pub fn short_name(&self) -> &str {
+        let subject = self.subject.as_ref().filter(|_| !self.hits_only_pods());
+        subject.unwrap_or(&self.name)
+    }
+
+    /// The fault as injected by the step with this index.
     #[must_use]
     pub fn in_step(&self, step: usize) -> Self {
-        let mut verb = self.clone();
-        if let Self::InPods { injected_by, .. } = &mut verb {
-            *injected_by = Some(step);
-        }
-        verb
-    }
-
-    /// The step that has injected it, if it is [`Self::InPods`].
-    pub fn injected_by(&self) -> Option<usize> {
-        match self {
-            Self::InPods { injected_by, .. } => *injected_by,
-            _ => None,
+        Self {
+            injected_by: self.hits_only_pods().then_some(step),
+            ..self.clone()
         }
     }
 
-    /// The service that it stops, kills, starts or restarts.
-    pub fn service(&self) -> Option<Service> {
-        match self {
-            Self::StopService { service }
-            | Self::KillService { service }
-            | Self::StartService { service }
-            | Self::RestartService { service } => Some(*service),
-            _ => None,
+    /// The fault as injected into the machines `on`, with the peers of a partition listed by name.
+    /// `machines` are all machines of the cluster.
+    #[must_use]
+    pub fn with_named_peers<'a>(
+        &self,
+        machines: impl Iterator<Item = &'a Machine>,
+        on: &[MachineName],
+    ) -> Self {
+        let mut fault = self.clone();
+        if let Some(from) = self.partitioned_from() {
+            let peers = machines
+                .filter(|machine| !on.contains(&machine.name))
+                .filter(|machine| from.include(&machine.name, machine.role))
+                .map(|machine| machine.name.clone());
+            fault.from = Some(Peers::Machines(peers.collect()));
         }
+        fault
     }
 
-    /// Whether it hits only some pods. It is then no fault of their machine.
-    pub fn hits_only_pods(&self) -> bool {
-        matches!(
-            self,
-            Self::InPods { .. }
-                | Self::DeletePod { .. }
-                | Self::KillPod { .. }
-                | Self::FillDisk { pods: Some(_), .. }
-                | Self::SlowDisk { pods: Some(_), .. }
-        )
+    /// Describes the action on some machines, such as `stop-service etcd on master2` or
+    /// `partition master1 from master2, master3`.
+    pub fn describe(&self, on: &impl fmt::Display) -> String {
+        let preposition = if self.subject.is_some() { " on" } else { "" };
+        format!("{self}{preposition} {on}{}", self.suffix())
     }
 
-    /// Whether it reverts faults rather than injecting one.
-    pub fn reverts(&self) -> bool {
-        matches!(
-            self,
-            Self::Start
-                | Self::Resume
-                | Self::StartService { .. }
-                | Self::StartUnit { .. }
-                | Self::Restore
-        )
+    /// The end of a description: the peers and the details, each after a space.
+    pub fn suffix(&self) -> String {
+        let from = self.from.as_ref().map(|peers| format!(" from {peers}"));
+        let space = if self.details.is_empty() { "" } else { " " };
+        format!("{}{space}{}", from.unwrap_or_default(), self.details)
     }
+}
 
-    /// Whether nothing runs on the machine while it is active.
-    pub fn halts(&self) -> bool {
-        matches!(self, Self::Kill | Self::Stop | Self::Pause)
-    }
-
-    /// Whether it switches the machine off, for good or for a restart.
-    pub fn powers_off(&self) -> bool {
-        matches!(self, Self::Kill | Self::Stop | Self::Reboot | Self::Crash)
-    }
-
-    /// The services of its machine that nobody can use while it is active.
-    pub fn disables(&self) -> Vec<Service> {
-        match self {
-            Self::Kill | Self::Stop | Self::Pause | Self::Isolate | Self::ChangeAddress => {
-                Service::all()
-            }
-            Self::StopService { service } => vec![*service],
-            Self::StopUnit { unit } => Service::all()
-                .into_iter()
-                .filter(|it| it.supervisor() == Supervisor::Unit && it.as_str() == unit)
-                .collect(),
-            Self::Wipe => vec![Service::Etcd],
-            _ => Vec::new(),
+/// Writes the name and the subject, such as `stop-service etcd`.
+impl fmt::Display for FaultAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.subject {
+            Some(subject) => write!(f, "{} {subject}", self.name),
+            None => f.write_str(&self.name),
         }
-    }
-
-    /// Whether it stays active until another step reverts it.
-    pub fn lasts(&self) -> bool {
-        let is_brief = matches!(
-            self,
-            Self::Reboot
-                | Self::Crash
-                | Self::KillService { .. }
-                | Self::RestartService { .. }
-                | Self::KillUnit { .. }
-                | Self::RestartUnit { .. }
-                | Self::KillProcess { .. }
-                | Self::DeletePod { .. }
-                | Self::KillPod { .. }
-        );
-        !is_brief && !self.reverts()
     }
 }
 
@@ -281,6 +350,18 @@ impl Peers {
     }
 }
 
+impl fmt::Display for Peers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Others => f.write_str("all others"),
+            Self::OtherMasters => f.write_str("the other masters"),
+            Self::Pods(pods) => write!(f, "{pods}"),
+            Self::Choice(choice) => write!(f, "{choice}"),
+            Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
+        }
+    }
+}
+
 named! {
     /// The direction of traffic, as seen from the machine with the fault.
     pub enum Direction {
@@ -290,42 +371,5 @@ named! {
         In = "in",
         /// From it.
         Out = "out",
-    }
-}
-
-impl Direction {
-    /// The direction as a fault's details say it.
-    pub fn details(self) -> &'static str {
-        match self {
-            Self::Both => "",
-            Self::In => " (incoming only)",
-            Self::Out => " (outgoing only)",
-        }
-    }
-}
-
-named! {
-    /// A certificate of the control plane, by its file name.
-    pub enum Certificate {
-        /// Of the API server for its clients.
-        Apiserver = "apiserver",
-        /// Of the API server for etcd.
-        ApiserverEtcdClient = "apiserver-etcd-client",
-        /// Of the API server for kubelets.
-        ApiserverKubeletClient = "apiserver-kubelet-client",
-        /// Of etcd for its clients.
-        EtcdServer = "etcd-server",
-        /// Of etcd for other members.
-        EtcdPeer = "etcd-peer",
-    }
-}
-
-impl Certificate {
-    /// The service that uses it.
-    pub fn user(self) -> Service {
-        match self {
-            Self::EtcdServer | Self::EtcdPeer => Service::Etcd,
-            _ => Service::KubeApiserver,
-        }
     }
 }

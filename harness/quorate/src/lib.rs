@@ -81,12 +81,13 @@ mod turn;
 
 pub use cluster::{Cluster, Injected};
 pub use error::{Error, Result};
+pub use quorate_model::Service;
 pub use quorate_model::event::Verdict;
-pub use quorate_model::{Certificate, Service};
 pub use quorate_observers::client::{Client, Endpoint, Outcome, ReadError};
 pub use quorate_steps::constructors::{
-    Bandwidth, Check, Clients, Containers, Except, Fault, Invariant, Limit, Load, MachinesOrPods,
-    Peers, Pods, Procedure, Rate, Requests, Share, Size, Slowdown, Target, Watch, Writes, kind,
+    Bandwidth, Certificate, Check, Clients, Containers, Except, Fault, Invariant, Limit, Load,
+    MachinesOrPods, Peers, Pods, Procedure, Rate, Requests, Share, Size, Slowdown, Target, Watch,
+    Writes, kind,
 };
 pub use scenarios::scenario;
 #[cfg(feature = "scenarios")]

@@ -7,7 +7,7 @@ use quorate_builder::recipe::{LoadBalancer, Recipe};
 use quorate_engine::scenario::{Action, Scenario, Step};
 use quorate_model::text::{format_duration, format_size};
 use quorate_steps::fault;
-use quorate_steps::fault::{Changes, FaultActionExt};
+use quorate_steps::fault::Changes;
 
 /// Describes the machines, invariants and steps of a run.
 pub struct Outline<'a> {
@@ -87,10 +87,12 @@ impl<'a> Outline<'a> {
         if let Action::Fault(injected) = &step.action
             && let Some(inverse) = fault::inverse(&injected.verb)
         {
-            write!(f, ", reverted by `{}`", inverse.as_str())?;
+            write!(f, ", reverted by `{}`", inverse.name)?;
         }
         writeln!(f, ")")?;
-        let changes = step.fault().and_then(|fault| fault.verb.spec().changes);
+        let changes = step
+            .fault()
+            .and_then(|injected| fault::spec(&injected.verb).changes);
         if let Some(Changes { how, ends_itself }) = changes
             && !self.scenario.cluster.disposable
         {

@@ -1,4 +1,4 @@
-//! Finds the steps that the machines do not support, or make kinder than they are in reality.
+//! Finds the steps that the machines do not support, or make milder than they are in reality.
 
 use quorate_engine::plan::walk::Walk;
 use quorate_engine::scenario::{Scenario, Step};
@@ -9,7 +9,7 @@ use quorate_providers::machine::providers;
 use quorate_remote::capability::Capability;
 use quorate_remote::power::Power;
 use quorate_steps::check::Check;
-use quorate_steps::fault::{Fault, FaultActionExt};
+use quorate_steps::fault::{self, Fault};
 use quorate_syntax::Problems;
 use tokio_util::sync::CancellationToken;
 
@@ -33,7 +33,7 @@ struct FaultStepNeeds<'a> {
 
 /// The steps that the machines do not support, with the reason and a fix. `provider` names the creator of the
 /// machines, unless somebody else built the cluster. In that case, this logs in to the machines,
-/// but changes nothing. Steps that work, but are kinder than in reality, get a warning.
+/// but changes nothing. Steps that work, but are milder than in reality, get a warning.
 pub async fn unsupported(
     scenario: &Scenario,
     provider: Option<&str>,
@@ -55,13 +55,13 @@ pub async fn unsupported(
         let Some(Fault { verb, .. }) = step.fault() else {
             continue;
         };
-        let spec = verb.spec();
+        let spec = fault::spec(verb);
         let mut needed = spec.programs.to_vec();
         let optional = spec
             .acts_on
             .filter(|it| it.is_balancer() || *it == Service::Containerd);
         needed.extend(optional.map(Service::as_str));
-        needed.extend(kindness_of_containers(verb).map(|_| OWN_KERNEL));
+        needed.extend(spec.milder_in_containers.map(|_| OWN_KERNEL));
         let (who, lacks) = match (&attached, provider, spec.requires) {
             (_, _, None) | (None, None, _) => ("", None),
             (None, Some(provider), Some(capability)) => {
@@ -96,16 +96,13 @@ pub async fn unsupported(
             problems
                 .error(
                     &step.place,
-                    format!("{who} cannot `{}`: {reason}", verb.as_str()),
+                    format!("{who} cannot `{}`: {reason}", verb.name),
                 )
                 .fix(fix);
             reported.push(reason);
         }
         if attached.is_some()
-            && let FaultAction::Block {
-                ports,
-                direction: Direction::Both | Direction::In,
-            } = verb
+            && let Some((ports, Direction::Both | Direction::In)) = verb.blocked_ports()
             && ports.contains(&SSH)
         {
             let problem = format!("this would cut off Quorate, which logs in through port {SSH}");
@@ -128,40 +125,14 @@ pub async fn unsupported(
     }
     for FaultStepNeeds { step, verb, .. } in uses {
         if let Some(provider) = provider
-            && let Some((capability, kindness)) = kindness_without(verb)
+            && let Some((capability, difference)) = fault::spec(verb).milder_without
             && let Some(Problem { what, fix }) = provider.lacks(capability).await
         {
-            let warning = format!("`{}` {kindness}: {what}", verb.as_str());
+            let warning = format!("`{}` {difference}: {what}", verb.name);
             problems.warning(&step.place, warning).fix(fix);
         }
     }
     Ok(problems)
-}
-
-/// The capability without which a fault is kinder than in reality, and in what way.
-fn kindness_without(verb: &FaultAction) -> Option<(Capability, &'static str)> {
-    match verb {
-        FaultAction::Kill | FaultAction::Crash => {
-            Some((Capability::PowerLoss, "keeps data that was never synced"))
-        }
-        // etcd syncs all that it writes.
-        FaultAction::SlowDisk { pods: Some(_), .. } => Some((
-            Capability::WritebackRate,
-            "slows down only the writes that pods sync",
-        )),
-        _ => None,
-    }
-}
-
-/// How a fault is kinder than in reality if somebody else built the machine as a container.
-fn kindness_of_containers(verb: &FaultAction) -> Option<&'static str> {
-    match verb {
-        FaultAction::Kill | FaultAction::Crash => {
-            Some("closes their connections, and keeps data that was never synced")
-        }
-        FaultAction::Pause => Some("lets them go on accepting connections"),
-        _ => None,
-    }
 }
 
 /// Looks for what steps need in a cluster that somebody else built: programs, disks and workloads.
@@ -202,7 +173,7 @@ async fn missing(
         needed,
     } in uses
     {
-        let name = verb.as_str();
+        let name = &verb.name;
         let (kernels, others): (Vec<_>, Vec<_>) = lacks
             .machines
             .iter()
@@ -213,10 +184,12 @@ async fn missing(
             problems
                 .error(&step.place, problem)
                 .fix("change the machine, or remove the step");
-        } else if let Some(kindness) = kindness_of_containers(verb).filter(|_| !kernels.is_empty())
+        } else if let Some(difference) = fault::spec(verb)
+            .milder_in_containers
+            .filter(|_| !kernels.is_empty())
         {
             let warning = format!(
-                "these machines are containers that Quorate did not build, so `{name}` {kindness}"
+                "these machines are containers that Quorate did not build, so `{name}` {difference}"
             );
             problems
                 .warning(&step.place, warning)

@@ -7,22 +7,20 @@
 //! A type has only the methods that make sense for it. The constructors are beside the decoders,
 //! in the file of each fault, check and step.
 //!
-//! The library exports all public types of this module, and the two enums that the constructors
-//! take: `Service` and `Certificate`.
+//! The library exports all public types of this module, and `Service`.
 
 mod clients;
 pub mod kind;
 #[cfg(test)]
 pub(crate) mod tests;
 mod units;
-#[cfg(test)]
-mod words;
 
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::Not;
 
 pub use clients::{Containers, Requests, Watch, Writes};
+use quorate_model::named::named;
 use quorate_observers::client::Factory;
 use quorate_syntax::known_failure;
 use serde::{Serialize, Serializer};
@@ -364,6 +362,22 @@ pub struct Fault(pub(crate) Json);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
 pub struct Slowdown(pub(crate) Json);
+
+named! {
+    /// A certificate of the control plane, by its file name. See [`Fault::expire`].
+    pub enum Certificate {
+        /// Of the API server for its clients.
+        Apiserver = "apiserver",
+        /// Of the API server for etcd.
+        ApiserverEtcdClient = "apiserver-etcd-client",
+        /// Of the API server for kubelets.
+        ApiserverKubeletClient = "apiserver-kubelet-client",
+        /// Of etcd for its clients.
+        EtcdServer = "etcd-server",
+        /// Of etcd for other members.
+        EtcdPeer = "etcd-peer",
+    }
+}
 
 /// A statement about the cluster. It is true or false, or nobody can tell.
 ///

@@ -137,7 +137,7 @@ static FAULTS: LazyLock<TableUnion> = LazyLock::new(|| {
 fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
     let (key, fields) = FAULTS.open(node, problems)?;
     let fault = fault::decode(key, fields.get(key)?, scope, problems)?;
-    let lasts = fault::inverse(&fault.verb).is_some();
+    let lasts = fault.verb.lasts();
     if !lasts {
         let problem = format!("`{key}` does not last, so nothing can run during it");
         problems

@@ -1,4 +1,7 @@
 //! When machines were off, cut off or faulty, and so which time `except` leaves out.
+//!
+//! This judge knows faults by their names. It ignores the `mode` and `effects` of their events, so
+//! that it does not inherit a wrong declaration.
 
 use serde_json::Value as Json;
 
@@ -6,14 +9,12 @@ use crate::language::{list, number, text};
 use crate::log::{Client, Log, at, wall_time};
 use crate::time::{FOREVER, Period, Periods};
 
-const REVERTS: [&str; 5] = ["start", "resume", "start-service", "start-unit", "restore"];
-const WITHOUT_REVERT: [&str; 9] = [
+const REVERTS: [&str; 2] = ["start", "restore"];
+const WITHOUT_REVERT: [&str; 7] = [
     "reboot",
     "crash",
     "kill-service",
     "restart-service",
-    "kill-unit",
-    "restart-unit",
     "kill-process",
     "kill-pod",
     "delete-pod",
@@ -30,9 +31,11 @@ pub(crate) struct Fault<'a> {
 impl Fault<'_> {
     /// Whether it switches off or pauses a machine, or pauses pods.
     pub(crate) fn is_stopping(&self) -> bool {
-        self.verb == "pause"
-            || POWER_CUTS.contains(&self.verb)
-            || self.event["fault"]["verb"] == "pause"
+        self.verb == "pause" || POWER_CUTS.contains(&self.verb)
+    }
+
+    fn is_in_pods(&self) -> bool {
+        !self.event["pods"].is_null()
     }
 
     /// The time until it was verified, and the moment before it began.
@@ -42,6 +45,7 @@ impl Fault<'_> {
 
     fn separates(&self, a: &str, b: &str) -> bool {
         let other = match (self.machine == a, self.machine == b) {
+            _ if self.is_in_pods() => return false,
             (true, false) => b,
             (false, true) => a,
             _ => return false,
@@ -96,8 +100,7 @@ impl<'a> Faults<'a> {
 
     pub(crate) fn off(&self, client: &Client) -> Periods {
         self.times(|it| {
-            Some(it.machine) == client.machine.as_deref()
-                && (it.verb == "pause" || POWER_CUTS.contains(&it.verb))
+            Some(it.machine) == client.machine.as_deref() && it.is_stopping() && !it.is_in_pods()
         })
     }
 
@@ -149,10 +152,7 @@ impl<'a> Faults<'a> {
                 "cut-off" | "local-fault" if client.machine.is_none() => continue,
                 "cut-off" => self.off(client).and(&self.separated(machine, None)),
                 "local-fault" => self
-                    .times(|it| {
-                        let is_in_pods = !it.event["pods"].is_null();
-                        it.machine == machine && it.verb != "partition" && !is_in_pods
-                    })
+                    .times(|it| it.machine == machine && it.verb != "partition" && !it.is_in_pods())
                     .and(&self.separated(machine, Some("partition"))),
                 "start-up" => {
                     let success = self.log.requests(&client.name).iter().find(|it| it.ok);
@@ -176,15 +176,7 @@ impl<'a> Faults<'a> {
 }
 
 fn reverts(event: &Json, fault: &Json) -> bool {
-    let keys = [
-        "verb",
-        "service",
-        "unit",
-        "name",
-        "pods",
-        "fault",
-        "injected-by",
-    ];
+    let keys = ["verb", "subject", "pods", "injected-by"];
     event["machine"] == fault["machine"]
         && list(&event["reverted"])
             .iter()

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use jiff::SignedDuration;
+use quorate_model::Layout;
 use quorate_model::record::Recorder;
-use quorate_model::{FaultAction, Layout};
 use quorate_remote::access::Access;
 use quorate_remote::capability::Capability;
 use quorate_remote::clock::Clock;
 use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::FaultTracker;
+use quorate_steps::fault::testing::action;
 
 use super::findings::{Finding, Findings, Point};
 use super::rig::{Rig, message};
@@ -19,9 +19,6 @@ const POINTS: [Point; 3] = [
     Point::ClockRestored,
     Point::ClockChangeReported,
 ];
-const SKEW: FaultAction = FaultAction::SkewClock {
-    by: SignedDuration::from_mins(-10),
-};
 /// How many seconds a clock may be off. Emulated machines on a busy host answer slowly.
 const SLACK: f64 = 10.0;
 
@@ -50,14 +47,15 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
         layout,
         exports: BTreeMap::new(),
     };
+    let skew = action("skew-clock: { by: -10m }");
     let on = [rig.subject().clone()];
     let before = ahead(rig).await?;
-    faults.inject(&SKEW, &on).await.map_err(message)?;
+    faults.inject(&skew, &on).await.map_err(message)?;
     findings.add(Point::ClockSkewed, near(ahead(rig).await? - before, -600.0));
     faults.restore(&on, None, &[]).await.map_err(message)?;
     findings.add(Point::ClockRestored, near(ahead(rig).await? - before, 0.0));
 
-    faults.inject(&SKEW, &on).await.map_err(message)?;
+    faults.inject(&skew, &on).await.map_err(message)?;
     let ssh = rig.fleet.ssh(rig.subject()).map_err(message)?;
     Clock::set(&ssh, &rig.cancel).await.map_err(message)?;
     findings.add(

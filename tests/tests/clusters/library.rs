@@ -24,12 +24,10 @@ fn start<'a>(bench: &'a Bench, test: &str) -> Running<'a> {
 /// The titles of the faults and reverts, without their machines.
 fn verbs(run: &Finished) -> Vec<String> {
     let verbs = run.events.iter().filter_map(|event| match &event.what {
-        EventKind::Fault { verb, .. } => {
-            Some(serde_json::to_value(verb).unwrap()["verb"].to_string())
-        }
+        EventKind::Fault { verb, .. } => Some(verb.name.clone()),
         _ => None,
     });
-    verbs.map(|verb| verb.replace('"', "")).collect()
+    verbs.collect()
 }
 
 fn tests_take_turns_on_one_cluster_and_the_last_one_removes_it(bench: Bench) {

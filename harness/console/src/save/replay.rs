@@ -7,7 +7,7 @@ use quorate_engine::scenario::Action;
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Outage, Periods, Request, between};
 use quorate_model::text::{format_duration, time};
-use quorate_model::{ChoiceRule, Cluster, FaultAction, MachineName, Moment, Service};
+use quorate_model::{ChoiceRule, Cluster, MachineName, Moment, Service};
 use quorate_syntax::flow;
 
 use super::Item;
@@ -280,8 +280,7 @@ impl Aftermath<'_> {
         self.change
             .step
             .fault()
-            .map(|it| &it.verb)
-            .filter(|it| FaultAction::lasts(it))?;
+            .filter(|fault| fault.verb.lasts())?;
         let times: Option<Vec<Moment>> = machines.iter().map(|it| self.turn(it, false)).collect();
         let check = format!("node: {}, is: not-ready", written(machines));
         Some(Sight::new(

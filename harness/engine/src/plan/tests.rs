@@ -72,7 +72,7 @@ isolate: one-master; wipe: one-master => 1: etcd would lose its quorum: 2 of 3 =
 pause: master1; isolate: master1 => 1: master1 has been paused since line 4 => write `- restore: master1`
 stop-service: { service: kubelet, on: master1 }; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `stop-service kubelet` is active there, since line 4 => write `- restore: master1`
 stop-service: { service: kubelet, on: master1 }; restart-service: { service: kube-scheduler, on: masters } => 1: cannot `restart-service kube-scheduler on master1` => write
-stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; restore: { on: master1, only: etcd } => 2: cannot `restore etcd on master1` while `stop-service kubelet` => write
+stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; restore: { on: master1, only: etcd } => 2: `restore` cannot revert `stop-service etcd` while `stop-service kubelet on master1` is active => write
 stop-service: { service: containerd, on: master1 }; wipe: master1 => 1: cannot `wipe master1` while `stop-service containerd` is active => write
 wipe: master1; stop-service: { service: kubelet, on: master1 }; restore: { on: master1, only: wipe } => 2: `restore` cannot revert `wipe` while `stop-service kubelet on master1` is active, since line 5 => write
 fill-etcd: master1; stop-service: { service: etcd, on: master1 } => 1: cannot `stop-service etcd on master1` while `fill-etcd` is active => write

@@ -8,13 +8,13 @@ use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_model::{
-    BalancerKind, ChoiceArgument, ChoiceRule, Cluster, Except, FaultAction, MachineName, Peers,
-    Role, Service, Target,
+    BalancerKind, ChoiceArgument, ChoiceRule, Cluster, Effect, Except, FaultAction, MachineName,
+    Peers, Role, Service, Target,
 };
 use quorate_steps::check::{Check, CheckSpec, Requirement};
 use quorate_steps::fault;
+use quorate_steps::fault::Fault;
 use quorate_steps::fault::active::ActiveFaults;
-use quorate_steps::fault::{Fault, FaultActionExt};
 use quorate_steps::procedure::{Procedure, Snapshot};
 
 use crate::scenario::{Action, Step};
@@ -178,7 +178,7 @@ impl<'a> Walk<'a> {
             self.choose(on, line)?;
         }
         if let Some(on) = &procedure.repairs {
-            let repaired = self.subjects(&FaultAction::Restore, on, line)?;
+            let repaired = self.subjects(&fault::restore(), on, line)?;
             self.active
                 .0
                 .retain(|(subject, _)| !repaired.contains(subject));
@@ -295,14 +295,14 @@ impl<'a> Walk<'a> {
     fn act(&mut self, fault: &Fault, line: u32) -> Result<Vec<PlannedTarget>, Problem> {
         let Fault { verb, on, .. } = fault;
         let subjects = self.subjects(verb, on, line)?;
-        if verb.spec().acts_on.is_some_and(Service::is_balancer) {
+        if fault::spec(verb).acts_on.is_some_and(Service::is_balancer) {
             self.has_proxy()?;
         }
-        if *verb == FaultAction::Restore {
+        if verb.is_restore() {
             self.restore(&subjects, fault)?;
             return Ok(subjects);
         }
-        if *verb == FaultAction::Wipe {
+        if verb.has(&Effect::EtcdDataLost) {
             self.keeps_quorum(&subjects)?;
         }
         if !verb.reverts() && self.active.0.len() + subjects.len() > MOST_ACTIVE_FAULTS {
@@ -334,15 +334,12 @@ impl<'a> Walk<'a> {
         if matches!(on, Target::NewChoice { .. }) && verb.reverts() {
             let problem = format!(
                 "`{}` cannot choose machines: it reverts an earlier fault",
-                verb.as_str()
+                verb.name
             );
             return invalid(problem, self.instead(verb, &[]));
         }
-        if let Some(Peers::Choice(from)) = verb.clone().peers_mut() {
-            if matches!(
-                (on, &*from),
-                (Target::Chosen(None), Target::NewChoice { .. })
-            ) {
+        if let Some(Peers::Choice(from)) = &verb.from {
+            if matches!((on, from), (Target::Chosen(None), Target::NewChoice { .. })) {
                 return invalid(
                     "`from` makes a new choice, so `chosen` would be the same machines",
                     "name the earlier choice with `as NAME`, and write `on: NAME`",
@@ -351,7 +348,7 @@ impl<'a> Walk<'a> {
             self.choose(from, line)?;
         }
         let subjects = self.choose(on, line)?;
-        if let (Target::Chosen(name), Some(service)) = (on, verb.spec().acts_on) {
+        if let (Target::Chosen(name), Some(service)) = (on, fault::spec(verb).acts_on) {
             self.has(
                 self.chosen(name.as_ref())?,
                 service.roles(self.cluster.roles()),
@@ -556,7 +553,7 @@ impl<'a> Walk<'a> {
 
     /// Fails if the machine is not in the state that the step needs.
     fn allows(&self, verb: &FaultAction, subject: &PlannedTarget) -> Result<(), Problem> {
-        if !matches!(verb, FaultAction::Start | FaultAction::Resume) {
+        if !verb.has(&Effect::PoweredOn) {
             self.is_running(subject)?;
         }
         let mut active = self.active.0.iter().filter(|(on, _)| on == subject);
@@ -564,21 +561,12 @@ impl<'a> Walk<'a> {
             .clone()
             .find(|(_, active)| fault::conflict(active, verb))
         {
-            let what = other
-                .1
-                .spec()
-                .subject
-                .map(|what| format!(" {what}"))
-                .unwrap_or_default();
-            let step = fault::describe(verb, subject);
-            let name = other.1.as_str();
+            let step = verb.describe(subject);
             let since = self.since(other);
-            let problem = format!("cannot `{step}` while `{name}{what}` is active there{since}");
+            let problem = format!("cannot `{step}` while `{}` is active there{since}", other.1);
             return invalid(problem, self.revert_first(other));
         }
-        if verb.reverts()
-            && !active.any(|(_, active)| fault::inverse(active).as_ref() == Some(verb))
-        {
+        if verb.reverts() && !active.any(|(_, active)| active.has(&Effect::PoweredOff)) {
             let problem = format!("{subject} is not off");
             return invalid(problem, self.instead(verb, std::slice::from_ref(subject)));
         }
@@ -595,7 +583,7 @@ impl<'a> Walk<'a> {
         else {
             return Ok(());
         };
-        let state = if fault.1 == FaultAction::Pause {
+        let state = if fault.1.has(&Effect::Paused) {
             "paused"
         } else {
             "off"
@@ -620,7 +608,7 @@ impl<'a> Walk<'a> {
                 .map(|it| format!(" {}", quoted(it)))
                 .unwrap_or_default();
             let problem = format!("there is no fault{name} on {}", names.join(", "));
-            return invalid(problem, self.instead(&FaultAction::Restore, subjects));
+            return invalid(problem, self.instead(&fault::restore(), subjects));
         }
         for (fault, on) in &faults {
             on.iter().try_for_each(|subject| self.end(fault, subject))?;
@@ -633,21 +621,21 @@ impl<'a> Walk<'a> {
         if !self.active.has(subject, fault) {
             return Ok(());
         }
-        if let Some(inverse) = fault::inverse(fault).filter(|it| *it != FaultAction::Restore) {
-            self.allows(&inverse, subject)?;
-            self.active.revert(subject, &inverse);
+        if let Some(start) = fault::inverse(fault).filter(FaultAction::boots) {
+            self.active.revert(subject, &start);
             return Ok(());
         }
-        self.is_running(subject)?;
-        let needed = fault.spec().needs_to_restore;
+        if !fault.halts() {
+            self.is_running(subject)?;
+        }
+        let needed = fault::spec(fault).needs_to_restore;
         let stopped = self.active.0.iter().find(|(on, other)| {
             on == subject && other.service().is_some_and(|it| needed.contains(&it))
         });
         if let Some(other) = stopped {
             let problem = format!(
-                "`restore` cannot revert `{}` while `{}` is active{}",
-                fault.as_str(),
-                fault::describe(&other.1, subject),
+                "`restore` cannot revert `{fault}` while `{}` is active{}",
+                other.1.describe(subject),
                 self.since(other)
             );
             return invalid(problem, self.revert_first(other));
@@ -682,9 +670,11 @@ impl<'a> Walk<'a> {
             .filter(|(subject, _)| subjects.contains(subject))
             .collect();
         let fault = here.iter().find(|(_, verb)| verb.halts()).or(here.last());
-        let elsewhere = self.active.0.iter().filter(|(_, fault)| {
-            *verb == FaultAction::Restore || fault::inverse(fault).as_ref() == Some(verb)
-        });
+        let elsewhere = self
+            .active
+            .0
+            .iter()
+            .filter(|(_, fault)| verb.is_restore() || fault.has(&Effect::PoweredOff));
         match fault
             .map_or_else(|| elsewhere.collect(), |fault| vec![*fault])
             .as_slice()
@@ -727,7 +717,7 @@ impl<'a> Walk<'a> {
             } else if self.active.on(subject).count() == 1 {
                 format!("`- restore: {on}`{naming}")
             } else {
-                let only = fault::short_name(verb);
+                let only = verb.short_name();
                 format!("`- restore: {{ on: {on}, only: {only} }}`{naming}")
             }
         };

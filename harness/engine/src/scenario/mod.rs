@@ -24,14 +24,12 @@ pub use file::{
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{
-    App, ChoiceRule, Cluster, CustomFault, FaultAction, Target, Workload, WorkloadPart,
-};
+use quorate_model::{App, ChoiceRule, Cluster, CustomCommands, Target, Workload, WorkloadPart};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
 use quorate_remote::capability::Capability;
 use quorate_steps::check::{Always, Check, Invariant, Requirement};
-use quorate_steps::fault::{Fault, FaultActionExt};
+use quorate_steps::fault::{self, Fault};
 use quorate_steps::load::Load;
 use quorate_steps::procedure::{Procedure, UpgradeStep};
 use quorate_syntax::overrides::Override;
@@ -190,7 +188,7 @@ impl Scenario {
     /// Whether the machines revert all of its faults by themselves if Quorate is gone.
     pub fn faults_end_themselves(&self) -> bool {
         let faults = self.steps.iter().filter_map(Step::fault);
-        let mut changes = faults.filter_map(|fault| fault.verb.spec().changes);
+        let mut changes = faults.filter_map(|step| fault::spec(&step.verb).changes);
         changes.all(|it| it.ends_itself)
     }
 
@@ -287,7 +285,7 @@ impl Scenario {
     /// Whether a step fills the disk of etcd, which then needs its own file system.
     pub fn fills_disk(&self) -> bool {
         let needs_disk =
-            |fault: &Fault| fault.verb.spec().requires == Some(Capability::SeparateDisk);
+            |step: &Fault| fault::spec(&step.verb).requires == Some(Capability::SeparateDisk);
         self.steps.iter().filter_map(Step::fault).any(needs_disk)
     }
 
@@ -333,12 +331,9 @@ impl Step {
         }
     }
 
-    /// The custom fault that it injects.
-    fn custom_fault(&self) -> Option<CustomFault> {
-        match &self.fault()?.verb {
-            FaultAction::Custom(fault) => Some(fault.clone()),
-            _ => None,
-        }
+    /// The commands of the custom fault that the step injects, if any.
+    fn custom_fault(&self) -> Option<&CustomCommands> {
+        self.fault()?.verb.commands.as_deref()
     }
 
     /// The fault that it injects or reverts.

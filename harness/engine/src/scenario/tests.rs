@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_builder::topology::LoadOptions;
 use quorate_steps::check::registry as check;
 use quorate_steps::fault;
-use quorate_steps::fault::{Changes, FaultActionExt};
+use quorate_steps::fault::Changes;
 use quorate_syntax::workload;
 use quorate_syntax::{duration, name, share, size, target};
 use serde_json::Value as Json;
@@ -242,12 +242,12 @@ fn changes(_: &str) -> String {
         let here = Path::new(".");
         let loaded = super::load_text(&text, here, here, &LoadOptions::default()).unwrap();
         let verb = &loaded.scenario.steps[0].fault().unwrap().verb;
-        let Some(changes) = verb.spec().changes else {
+        let Some(changes) = fault::spec(verb).changes else {
             continue;
         };
         match rows.last_mut().filter(|(_, same)| *same == changes) {
-            Some((names, _)) => names.push(format!("`{}`", verb.as_str())),
-            None => rows.push((vec![format!("`{}`", verb.as_str())], changes)),
+            Some((names, _)) => names.push(format!("`{}`", verb.name)),
+            None => rows.push((vec![format!("`{}`", verb.name)], changes)),
         }
     }
     let row = |(names, changes): &(Vec<String>, Changes)| {

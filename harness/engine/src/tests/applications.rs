@@ -2,7 +2,6 @@
 
 use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
-use quorate_steps::fault::describe;
 
 use super::world::Trouble::{
     ApiDown, AppDown, NotReady, ReplicaStuck, ScriptsFail, TestsFail, TwoPrimaries, WriteRepeated,
@@ -144,7 +143,7 @@ fn each_side_of_a_partition_is_chosen_once_and_they_do_not_overlap() {
     ] {
         let events = events(&with_steps(&format!("partition: {{ {sides} }}")), &[]);
         let mut partitions = events.iter().filter_map(|event| match &event.what {
-            EventKind::Fault { machine, verb, .. } => Some(describe(verb, machine)),
+            EventKind::Fault { machine, verb, .. } => Some(verb.describe(machine)),
             _ => None,
         });
         let first = partitions.next().unwrap();

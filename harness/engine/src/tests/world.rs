@@ -20,13 +20,13 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::{
-    App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers, Replicated, Selector,
-    Service, State,
+    App, Doubt, Effect, FaultAction, Judgement, MachineName, Moment, Obstacle, Replicated,
+    Selector, Service, State,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::active::ActiveFaults;
-use quorate_steps::fault::{FaultActionExt, RevertedFaults};
+use quorate_steps::fault::{RevertedFaults, inverse};
 use quorate_steps::procedure::Procedure;
 use serde_json::Value as Json;
 use tokio::time::sleep;
@@ -257,13 +257,11 @@ impl<'a> Script<'a> {
 
     /// Whether a fault of one machine drops its packets to or from another.
     fn drops(&self, on: &MachineName, other: &MachineName) -> bool {
-        self.faults.borrow().on(on).any(|fault| match fault {
-            FaultAction::Partition {
-                from: Peers::Machines(peers),
-                ..
-            } => peers.contains(other),
-            FaultAction::Isolate | FaultAction::ChangeAddress => on != other,
-            _ => false,
+        let role = self.scenario.cluster.machines[other].role;
+        self.faults.borrow().on(on).any(|fault| {
+            let peers = fault.partitioned_from();
+            (fault.disconnects() && on != other)
+                || peers.is_some_and(|peers| peers.include(other, role))
         })
     }
 
@@ -280,24 +278,12 @@ impl<'a> Script<'a> {
             && (self.has(Trouble::ClientsStuck) || self.is_cut_off(machine)))
     }
 
-    /// A fault as real events have it: a partition names its peers.
-    fn resolved(&self, verb: &FaultAction, on: &[MachineName]) -> FaultAction {
-        let mut verb = verb.clone();
-        if let FaultAction::Partition { from, .. } = &mut verb {
-            let machines = self.scenario.cluster.machines.values();
-            let peers =
-                machines.filter(|it| !on.contains(&it.name) && from.include(&it.name, it.role));
-            *from = Peers::Machines(peers.map(|it| it.name.clone()).collect());
-        }
-        verb
-    }
-
     /// Ends a container, which has run since its machine last booted.
     fn exit(&self, node: &str, container: &str) {
         let steps = self.steps.borrow();
         let boot = steps
             .iter()
-            .rfind(|(on, verb, _)| on.as_str() == node && boots(verb));
+            .rfind(|(on, verb, _)| on.as_str() == node && verb.boots());
         let age = self.recorder.now()
             - boot.map_or(Moment::START, |(.., at)| *at + Duration::from_millis(5));
         let ended = self.recorder.wall();
@@ -347,7 +333,7 @@ impl<'a> Script<'a> {
                 .faults
                 .borrow()
                 .on(machine)
-                .any(|fault| *fault == FaultAction::StopService { service })
+                .any(|fault| fault.has(&Effect::ServiceStopped(service)))
     }
 
     /// When a step last did this to a machine.
@@ -756,11 +742,7 @@ impl<'a> Script<'a> {
         let each = self.scenario.cluster.nodes().flat_map(|machine| {
             let name = &machine.name;
             let stops = |verb: &FaultAction| {
-                verb.halts()
-                    || *verb
-                        == FaultAction::StopService {
-                            service: Service::Kubelet,
-                        }
+                verb.halts() || verb.has(&Effect::ServiceStopped(Service::Kubelet))
             };
             let stopped = self
                 .last(name, stops)
@@ -918,13 +900,6 @@ impl<'a> Script<'a> {
     }
 }
 
-fn boots(verb: &FaultAction) -> bool {
-    matches!(
-        verb,
-        FaultAction::Start | FaultAction::Reboot | FaultAction::Crash
-    )
-}
-
 fn script_error() -> Doubt {
     Doubt::new(Obstacle::Quorate, "nsenter: command not found")
 }
@@ -966,23 +941,23 @@ impl World for Script<'_> {
             return Err(Failure::Broken("the fault had no effect".to_owned()));
         }
         if self.has(Trouble::FaultsSlow) {
-            if boots(verb) {
+            if verb.boots() {
                 self.rebooting.replace(on.to_vec());
             }
             sleep(Duration::from_secs(3)).await;
             self.rebooting.take();
-        } else if *verb == FaultAction::Reboot {
+        } else if verb.has(&Effect::Rebooted) {
             // No pod can start again sooner.
             sleep(Duration::from_secs(1)).await;
         }
-        let verb = &self.resolved(verb, on);
+        let verb = &verb.with_named_peers(self.scenario.cluster.machines.values(), on);
         for name in on {
-            if boots(verb) || verb.as_str() == "kill-pod" {
+            if verb.boots() || verb.has(&Effect::PodsKilled) {
                 self.exit(name.as_str(), "web");
             }
             let was_off = self.is_off(name);
-            let reverted = match (verb, self.restoring.borrow().clone()) {
-                (FaultAction::Restore, Some(fault)) => {
+            let reverted = match self.restoring.borrow().clone() {
+                Some(fault) if verb.is_restore() => {
                     self.faults.borrow_mut().remove(name, &fault);
                     vec![fault]
                 }
@@ -993,10 +968,12 @@ impl World for Script<'_> {
                 .borrow_mut()
                 .push((name.clone(), verb.clone(), self.recorder.now()));
             if was_off != self.is_off(name) {
-                let state = match verb {
-                    _ if was_off => State::Running,
-                    FaultAction::Pause => State::Paused,
-                    _ => State::Stopped,
+                let state = if was_off {
+                    State::Running
+                } else if verb.has(&Effect::Paused) {
+                    State::Paused
+                } else {
+                    State::Stopped
                 };
                 self.recorder.record(EventKind::Machine {
                     machine: name.to_string(),
@@ -1009,7 +986,7 @@ impl World for Script<'_> {
             self.recorder.record(EventKind::Fault {
                 step: Some(step),
                 machine,
-                verb: verb.clone(),
+                verb: Box::new(verb.clone()),
                 reverted,
                 begun,
                 proof: String::new(),
@@ -1033,7 +1010,7 @@ impl World for Script<'_> {
         for (fault, mut machines) in faults {
             machines.retain(|machine| self.faults.borrow().has(machine, &fault));
             self.restoring.replace(Some(fault.clone()));
-            self.inject(step, &fault.spec().inverse.unwrap(), &machines)
+            self.inject(step, &inverse(&fault).unwrap(), &machines)
                 .await?;
         }
         Ok(())
@@ -1045,7 +1022,7 @@ impl World for Script<'_> {
             .iter()
             .flat_map(|name| faults.on(name))
             .filter(|fault| !spared.contains(fault))
-            .map(|verb| verb.as_str().to_owned())
+            .map(|fault| fault.name.clone())
             .collect();
         let _ = self.restore(0, on, None, spared).await;
         RevertedFaults {

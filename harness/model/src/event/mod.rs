@@ -652,9 +652,9 @@ pub enum EventKind {
         step: Option<usize>,
         /// The machine that the step acted on.
         machine: String,
-        /// The step's verb and its parameters.
+        /// The action of the step, with its effects.
         #[serde(flatten)]
-        verb: FaultAction,
+        verb: Box<FaultAction>,
         /// The faults that it reverted.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         reverted: Vec<FaultAction>,

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{History, Periods};
 use crate::event::{Event, EventKind};
-use crate::{Cluster, FaultAction, Machine, Moment, State};
+use crate::{Cluster, Effect, FaultAction, Machine, Moment, State};
 
 /// A fault that a step injected.
 #[derive(Debug, Clone)]
@@ -53,17 +53,11 @@ impl FaultRecord {
         self.begun..self.restored.or(self.over).unwrap_or(Moment::NEVER)
     }
 
-    pub(super) fn pauses_pods(&self) -> bool {
-        matches!(&self.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
-    }
-
     /// Whether it is on one machine, and keeps that from connecting to another one.
     fn separates(&self, one: &Machine, other: &Machine) -> bool {
-        let drops_packets = match &self.verb {
-            FaultAction::Isolate | FaultAction::ChangeAddress => true,
-            FaultAction::Partition { from, .. } => from.include(&other.name, other.role),
-            _ => false,
-        };
+        let peers = self.verb.partitioned_from();
+        let drops_packets = self.verb.disconnects()
+            || peers.is_some_and(|peers| peers.include(&other.name, other.role));
         drops_packets && self.machine == one.name.as_str() && one.name != other.name
     }
 }
@@ -137,7 +131,7 @@ impl History {
     pub fn lost(&self, machine: &str) -> Periods {
         let unplugged = self
             .injected()
-            .filter(|it| it.machine == machine && it.verb == FaultAction::Isolate);
+            .filter(|it| it.machine == machine && it.verb.has(&Effect::Unplugged));
         unplugged
             .map(FaultRecord::period)
             .chain(self.off(machine).iter())
@@ -193,7 +187,7 @@ impl History {
     /// When a machine had a fault. A partition has two sides, and belongs to the one that is cut
     /// off.
     pub fn faulty(&self, machine: &str, cluster: &Cluster) -> Periods {
-        let is_partition = |it: &FaultRecord| matches!(it.verb, FaultAction::Partition { .. });
+        let is_partition = |fault: &FaultRecord| fault.verb.partitioned_from().is_some();
         self.faults_of(machine)
             .filter(|it| !is_partition(it))
             .map(FaultRecord::period)
@@ -228,7 +222,7 @@ pub(super) fn apply(faults: &mut Vec<FaultRecord>, event: &Event) {
         return;
     }
     let over = (!verb.lasts()).then_some(event.at);
-    let verb = verb.clone();
+    let verb = FaultAction::clone(verb);
     let machine = machine.clone();
     let proof = proof.clone();
     faults.push(FaultRecord {

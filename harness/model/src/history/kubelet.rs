@@ -12,7 +12,7 @@ use super::History;
 use crate::event::Ready;
 use crate::event::names::LEASES;
 use crate::slowness::slowness;
-use crate::{Cluster, Doubt, Judgement, Moment, Obstacle, Service};
+use crate::{Cluster, Doubt, Effect, Judgement, Moment, Obstacle, Service};
 
 /// How often a kubelet syncs the status of its pods, and by default renews its Lease.
 const PERIOD: Duration = crate::DEFAULT_LEASE_PERIOD;
@@ -103,7 +103,7 @@ fn is_working(machine: &str, cluster: &Cluster, history: &History) -> Result<(),
 fn unable_since(machine: &str, history: &History) -> Option<Moment> {
     let stopped = history
         .active_faults(machine)
-        .find(|fault| fault.verb.disables() == [Service::Containerd])
+        .find(|fault| fault.verb.has(&Effect::ServiceStopped(Service::Containerd)))
         .map(|fault| fault.begun);
     let unresponsive = history
         .runtime_outages(machine)
@@ -142,7 +142,7 @@ fn silence(since: Moment, machine: &str, cluster: &Cluster, history: &History) -
     let alive = last_renewal(machine, history);
     let is_stopped = history
         .active_faults(machine)
-        .any(|fault| fault.verb.disables().contains(&Service::Kubelet));
+        .any(|fault| fault.verb.disables(Service::Kubelet));
     // A renewal is missing only as of the last time that the watch of Leases reported or failed.
     let observed = history
         .listed

@@ -31,7 +31,7 @@ use crate::event::{
 };
 use crate::slowness::slowness;
 use crate::snapshot::Snapshot;
-use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, Moment, State};
+use crate::{App, ChoiceRule, Doubt, Effect, FaultAction, Judgement, Moment, State};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -701,8 +701,11 @@ impl History {
 
     /// How long before an event the clock of a node showed this time.
     fn age(&self, event: &Event, node: &str, time: Timestamp) -> SignedDuration {
-        let skew = self.active_faults(node).find_map(|it| match it.verb {
-            FaultAction::SkewClock { by } => Some(by),
+        let mut effects = self
+            .active_faults(node)
+            .flat_map(|fault| &fault.verb.effects);
+        let skew = effects.find_map(|effect| match effect {
+            Effect::ClockOffset(offset) => Some(*offset),
             _ => None,
         });
         let age = event.wall.duration_since(time);
@@ -732,13 +735,13 @@ impl History {
         else {
             return;
         };
-        let booted = match verb {
-            FaultAction::Start | FaultAction::Crash => Some(*begun),
+        let booted = verb.effects.iter().find_map(|effect| match effect {
+            Effect::PoweredOn | Effect::Reset => Some(*begun),
             // Start times of pods are in whole seconds. A pod that started just before the reboot
             // must not count as restarted.
-            FaultAction::Reboot => begun.checked_add(SHUTDOWN).ok(),
+            Effect::Rebooted => begun.checked_add(SHUTDOWN).ok(),
             _ => None,
-        };
+        });
         self.booted
             .extend(booted.map(|booted| (machine.clone(), booted)));
         let acted = if verb.reverts() { *begun } else { event.wall };
@@ -752,7 +755,7 @@ impl History {
             let leaders = self.leaders_at(*begun);
             self.last_fault = Some(LastFault {
                 step: *step,
-                verb: verb.clone(),
+                verb: FaultAction::clone(verb),
                 begun: *begun,
                 leaders,
             });

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::History;
 use crate::event::{Pod, Ready};
 use crate::machine::State;
-use crate::{FaultAction, Moment};
+use crate::{Effect, Moment};
 
 /// What has become of a pod that the API reports as running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl History {
         let has_fault = self.faults_of(machine).any(|fault| fault.over.is_none());
         let was_hit = self
             .injected()
-            .filter(|fault| matches!(fault.verb, FaultAction::KillPod { .. }))
+            .filter(|fault| fault.verb.has(&Effect::PodsKilled))
             .filter(|kill| kill.pods.contains_key(name))
             .filter_map(|kill| self.pod_at(name, kill.begun))
             .any(|victim| started.is_some() && victim.started == started);
@@ -126,7 +126,7 @@ impl History {
         let pod = self.pod_at(name, self.now);
         let oldest_container = pod.and_then(|pod| pod.first_started);
         self.active_faults(machine).any(|fault| {
-            fault.pauses_pods()
+            fault.verb.has(&Effect::PodsFrozen)
                 && fault.pods.contains_key(name)
                 && oldest_container <= Some(fault.confirmed_wall)
         })

@@ -214,6 +214,7 @@ fn lease_renewal(history: &History) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use quorate_model::event::{EventKind, Verdict};
+    use quorate_steps::fault::testing::action;
 
     use super::*;
     use crate::report::Summary;
@@ -279,7 +280,7 @@ mod tests {
         let mut log = LogBuilder::new("together");
         for (machine, killed) in [("master1", 10.0), ("master2", 11.0)] {
             log.node(1.0, machine, Ready::True);
-            log.fault(killed, quorate_model::FaultAction::Kill, machine);
+            log.fault(killed, action("kill"), machine);
             log.node(50.0, machine, Ready::Unknown);
         }
         let numbers = Summary::of(&log.finish()).numbers;

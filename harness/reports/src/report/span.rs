@@ -8,8 +8,6 @@ use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
 use quorate_model::history::History;
 use quorate_model::named::named;
 use quorate_model::{FaultAction, Moment, Service};
-use quorate_steps::fault;
-use quorate_steps::fault::FaultActionExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -190,7 +188,7 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
             begun,
             over: same.filter(|_| !verb.reverts()).and_then(|same| same.over),
             step: *step,
-            verb: verb.as_str().to_owned(),
+            verb: verb.name.clone(),
             machine: machine.clone(),
             title: title(verb, machine, reverted),
             reverts: verb.reverts(),
@@ -209,13 +207,9 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
 /// A description of a step that acts on a machine. `restore` can revert several kinds of faults, so
 /// it names the fault.
 pub(super) fn title(verb: &FaultAction, machine: &str, reverted: &[FaultAction]) -> String {
-    let title = fault::describe(verb, &machine);
+    let title = verb.describe(&machine);
     match reverted {
-        [fault, ..] if *verb == FaultAction::Restore => {
-            let subject = fault.spec().subject.map(|it| format!(" {it}"));
-            let subject = subject.unwrap_or_default();
-            format!("{title} from {}{subject}", fault.as_str())
-        }
+        [fault, ..] if verb.is_restore() => format!("{title} from {fault}"),
         _ => title,
     }
 }

@@ -15,7 +15,6 @@ use quorate_model::event::{
 };
 use quorate_model::history::log;
 use quorate_model::{FaultAction, Moment, State};
-use quorate_steps::fault;
 
 /// Builds an event log. Events can be added in any order.
 pub(crate) struct LogBuilder {
@@ -276,7 +275,7 @@ impl LogBuilder {
             at,
             EventKind::Fault {
                 step: None,
-                verb,
+                verb: Box::new(verb),
                 machine,
                 reverted: Vec::new(),
                 begun: wall(begun),
@@ -337,11 +336,12 @@ impl LogBuilder {
             else {
                 continue;
             };
-            let ended = active.extract_if(.., |(on, fault)| {
-                on == machine && fault::reverts(verb, fault)
-            });
+            let ended = active.extract_if(.., |(on, fault)| on == machine && verb.ends(fault));
             reverted.extend(ended.map(|(_, fault)| fault));
-            active.extend(fault::inverse(verb).map(|_| (machine.clone(), verb.clone())));
+            active.extend(
+                verb.lasts()
+                    .then(|| (machine.clone(), FaultAction::clone(verb))),
+            );
         }
         self.events
     }

@@ -4,11 +4,10 @@
 use futures::future::join_all;
 use quorate_engine::failure::{Result, broken, unseen};
 use quorate_model::problem::Problem;
-use quorate_model::{Direction, FaultAction, MachineName, NetworkPlugin, Obstacle};
+use quorate_model::{Direction, Effect, FaultAction, MachineName, NetworkPlugin, Obstacle};
 use quorate_observers::Relay;
 use quorate_steps::check::reach;
 use quorate_steps::check::reach::{POD_NETWORK, PodAddress};
-use quorate_steps::fault;
 
 use crate::testbed::Testbed;
 
@@ -36,7 +35,7 @@ pub(super) async fn verify(
     };
     let before = open(testbed, verb, paths).await?;
     inject.await?;
-    let fault = fault::describe(verb, machine);
+    let fault = verb.describe(machine);
     if before.is_empty() {
         let notice = format!("`{fault}` was not verified between pods: they were not connected");
         testbed.recorder.notice(notice);
@@ -74,18 +73,14 @@ fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<Po
     for inside in pods.iter().filter(|pod| on.contains(&pod.machine)) {
         for outside in pods.iter().filter(|pod| !on.contains(&pod.machine)) {
             let role = cluster.machines[&outside.machine].role;
-            let (from, to) = match verb {
-                FaultAction::Partition { from, .. } if !from.include(&outside.machine, role) => {
-                    continue;
-                }
-                FaultAction::Block {
-                    direction: Direction::In,
-                    ..
-                } => (outside, inside),
-                FaultAction::Partition { .. }
-                | FaultAction::Block { .. }
-                | FaultAction::Isolate => (inside, outside),
-                _ => continue,
+            let peers = verb.partitioned_from();
+            let is_cut = verb.has(&Effect::Unplugged)
+                || peers.is_some_and(|peers| peers.include(&outside.machine, role));
+            let (from, to) = match verb.blocked_ports() {
+                Some((_, Direction::In)) => (outside, inside),
+                Some(_) => (inside, outside),
+                None if is_cut => (inside, outside),
+                None => continue,
             };
             paths.push(PodPath {
                 from: from.clone(),
@@ -98,10 +93,9 @@ fn affected(testbed: &Testbed, verb: &FaultAction, on: &[MachineName]) -> Vec<Po
 
 /// The paths on which packets arrive.
 async fn open(testbed: &Testbed, verb: &FaultAction, paths: Vec<PodPath>) -> Result<Vec<PodPath>> {
-    let blocked = match verb {
-        FaultAction::Block { ports, .. } => ports.first().copied(),
-        _ => None,
-    };
+    let blocked = verb
+        .blocked_ports()
+        .and_then(|(ports, _)| ports.first().copied());
     let port = blocked.unwrap_or(reach::PORT);
     let each = paths.iter().map(async |PodPath { from, to }| {
         let pod = Relay::in_pod(&testbed.fleet, &from.machine, &from.address);

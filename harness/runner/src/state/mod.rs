@@ -24,7 +24,6 @@ use quorate_model::record::EVENTS;
 use quorate_model::{FaultAction, MachineName, Object, paths};
 use quorate_providers::machine::{providers, site};
 use quorate_remote::error::MachineError;
-use quorate_steps::fault;
 use quorate_steps::fault::active::FaultTracker;
 use serde::{Deserialize, Serialize};
 
@@ -451,9 +450,7 @@ impl RunFolder {
         }
         let faults = active_faults(&ledger).into_iter();
         remains.extend(
-            faults.map(|(machine, verb)| {
-                format!("active fault: {}", fault::describe(&verb, &machine))
-            }),
+            faults.map(|(machine, verb)| format!("active fault: {}", verb.describe(&machine))),
         );
         Ok(remains)
     }
@@ -592,6 +589,8 @@ pub(crate) fn remove_folder(path: &Path) -> Result<(), StoreError> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_steps::fault::testing::action;
+
     use std::fs::Permissions;
     use std::os::unix::fs::PermissionsExt;
 
@@ -714,9 +713,9 @@ mod tests {
     async fn only_the_latest_list_of_active_faults_counts() {
         let (_temp, folder) = folder();
         for verbs in [
-            vec![FaultAction::Kill],
-            vec![FaultAction::Kill, FaultAction::Pause],
-            vec![FaultAction::Pause],
+            vec![action("kill")],
+            vec![action("kill"), action("pause")],
+            vec![action("pause")],
         ] {
             let active = verbs
                 .into_iter()

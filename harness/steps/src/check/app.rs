@@ -13,7 +13,6 @@ use quorate_syntax::table::{Field, Fields, Table, at_most, number, text};
 use quorate_syntax::{Node, Problems, Scope};
 
 use super::clients::{IS_REUSED, MOST_REQUESTS};
-use crate::fault;
 
 const MOST_HEADERS: usize = 10;
 
@@ -171,7 +170,7 @@ pub(super) fn failures<'a>(
             .filter(|request| request.done >= fault.begun && request.sent <= until);
         let failed = during.clone().filter(|request| !request.ok).count();
         if failed > 0 {
-            let name = fault::describe(&fault.verb, &fault.machine);
+            let name = fault.verb.describe(&fault.machine);
             let pods = pods_on(&fault.machine, history);
             text += &format!("; during `{name}`, {failed} of {}{pods}", during.count());
         }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use quorate_model::history::History;
-use quorate_model::{Doubt, FaultAction, Judgement, Moment, Obstacle};
+use quorate_model::{Doubt, Effect, Judgement, Moment, Obstacle};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -25,7 +25,7 @@ impl Attempt {
             history.is_halting(machine) || history.off(machine).overlaps(time.start, time.end)
         };
         let is_paused = history.injected().any(|it| {
-            matches!(&it.verb, FaultAction::InPods { fault, .. } if **fault == FaultAction::Pause)
+            it.verb.has(&Effect::PodsFrozen)
                 && it.pods.keys().any(|pod| self.pods.contains(pod))
                 && it.begun <= time.end
                 && time.start <= it.confirmed
@@ -70,6 +70,7 @@ mod tests {
 
     use super::*;
     use crate::check::tests::story::Story;
+    use crate::fault::testing::action;
 
     /// master1 has not reached master2, in a test from 20 s to 24 s.
     fn has_failed(story: Story) -> bool {
@@ -95,9 +96,9 @@ mod tests {
     #[test]
     fn a_failed_request_counts_unless_one_of_its_machines_was_stopped_meanwhile() {
         for (verb, machine, counts) in [
-            (FaultAction::Pause, "master2", false),
-            (FaultAction::Pause, "master3", true),
-            (FaultAction::Isolate, "master2", true),
+            (action("pause"), "master2", false),
+            (action("pause"), "master3", true),
+            (action("isolate"), "master2", true),
         ] {
             let began = EventKind::InjectionBegan {
                 machines: vec![machine.to_owned()],

@@ -13,7 +13,7 @@ use quorate_model::event::names::{
     DAEMON_SETS, DEPLOYMENTS, LEASES, NODES, PODS, REPLICA_SETS, STATEFUL_SETS,
 };
 use quorate_model::history::{History, between, kubelet};
-use quorate_model::{Cluster, Doubt, FaultAction, Judgement, Machine, Moment, Obstacle, Role};
+use quorate_model::{Cluster, Doubt, Judgement, Machine, Moment, Obstacle, Role};
 use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
@@ -147,12 +147,12 @@ pub(super) fn has_fault(node: &Machine, at: Moment, cluster: &Cluster, history: 
     let has_own_partition = history
         .faults_of(name)
         .filter(|fault| fault.period().contains(&at))
-        .any(|fault| match &fault.verb {
-            FaultAction::Partition { from, .. } => cluster
+        .filter_map(|fault| fault.verb.partitioned_from())
+        .any(|peers| {
+            cluster
                 .machines
                 .values()
-                .any(|it| from.include(&it.name, it.role) && !is_cut_off(it)),
-            _ => false,
+                .any(|peer| peers.include(&peer.name, peer.role) && !is_cut_off(peer))
         });
     history.faulty(name, cluster).overlaps(at, at) || is_cut_off(node) || has_own_partition
 }
@@ -242,15 +242,16 @@ impl constructors::Check {
 #[cfg(test)]
 mod tests {
     use quorate_model::event::{EventKind, Readyz, Test};
-    use quorate_model::{Direction, Peers};
+    use quorate_model::{FaultAction, Peers};
 
     use super::*;
     use crate::check::tests::story::{Story, cluster, name};
     use crate::constructors::tests::assert_documented;
+    use crate::fault::testing::action;
 
     /// master1 was killed at 20 s, and the cluster noticed that at 60 s.
     fn survived() -> Story {
-        let story = Story::healthy().fault(20.0, 21.0, FaultAction::Kill, "master1");
+        let story = Story::healthy().fault(20.0, 21.0, action("kill"), "master1");
         let story = story.node(60.0, "master1", Ready::Unknown).listed(70.0);
         let story = story
             .lease(70.0, "master2", 70.0)
@@ -341,13 +342,11 @@ mod tests {
                 error: None,
             })
         };
-        let story = Story::healthy().add(10.0, report(true)).fault(
-            20.0,
-            21.0,
-            FaultAction::Pause,
-            "master1",
-        );
-        let story = story.fault(30.0, 31.0, FaultAction::Resume, "master1");
+        let story =
+            Story::healthy()
+                .add(10.0, report(true))
+                .fault(20.0, 21.0, action("pause"), "master1");
+        let story = story.fault(30.0, 31.0, action("restore"), "master1");
         for (at, has_failed) in [(32.0, false), (40.0, true)] {
             let history = story.clone().add(at, report(false)).0;
             let judgement = api_servers_work(&cluster(), &history);
@@ -388,9 +387,9 @@ mod tests {
                 .fault(
                     20.0,
                     21.0,
-                    FaultAction::Partition {
-                        from,
-                        direction: Direction::Both,
+                    FaultAction {
+                        from: Some(from),
+                        ..action("partition: { from: others }")
                     },
                     on,
                 )
@@ -412,10 +411,7 @@ mod tests {
     fn a_node_that_reports_from_behind_a_partition_is_not_lost() {
         let cluster = cluster();
         for (reported, is_gone) in [(22.0, true), (60.0, false)] {
-            let partition = FaultAction::Partition {
-                from: Peers::Machines(["balancer", "master2", "master3"].map(name).into()),
-                direction: Direction::Both,
-            };
+            let partition = action("partition: { from: [balancer, master2, master3] }");
             let story = Story::healthy().fault(20.0, 21.0, partition, "master1");
             let history = story.lease(reported, "master1", reported).0;
             let node = &cluster.machines[&name("master1")];

@@ -159,6 +159,7 @@ mod tests {
     use super::*;
     use crate::check::except::During;
     use crate::check::tests::story::cluster;
+    use crate::fault::testing::action;
 
     fn wall(at: i64) -> Timestamp {
         Timestamp::UNIX_EPOCH + SignedDuration::from_secs(1000 + at)
@@ -169,7 +170,7 @@ mod tests {
     fn counts(verb: FaultAction, ran: std::ops::Range<i64>, except: &[Exception]) -> bool {
         let fault = EventKind::Fault {
             step: Some(0),
-            verb,
+            verb: Box::new(verb),
             machine: "master1".to_owned(),
             begun: wall(20),
             reverted: Vec::new(),
@@ -198,17 +199,17 @@ mod tests {
 
     #[test]
     fn a_crash_counts_from_the_second_in_which_the_steps_began() {
-        assert!(!counts(FaultAction::Isolate, 0..9, &[]));
-        assert!(counts(FaultAction::Isolate, 0..10, &[]));
-        assert!(counts(FaultAction::Isolate, 0..30, &[]));
+        assert!(!counts(action("isolate"), 0..9, &[]));
+        assert!(counts(action("isolate"), 0..10, &[]));
+        assert!(counts(action("isolate"), 0..30, &[]));
     }
 
     #[test]
     fn only_a_container_that_ran_when_the_power_went_off_has_not_crashed() {
-        assert!(!counts(FaultAction::Crash, 0..30, &[]));
-        assert!(counts(FaultAction::Crash, 0..15, &[]));
-        assert!(counts(FaultAction::Crash, 25..30, &[]));
-        assert!(counts(FaultAction::Pause, 0..30, &[]));
+        assert!(!counts(action("crash"), 0..30, &[]));
+        assert!(counts(action("crash"), 0..15, &[]));
+        assert!(counts(action("crash"), 25..30, &[]));
+        assert!(counts(action("pause"), 0..30, &[]));
     }
 
     #[test]
@@ -224,7 +225,7 @@ mod tests {
                 during: Some(During::LocalFault),
                 plus: Duration::from_secs(5),
             };
-            let verb = FaultAction::KillProcess { name: "a".into() };
+            let verb = action("kill-process: { name: a }");
             assert_eq!(
                 counts(verb, 0..ended, &[except]),
                 expected,

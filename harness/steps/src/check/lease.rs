@@ -15,7 +15,6 @@ use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
-use crate::fault::FaultActionExt;
 
 static COMPONENTS: Words<Service> = Words {
     what: "a component with a lease",
@@ -112,7 +111,7 @@ impl Definition for HolderChanged {
     fn judge(&self, _: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let Self { lease } = self;
         let fault = last_fault(lease, history)?;
-        let verb = fault.verb.as_str();
+        let verb = &fault.verb.name;
         let Some(before) = history.holder(lease, fault.begun) else {
             let reason =
                 format!("the Lease {lease} did not exist before `{verb}`, or nobody held it");
@@ -183,7 +182,7 @@ impl Definition for LeaseMoved {
     fn judge(&self, _: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
         let name = self.component.as_str();
         let fault = last_fault(name, history)?;
-        let verb = fault.verb.as_str();
+        let verb = &fault.verb.name;
         let Some(before) = fault.leaders.get(name) else {
             let reason = format!("the holder of the lease of {name} before `{verb}` is unknown");
             return Err(Doubt::new(Obstacle::Quorate, reason));

@@ -270,11 +270,12 @@ impl constructors::Check {
 #[cfg(test)]
 pub(super) mod tests {
     use quorate_model::event::Ready;
-    use quorate_model::{FaultAction, State};
+    use quorate_model::State;
 
     use super::*;
     use crate::check::tests::story::{Story, cluster, wall};
     use crate::constructors::tests::assert_documented;
+    use crate::fault::testing::action;
 
     const RUNNING: &str = "jsonpath={.status.phase}=Running";
     const NO_RESTARTS: &str = "jsonpath={.status.containerStatuses[0].restartCount}=0";
@@ -339,7 +340,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_pod_status_from_before_the_last_step_needs_confirmation() {
-        let story = Story::healthy().fault(12.0, 12.5, FaultAction::FillEtcd, "master2");
+        let story = Story::healthy().fault(12.0, 12.5, action("fill-etcd"), "master2");
         let confirmed = story.clone().leases(14.0).leases(24.0);
         for wanted in [RUNNING, "condition=Ready=False", NO_RESTARTS] {
             let is_unknown = |updated, story| {

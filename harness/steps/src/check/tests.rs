@@ -3,14 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use jiff::SignedDuration;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
-use quorate_model::{
-    ChoiceRule, Direction, FaultAction, Judgement, MachineName, Moment, Obstacle, Peers,
-    Replicated, Service, State, Target,
-};
+use quorate_model::{ChoiceRule, Judgement, MachineName, Moment, Obstacle, Replicated, State, Target};
 
 use super::invariant::Traffic;
 use super::nodes::NodeState;
@@ -18,6 +14,7 @@ use super::replicas::Replicas;
 use super::writes::WritesAre;
 use super::{ApiIs, EtcdIs, LeaseMoved, NodesAre, details, judge};
 use crate::check::{Check, Invariant, VirtualAddressHeld};
+use crate::fault::testing::action;
 
 mod doubts;
 mod limits;
@@ -30,13 +27,9 @@ use story::{MASTERS, PODS, Story, began, cluster, final_violation, name, violati
 fn all_ready() -> Check {
     Check::new(NodesAre::ALL_READY)
 }
-const STOP_KUBELET: FaultAction = FaultAction::StopService {
-    service: Service::Kubelet,
-};
-const BLOCK: fn() -> FaultAction = || FaultAction::Block {
-    ports: vec![6443],
-    direction: Direction::Both,
-};
+
+const STOP_KUBELET: &str = "stop-service: { service: kubelet }";
+const BLOCK: &str = "block: { ports: [6443] }";
 
 fn is(node: &str, is: NodeState) -> Check {
     Check::new(NodesAre {
@@ -104,7 +97,7 @@ fn what_was_listed_before_the_step_does_not_count() {
 #[test]
 fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
     let killed = Story::healthy()
-        .fault(20.0, 20.5, FaultAction::Kill, "master2")
+        .fault(20.0, 20.5, action("kill"), "master2")
         .listed(21.0);
     let unheard =
         "nobody has heard from master2 since 9.0 s, but the API still reports it as Ready";
@@ -118,7 +111,7 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
         .lease(34.5, "master1", 34.0)
         .lease(34.5, "master3", 34.0);
     let started = started
-        .fault(30.0, 34.0, FaultAction::Start, "master2")
+        .fault(30.0, 34.0, action("start"), "master2")
         .listed(35.0);
     started.unknown(&all_ready(), 34.0, unheard);
     // A lease renewed before the start can only come from a request that was in flight when the
@@ -221,8 +214,8 @@ fn the_reason_names_all_nodes_that_are_not_ready() {
 #[test]
 fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
     let restarted = Story::healthy()
-        .fault(20.0, 20.5, FaultAction::Kill, "master2")
-        .fault(30.5, 34.0, FaultAction::Start, "master2")
+        .fault(20.0, 20.5, action("kill"), "master2")
+        .fault(30.5, 34.0, action("start"), "master2")
         .leases(34.5)
         .leases(44.5)
         .listed(45.0);
@@ -665,7 +658,7 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
         on: Some(Target::Machines(vec![name("master2")])),
     });
     let mut moved = story
-        .fault(20.0, 20.5, FaultAction::Kill, "master1")
+        .fault(20.0, 20.5, action("kill"), "master1")
         .listed(21.0);
     for pod in ["web-a", "web-b"] {
         moved = moved.deleted_pod("deployment/web", 80.0, pod, "master1");
@@ -687,7 +680,7 @@ fn a_pod_that_started_in_the_same_second_as_the_reboot_does_not_count_as_restart
     let story = Story::healthy().pod(20.0, "sh-cgi-master2", Some("master2"), 20.0);
     // The pod started at 20.0 s, just before the reboot but in the same second.
     let rebooted = story
-        .fault(20.9, 27.0, FaultAction::Reboot, "master2")
+        .fault(20.9, 27.0, action("reboot"), "master2")
         .listed(27.5);
     rebooted.misses(&PODS(), 27.0, &["sh-cgi-master2", "before master2 booted"]);
     rebooted
@@ -703,26 +696,19 @@ const UNHEARD: &str = "nobody has heard from web-c, web-d on master2 since 9.0 s
 #[test]
 fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
     let (story, web) = web();
-    let partition = FaultAction::Partition {
-        from: Peers::Others,
-        direction: Direction::Both,
-    };
-    let kill_kubelet = FaultAction::KillProcess {
-        name: "kubelet".into(),
-    };
-    for verb in [
-        FaultAction::Kill,
-        FaultAction::Stop,
-        FaultAction::Pause,
-        FaultAction::Isolate,
-        partition,
-        BLOCK(),
+    for step in [
+        "kill",
+        "stop",
+        "pause",
+        "isolate",
+        "partition: { from: others }",
+        BLOCK,
         STOP_KUBELET,
-        kill_kubelet,
+        "kill-process: { name: kubelet }",
     ] {
         let story = story
             .clone()
-            .fault(10.5, 11.0, verb, "master2")
+            .fault(10.5, 11.0, action(step), "master2")
             .listed(12.0);
         story.unknown(&web, 11.0, UNHEARD);
         story.unknown(
@@ -754,9 +740,12 @@ fn pods_do_not_count_while_nobody_can_have_confirmed_them() {
 #[test]
 fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
     let (story, web) = web();
-    let restored = story
-        .fault(10.5, 11.0, FaultAction::Isolate, "master2")
-        .fault(15.0, 15.2, FaultAction::Restore, "master2");
+    let restored = story.fault(10.5, 11.0, action("isolate"), "master2").fault(
+        15.0,
+        15.2,
+        action("restore"),
+        "master2",
+    );
     restored.unknown(&web, 10.0, UNHEARD);
     let back = restored.leases(17.0);
     back.holds(&all_ready(), 10.0);
@@ -777,12 +766,8 @@ fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
 
 #[test]
 fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
-    let stop = FaultAction::StopService {
-        service: Service::Containerd,
-    };
-    let start = FaultAction::StartService {
-        service: Service::Containerd,
-    };
+    let stop = action("stop-service: { service: containerd }");
+    let start = action("restore");
     let stopped = Story::healthy()
         .fault(10.5, 11.0, stop, "master2")
         .leases(12.0)
@@ -808,10 +793,7 @@ fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
 
 #[test]
 fn a_fault_on_the_balancer_cuts_off_all_kubelets() {
-    let partition = FaultAction::Partition {
-        from: Peers::Machines(vec![name("master3")]),
-        direction: Direction::Both,
-    };
+    let partition = action("partition: { from: master3 }");
     let story = Story::healthy()
         .fault(10.5, 11.0, partition, "balancer")
         .listed(12.0);
@@ -872,9 +854,7 @@ fn a_kubelet_that_no_step_has_silenced_counts_for_twenty_seconds() {
 #[test]
 fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
     for by in [3600, -3600] {
-        let skew = FaultAction::SkewClock {
-            by: SignedDuration::from_secs(by),
-        };
+        let skew = action(&format!("skew-clock: {{ by: {by}s }}"));
         let skewed = Story::healthy()
             .fault(10.5, 11.0, skew, "master2")
             .listed(12.0);

@@ -6,12 +6,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Pod;
-use quorate_model::{FaultAction, MachineName};
+use quorate_model::{Effect, FaultAction, MachineName};
 
 use super::error::FaultError;
-use super::registry::FaultActionExt;
-use super::rules::{conflict, inverse, is_repetition, is_selected, reverts};
-use super::tools::OtherFaults;
 
 /// Active faults, in the order in which they were injected. Plans, which may not know the machines
 /// yet, have other names for them.
@@ -27,7 +24,7 @@ impl<Name> Default for ActiveFaults<Name> {
 impl<Name: PartialEq> ActiveFaults<Name> {
     /// Adds the fault that a step injects. Returns whether it lasts.
     pub fn add(&mut self, machine: Name, verb: &FaultAction) -> bool {
-        let lasts = inverse(verb).is_some();
+        let lasts = verb.lasts();
         if lasts {
             self.0.push((machine, verb.clone()));
         }
@@ -38,7 +35,7 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     pub fn revert(&mut self, machine: &Name, verb: &FaultAction) -> Vec<FaultAction> {
         let reverted = self
             .0
-            .extract_if(.., |(on, fault)| on == machine && reverts(verb, fault));
+            .extract_if(.., |(on, fault)| on == machine && verb.ends(fault));
         reverted.map(|(_, fault)| fault).collect()
     }
 
@@ -68,9 +65,14 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     where
         Name: Clone,
     {
+        let is_selected = |fault: &FaultAction| {
+            only.is_none_or(|only| {
+                only == fault.name || only.trim_end_matches(".service") == fault.short_name()
+            })
+        };
         let mut faults: Vec<_> = self.0.iter().rev().collect();
-        faults.retain(|(machine, fault)| on.contains(machine) && is_selected(fault, only));
-        faults.sort_by_key(|(_, fault)| *fault == FaultAction::Wipe);
+        faults.retain(|(machine, fault)| on.contains(machine) && is_selected(fault));
+        faults.sort_by_key(|(_, fault)| fault.has(&Effect::EtcdDataLost));
         faults
             .chunk_by(|(_, one), (_, other)| one == other)
             .map(|same| {
@@ -83,21 +85,6 @@ impl<Name: PartialEq> ActiveFaults<Name> {
     /// Whether a machine has this fault.
     pub fn has(&self, machine: &Name, fault: &FaultAction) -> bool {
         self.on(machine).any(|it| it == fault)
-    }
-
-    /// The fault that prevents a step from acting on a machine, if there is one.
-    pub(crate) fn conflict(&self, machine: &Name, next: &FaultAction) -> Option<&FaultAction> {
-        self.on(machine).find(|fault| conflict(fault, next))
-    }
-
-    /// The faults of a machine that a step is meant to revert.
-    pub(crate) fn awaiting(
-        &self,
-        machine: &Name,
-        verb: &FaultAction,
-    ) -> impl DoubleEndedIterator<Item = &FaultAction> {
-        self.on(machine)
-            .filter(move |fault| inverse(fault).as_ref() == Some(verb))
     }
 }
 
@@ -239,7 +226,7 @@ impl FaultTracker {
             .faults
             .0
             .iter()
-            .map(|(machine, verb)| format!("`{}`", super::rules::describe(verb, machine)))
+            .map(|(machine, verb)| format!("`{}`", verb.describe(machine)))
             .collect()
     }
 
@@ -264,15 +251,13 @@ impl FaultTracker {
     /// Whether a step switched a machine off, or may be doing so.
     pub fn switched_off(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO)
-            || self.any(machine, |verb| {
-                matches!(verb, FaultAction::Kill | FaultAction::Stop)
-            })
+            || self.any(machine, |fault| fault.has(&Effect::PoweredOff))
     }
 
     /// Whether a step paused a machine, or may be doing so.
     pub fn paused(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO)
-            || self.any(machine, |verb| matches!(verb, FaultAction::Pause))
+            || self.any(machine, |fault| fault.has(&Effect::Paused))
     }
 
     pub(super) fn unresponsive_runtimes(&self) -> BTreeSet<MachineName> {
@@ -309,88 +294,59 @@ impl FaultTracker {
             .collect()
     }
 
-    /// The active fault that prevents a step from acting on a machine, if there is one.
-    pub(super) fn conflict(
-        &self,
-        machine: &MachineName,
-        next: &FaultAction,
-    ) -> Option<FaultAction> {
-        self.known().faults.conflict(machine, next).cloned()
+    /// All active faults in the order in which the end of a run reverts them: the latest first.
+    /// Machines with a wiped member come last, because etcd accepts a new member only if all others
+    /// are running.
+    pub(super) fn in_revert_order(&self) -> Vec<(MachineName, FaultAction)> {
+        let mut faults = self.faults().0;
+        faults.reverse();
+        faults.sort_by_key(|(machine, _)| self.wiped(machine));
+        faults
     }
 
-    /// The active faults of a machine that this step reverts, the latest first.
-    pub(super) fn awaiting(&self, machine: &MachineName, verb: &FaultAction) -> Vec<FaultAction> {
-        self.known()
-            .faults
-            .awaiting(machine, verb)
-            .rev()
-            .cloned()
-            .collect()
+    /// Whether an active fault makes the machine's etcd member unavailable to the others.
+    pub(super) fn lacks_etcd(&self, machine: &MachineName) -> bool {
+        self.any(machine, FaultAction::takes_etcd)
     }
 
-    /// The steps that revert all active faults, latest fault first, without duplicates. Machines
-    /// with a wiped member come last, because etcd accepts a new member only if all others are
-    /// running.
-    pub(super) fn inverses(&self) -> Vec<(MachineName, FaultAction)> {
-        let mut inverses: Vec<(MachineName, FaultAction)> = Vec::new();
-        for (machine, verb) in self.known().faults.0.iter().rev() {
-            if let Some(inverse) = inverse(verb).map(|inverse| (machine.clone(), inverse))
-                && !inverses.contains(&inverse)
-            {
-                inverses.push(inverse);
-            }
-        }
-        inverses.sort_by_key(|(machine, _)| self.wiped(machine));
-        inverses
+    /// Whether a machine is off or paused.
+    pub(super) fn is_down(&self, machine: &MachineName) -> bool {
+        self.any(machine, FaultAction::halts)
     }
 
-    fn any(&self, machine: &MachineName, is_meant: impl Fn(&FaultAction) -> bool) -> bool {
-        self.known().faults.on(machine).any(is_meant)
+    /// Whether the etcd member of a machine is wiped.
+    pub(super) fn wiped(&self, machine: &MachineName) -> bool {
+        self.any(machine, |fault| fault.has(&Effect::EtcdDataLost))
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl OtherFaults for FaultTracker {
-    fn lacks_etcd(&self, machine: &MachineName) -> bool {
-        self.any(machine, FaultActionExt::takes_etcd)
-    }
-
-    fn is_down(&self, machine: &MachineName) -> bool {
-        self.any(machine, |fault| {
-            matches!(
-                fault,
-                FaultAction::Kill | FaultAction::Stop | FaultAction::Pause
-            )
-        })
-    }
-
-    fn wiped(&self, machine: &MachineName) -> bool {
-        self.any(machine, |fault| *fault == FaultAction::Wipe)
-    }
-
-    fn remember_hit(&self, machine: &MachineName, verb: &FaultAction, pods: Vec<Pod>) {
+    /// Remembers the pods that a fault hits. Their labels may change afterwards.
+    pub(super) fn remember_hit(&self, machine: &MachineName, verb: &FaultAction, pods: Vec<Pod>) {
         self.known().hit.push((machine.clone(), verb.clone(), pods));
     }
 
-    fn hit_by(&self, machine: &MachineName, verb: &FaultAction) -> Vec<Pod> {
+    /// The pods that a fault hit when it was last injected.
+    pub(super) fn hit_by(&self, machine: &MachineName, verb: &FaultAction) -> Vec<Pod> {
         let hit = &self.known().hit;
         let last = hit.iter().rfind(|(on, it, _)| on == machine && it == verb);
         last.map(|(_, _, pods)| pods.clone()).unwrap_or_default()
     }
 
-    fn has_already(&self, pod: &Pod, verb: &FaultAction) -> bool {
+    /// Whether an earlier step has hit this pod with the same fault, which is still active.
+    pub(super) fn has_already(&self, pod: &Pod, verb: &FaultAction) -> bool {
         let known = self.known();
         known.hit.iter().any(|(machine, fault, pods)| {
-            is_repetition(fault, verb)
+            fault.repeats(verb)
                 && known.faults.has(machine, fault)
                 && pods.iter().any(|it| it.metadata.uid == pod.metadata.uid)
         })
     }
 
-    fn begin(&self, machine: &MachineName, verb: &FaultAction) -> Result<(), FaultError> {
+    /// A step is about to act on a machine.
+    pub(super) fn begin(
+        &self,
+        machine: &MachineName,
+        verb: &FaultAction,
+    ) -> Result<(), FaultError> {
         let mut known = self.known();
         // Nobody could revert it if Quorate were killed now.
         if known.faults.add(machine.clone(), verb)
@@ -407,23 +363,31 @@ impl OtherFaults for FaultTracker {
         Ok(())
     }
 
-    fn forget(&self, machine: &MachineName, verb: &FaultAction) {
+    /// One fault of a machine was reverted.
+    pub(super) fn forget(&self, machine: &MachineName, verb: &FaultAction) {
         let mut known = self.known();
         known.faults.remove(machine, verb);
         self.save_reverted(&known);
+    }
+
+    fn any(&self, machine: &MachineName, is_meant: impl Fn(&FaultAction) -> bool) -> bool {
+        self.known().faults.on(machine).any(is_meant)
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::{Selector, Service};
-
     use super::*;
+    use crate::fault::testing::action;
 
     #[test]
     fn a_fault_has_missed_only_if_it_had_no_effect_on_any_machine_of_its_step() {
         let active = FaultTracker::default();
-        let fault = &FaultAction::Isolate;
+        let fault = &action("isolate");
         let machines = ["a", "b"].map(|it| MachineName(it.to_owned()));
         let revert = |index: usize, has_missed| {
             active.forget(&machines[index], fault);
@@ -444,82 +408,41 @@ mod tests {
     }
 
     #[test]
-    fn active_faults_are_reverted_once_and_the_latest_first() {
+    fn in_revert_order_lists_lasting_faults_latest_first() {
         let active = FaultTracker::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
-        let stop = FaultAction::StopService {
-            service: Service::Etcd,
-        };
-        for (machine, verb) in [
-            (&one, &stop),
-            (&one, &FaultAction::Kill),
-            (&two, &FaultAction::Pause),
-            (&two, &FaultAction::Reboot),
+        let stop_etcd = action("stop-service: { service: etcd }");
+        let [kill, pause, reboot] = ["kill", "pause", "reboot"].map(action);
+        for (machine, fault) in [
+            (&one, &stop_etcd),
+            (&one, &kill),
+            (&two, &reboot),
+            (&two, &pause),
         ] {
-            active.begin(machine, verb).unwrap();
-            active.end(machine, verb);
+            active.begin(machine, fault).unwrap();
+            active.end(machine, fault);
         }
-        let expected = [
-            (two.clone(), FaultAction::Resume),
-            (one.clone(), FaultAction::Start),
-            (
-                one.clone(),
-                FaultAction::StartService {
-                    service: Service::Etcd,
-                },
-            ),
-        ];
-        assert_eq!(active.inverses(), expected);
-
-        assert_eq!(active.conflict(&one, &FaultAction::Isolate), None);
-        active.begin(&two, &FaultAction::Isolate).unwrap();
-        active.begin(&two, &FaultAction::Wipe).unwrap();
         assert_eq!(
-            active.awaiting(&two, &FaultAction::Restore),
-            [FaultAction::Wipe, FaultAction::Isolate]
+            active.in_revert_order(),
+            [(two, pause), (one.clone(), kill), (one, stop_etcd)]
         );
-        assert_eq!(
-            active.conflict(&two, &FaultAction::Kill),
-            Some(FaultAction::Isolate)
-        );
-        assert!(
-            active
-                .inverses()
-                .contains(&(two.clone(), FaultAction::Restore))
-        );
-        active.forget(&two, &FaultAction::Wipe);
-        active.forget(&two, &FaultAction::Isolate);
-
-        active.end(&two, &FaultAction::Resume);
-        assert!(active.has_fault(&one) && !active.has_fault(&two));
-        active.begin(&one, &FaultAction::Kill).unwrap();
-        assert_eq!(active.inverses(), expected[1..]);
     }
 
     #[test]
     fn a_wiped_member_is_replaced_after_the_other_members_are_back() {
         let active = FaultTracker::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
-        active.begin(&one, &FaultAction::Kill).unwrap();
-        active.begin(&two, &FaultAction::Wipe).unwrap();
-        assert_eq!(
-            active.inverses(),
-            [(one, FaultAction::Start), (two, FaultAction::Restore)]
-        );
+        let [kill, wipe] = ["kill", "wipe"].map(action);
+        active.begin(&one, &kill).unwrap();
+        active.begin(&two, &wipe).unwrap();
+        assert_eq!(active.in_revert_order(), [(one, kill), (two, wipe)]);
     }
 
     #[test]
     fn a_pod_has_a_fault_from_its_hit_until_the_revert() {
         let active = FaultTracker::default();
         let node = MachineName("worker1".to_owned());
-        let isolate = FaultAction::InPods {
-            pods: Selector {
-                labels: "role=primary".to_owned(),
-                namespace: None,
-            },
-            fault: FaultAction::Isolate.into(),
-            injected_by: None,
-        };
+        let isolate = action("isolate: { pods: role=primary }");
         let [first, second] = [1, 2].map(|step| isolate.in_step(step));
         let [hit, other] = ["a", "b"].map(|uid| {
             let mut pod = Pod::default();
@@ -528,7 +451,7 @@ mod tests {
         });
         active.begin(&node, &first).unwrap();
         active.remember_hit(&node, &first, vec![hit.clone()]);
-        assert_eq!(active.conflict(&node, &second), None);
+        assert!(!crate::fault::conflict(&first, &second));
         assert!(active.has_already(&hit, &second) && !active.has_already(&other, &second));
         active.forget(&node, &first);
         assert!(!active.has_already(&hit, &second));
@@ -538,9 +461,9 @@ mod tests {
     fn a_fault_that_cannot_be_recorded_is_not_active() {
         let active = FaultTracker::saved(Vec::new(), |_| Err("the disk is full".to_owned()));
         active
-            .begin(&MachineName("master1".to_owned()), &FaultAction::Kill)
+            .begin(&MachineName("master1".to_owned()), &action("kill"))
             .unwrap_err();
-        assert_eq!(active.inverses(), []);
+        assert_eq!(active.in_revert_order(), []);
     }
 
     #[test]
@@ -548,13 +471,13 @@ mod tests {
         let active = FaultTracker::default();
         let [one, two] = ["master1", "master2"].map(|name| MachineName(name.to_owned()));
         for (machine, verb) in [
-            (&one, &FaultAction::Isolate),
-            (&one, &FaultAction::FillEtcd),
-            (&two, &FaultAction::Isolate),
+            (&one, &action("isolate")),
+            (&one, &action("fill-etcd")),
+            (&two, &action("isolate")),
         ] {
             active.begin(machine, verb).unwrap();
         }
-        active.forget(&one, &FaultAction::Isolate);
+        active.forget(&one, &action("isolate"));
         assert_eq!(
             active.described(),
             ["`fill-etcd master1`", "`isolate master2`"]
@@ -563,33 +486,16 @@ mod tests {
 
     #[test]
     fn a_machine_that_boots_starts_its_units_but_not_its_stopped_static_pods() {
-        for starts in [FaultAction::Start, FaultAction::Reboot] {
+        for starts in ["start", "reboot"].map(action) {
             let active = FaultTracker::default();
             let one = MachineName("master1".to_owned());
-            let [kubelet, etcd] = [Service::Kubelet, Service::Etcd]
-                .map(|service| FaultAction::StopService { service });
+            let [kubelet, etcd] = ["kubelet", "etcd"]
+                .map(|service| action(&format!("stop-service: {{ service: {service} }}")));
             for verb in [&etcd, &kubelet, &starts] {
                 active.begin(&one, verb).unwrap();
                 active.end(&one, verb);
             }
-            assert_eq!(
-                active.awaiting(
-                    &one,
-                    &FaultAction::StartService {
-                        service: Service::Kubelet
-                    }
-                ),
-                []
-            );
-            assert_eq!(
-                active.inverses(),
-                [(
-                    one,
-                    FaultAction::StartService {
-                        service: Service::Etcd
-                    }
-                )]
-            );
+            assert_eq!(active.in_revert_order(), [(one, etcd)]);
         }
     }
 
@@ -602,15 +508,15 @@ mod tests {
                 && !active.paused(&one)
                 && !active.touched(&one, Duration::MAX)
         );
-        active.begin(&one, &FaultAction::Reboot).unwrap();
+        active.begin(&one, &action("reboot")).unwrap();
         assert!(
             active.switched_off(&one) && active.paused(&one),
             "a reboot is under way"
         );
-        active.end(&one, &FaultAction::Reboot);
+        active.end(&one, &action("reboot"));
         assert!(!active.switched_off(&one) && active.touched(&one, Duration::MAX));
-        active.begin(&one, &FaultAction::Pause).unwrap();
-        active.end(&one, &FaultAction::Pause);
+        active.begin(&one, &action("pause")).unwrap();
+        active.end(&one, &action("pause"));
         assert!(!active.switched_off(&one) && active.paused(&one));
     }
 }

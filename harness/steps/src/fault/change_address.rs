@@ -1,7 +1,7 @@
 //! `change-address`: the machine has another address on the private network, as after a restart
 //! with DHCP.
 
-use quorate_model::FaultAction;
+use quorate_model::Effect;
 use quorate_remote::capability::Capability;
 use serde_json::json;
 
@@ -12,12 +12,17 @@ use crate::constructors;
 pub(super) static KEY: Key = Key::machines(
     "change-address: master2",
     "Give machines another address on the private network",
-    FaultAction::ChangeAddress,
-    |verb| (*verb == FaultAction::ChangeAddress).then(spec),
+    "\
+    Simulates a DHCP server that assigns another address. The machine takes a free address in \
+    the same network, and nothing else on it changes. For example, its etcd member becomes \
+    unreachable for the others. The machine does not restart; add a `reboot` step before this \
+    one if yours would.",
+    |_| Some(spec()),
 );
 
 fn spec() -> FaultSpec {
     FaultSpec {
+        effects: vec![Effect::Readdressed],
         // Quorate must reach the machine on another network.
         requires: Some(Capability::Cable),
         programs: &["ping"],
@@ -37,7 +42,7 @@ fn spec() -> FaultSpec {
                 undo: args(&[&"restore", &own]),
             }
         })),
-        ..FaultSpec::on_machine(KEY.name(), "replaces the address of the network interface")
+        ..FaultSpec::on_machine("replaces the address of the network interface")
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::{CustomFault, FaultAction};
+use quorate_model::{CustomCommands, FaultAction};
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::{Field, Problems, command, name, target, text_schema};
 use serde_json::json;
@@ -28,6 +28,21 @@ pub(super) static KEY: Key = Key {
         "Inject a custom fault, with commands that inject, verify and revert it",
         || KEY.schema(),
     ),
+    doc: "\
+        See [Write a custom fault](../how-to/write-a-custom-fault.md). Custom faults with \
+        different names can be active on the same machine.\n\n\
+        `verify` must exit with 1 before `inject`, with 0 within 30 s after `inject`, with 0 \
+        before `revert`, and with 1 within 30 s after `revert`. Otherwise the run is `broken`. \
+        Any other exit status, or a `kubectl` error about an unreachable API, means that the \
+        state is unknown. Once `inject` has started, Quorate always runs `revert`, and repeats \
+        it at the end of the run if the fault is still active.\n\n\
+        `inject` and `verify` run with `bash -euo pipefail`, like [`run`](#run). `revert` \
+        continues after an error, and must exit with 0. `inject` and `revert` each have a time \
+        limit of two minutes.\n\n\
+        The commands get the [variables of `run`](#run), with their values at the time of the \
+        injection. They run in a directory that exists until the fault is reverted. Each file \
+        that a command refers to as `./NAME` is copied there from the scenario's directory. The \
+        files of a command must be text, at most 64 KiB in total.",
     what: "`fault`",
     fields: &[
         Field::required(
@@ -57,21 +72,18 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode),
-    spec: |verb| match verb {
-        FaultAction::Custom(fault) => Some(spec(fault.clone())),
-        _ => None,
-    },
+    spec,
 };
 
 /// Bash that sets what `custom.sh` needs to inject the fault.
-fn input(fault: &CustomFault, exports: &str) -> String {
+fn input(custom: &CustomCommands, exports: &str) -> String {
     let commands = [
-        ("inject", command::strict(&fault.inject)),
-        ("verify", command::strict(&fault.verify)),
-        ("revert", fault.revert.clone()),
+        ("inject", command::strict(&custom.inject)),
+        ("verify", command::strict(&custom.verify)),
+        ("revert", custom.revert.clone()),
     ];
     let commands = commands.map(|(name, text)| [name.to_owned(), text]);
-    let files = fault.files.iter();
+    let files = custom.files.iter();
     let files = files.map(|(path, text)| [format!("work/{}", path.display()), text.clone()]);
     let words = commands.into_iter().chain(files).flatten();
     let words: Vec<String> = words.map(|word| command::quote(&word)).collect();
@@ -93,19 +105,23 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         }
         Some(text)
     });
-    let fault = CustomFault {
-        name: name?,
+    let commands = CustomCommands {
         inject: inject?,
         verify: verify?,
         revert: revert?,
         files,
     };
-    Some(FaultAction::Custom(fault))
+    Some(FaultAction {
+        commands: Some(Box::new(commands)),
+        ..given.fault(json!({ "name": name? }))
+    })
 }
 
-fn spec(fault: CustomFault) -> FaultSpec {
-    let name = fault.name.clone();
-    FaultSpec {
+fn spec(fault: &FaultAction) -> Option<FaultSpec> {
+    let name: String = fault.parameter("name")?;
+    // A fault from a ledger has no commands, and its revert needs none.
+    let commands = fault.commands.clone();
+    Some(FaultSpec {
         subject: Some(name.clone()),
         programs: &["timeout"],
         // `verify` finds out whether it did.
@@ -118,12 +134,16 @@ fn spec(fault: CustomFault) -> FaultSpec {
                 undo: args(&[&"revert", &name, &limit, &patience]),
             }
         })),
-        input: Some(Box::new(move |exports| input(&fault, exports))),
+        input: Some(Box::new(move |exports| {
+            commands
+                .as_ref()
+                .map(|commands| input(commands, exports))
+                .unwrap_or_default()
+        })),
         ..FaultSpec::on_machine(
-            KEY.name(),
             "runs your commands, and keeps them in `/var/lib/quorate-fault-NAME`",
         )
-    }
+    })
 }
 
 impl constructors::Fault {
@@ -186,8 +206,7 @@ mod tests {
 
         fn inject(&self, [inject, verify, revert]: [&str; 3]) -> (i32, String) {
             let script = "#!/bin/sh\ntouch \"$FLAG\"\n".to_owned();
-            let fault = CustomFault {
-                name: "x".to_owned(),
+            let fault = CustomCommands {
                 inject: inject.to_owned(),
                 verify: verify.to_owned(),
                 revert: revert.to_owned(),

@@ -1,71 +1,81 @@
-//! What the module of a fault says about it.
+//! The behavior that the module of a fault declares.
 
 use std::fmt::Display;
 
 use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
-use quorate_model::{FaultAction, MachineName, Selector, Service};
+use quorate_model::{Effect, FaultAction, FaultMode, MachineName, Service};
 use quorate_remote::capability::Capability;
 
 use super::error::Result;
 use super::tools::FaultTools;
 
-/// What Quorate knows about a fault.
+/// The effects of a fault, its requirements, and how it is injected and reverted.
+///
+/// Start from [`Self::on_machine`] or [`Self::from_outside`] for a lasting fault, and from
+/// [`Self::default`] for a transient one. Set either `script`, or `inject` and `restore`.
 #[derive(Default)]
 pub struct FaultSpec {
-    /// Its name in scenario files.
-    pub name: &'static str,
-    /// What it acts on within the machine: a service, a unit, a program or a certificate.
-    pub subject: Option<String>,
-    /// Its other parameters, to be read after the machine's name.
-    pub details: String,
-    /// The step that reverts it. Without one, it is over as soon as it has happened.
-    pub inverse: Option<FaultAction>,
-    /// What it changes until then, for the owner of the cluster.
+    /// Becomes [`FaultAction::mode`].
+    pub(super) mode: FaultMode,
+    /// Becomes [`FaultAction::effects`].
+    pub(super) effects: Vec<Effect>,
+    /// Becomes [`FaultAction::subject`]. For a fault in pods, the default is their selector.
+    pub(super) subject: Option<String>,
+    /// Becomes [`FaultAction::details`].
+    pub(super) details: String,
+    /// The changes that a lasting fault makes, for the owner of the cluster.
     pub changes: Option<Changes>,
-    /// Whether it can stay active while its machine is switched off and on, although it needs
-    /// `restore`.
-    pub(super) outlasts_boot: bool,
-    /// The pods that it acts on. Their nodes are its machines, unless the step names others.
-    pub(super) pods: Option<Selector>,
-    /// Whether the others may lose the machine's etcd member, although it is not disabled.
-    pub(crate) risks_etcd: bool,
-    /// The service that the machine must have.
+
+    /// The service that the machine must have. Use kubelet for a fault that works only on nodes.
     pub acts_on: Option<Service>,
-    /// The services that must run on the machine to inject it.
-    pub needs: &'static [Service],
-    /// The services that must run on the machine to revert it with `restore`.
+    /// The services that must run on the machine to inject the fault.
+    pub(super) needs: &'static [Service],
+    /// The services that must run on the machine to revert the fault.
     pub needs_to_restore: &'static [Service],
-    /// What a provider and its host must be capable of. `SeparateDisk` also gives the machines
-    /// such a disk.
+    /// Whether the machine must be connected to the private network, at its usual address.
+    pub(super) needs_network: bool,
+    /// The capability that the provider and its host must have. `SeparateDisk` also gives the
+    /// machines such a disk.
     pub requires: Option<Capability>,
-    /// The programs that it needs on the machine, beyond a shell and what kubelet needs, and other
-    /// needs that `attach/lacks.sh` knows. `requires` includes `etcd-disk` and `restart`.
+    /// The programs that the machine must have, beyond a shell and what kubelet needs. Other
+    /// requirements that `lacks.sh` knows can be listed too.
     pub programs: &'static [&'static str],
-    /// What to do instead in a cluster that kubeadm has not built, if it works only with kubeadm.
-    pub(crate) without_kubeadm: Option<&'static str>,
-    /// The script that injects it into a machine and reverts it. Without one, `inject` and
-    /// `restore` do that.
+    /// The alternative to suggest, if the fault works only in clusters that kubeadm built.
+    pub(super) without_kubeadm: Option<&'static str>,
+    /// Whether the fault can stay active while its machine is switched off and on.
+    pub(super) outlasts_boot: bool,
+    /// Prevents other steps on the same machine while this fault is active. Only for conflicts that
+    /// `rules::conflict` cannot derive from the other fields.
+    pub(super) excludes: Option<Excludes>,
+
+    /// A capability without which the fault is milder than a real one, and a phrase that says how.
+    pub milder_without: Option<(Capability, &'static str)>,
+    /// A phrase that says how the fault is milder in containers that Quorate did not build.
+    pub milder_in_containers: Option<&'static str>,
+    /// The fix to suggest if the fault dropped no packet, instead of the general one.
+    pub(super) fix_if_missed: Option<&'static str>,
+
+    /// The script that injects and reverts the fault on a machine.
     pub(super) script: Option<ScriptFn>,
-    /// Asks the API for more arguments of the script, just before it injects the fault.
+    /// Finds more arguments for the script, just before it injects the fault.
     pub(super) look_up: Option<LookUp>,
-    /// The same while the fault lasts. The script gets all that was found when it reverts the fault.
+    /// Runs repeatedly while the fault is active. The script gets all results when it reverts the
+    /// fault.
     pub(super) look_up_again: Option<LookUp>,
-    /// Its parameters as `in-pods.sh` takes them, if it can be confined to pods.
-    pub(super) pod_parameters: Vec<String>,
-    /// Bash that comes before the script when it injects the fault.
+    /// Bash that precedes the script when it injects the fault.
     pub(super) input: Option<Input>,
-    /// Injects it into a machine.
+    /// Injects a fault that has no script.
     pub(super) inject: Option<ActionFn>,
-    /// Reverts it on a machine, as a part of `restore`.
+    /// Reverts a fault that has no script.
     pub(super) restore: Option<ActionFn>,
-    /// Fails if the rest of the cluster lacks what the revert needs. It runs before the fault is
-    /// injected, and changes nothing.
+    /// Fails if the rest of the cluster lacks something that the revert needs. It runs before the
+    /// injection, and changes nothing.
     pub(super) look: Option<PreconditionFn>,
-    /// Whether a step cannot act on the machine while this fault is active, for a reason that the
-    /// other fields do not give.
-    pub(super) excludes: Option<fn(&FaultAction) -> bool>,
 }
+
+/// Given the next step and its spec, returns whether that step must be refused.
+type Excludes = Box<dyn Fn(&FaultAction, &FaultSpec) -> bool + Send + Sync>;
 
 /// Acts on a machine, and reads back what it has done.
 type ActionFn = for<'a> fn(
@@ -101,38 +111,38 @@ pub struct Changes {
 }
 
 impl FaultSpec {
-    /// A fault that is over as soon as it has happened, or a step that reverts others.
-    pub(super) fn brief(name: &'static str) -> Self {
+    /// A lasting fault with a script. In an existing cluster, a timer on the machine reverts the
+    /// fault if Quorate disappears. `how` becomes [`Changes::how`].
+    pub(super) fn on_machine(how: &'static str) -> Self {
+        Self::lasting(Changes {
+            how,
+            ends_itself: true,
+        })
+    }
+
+    /// A lasting fault that only Quorate can revert. `how` becomes [`Changes::how`].
+    pub(super) fn from_outside(how: &'static str) -> Self {
+        Self::lasting(Changes {
+            how,
+            ends_itself: false,
+        })
+    }
+
+    fn lasting(changes: Changes) -> Self {
         Self {
-            name,
+            mode: FaultMode::Lasting,
+            changes: Some(changes),
             ..Self::default()
         }
     }
 
-    /// A fault that lasts until `restore`, or until its script reverts it on the machine.
-    pub(super) fn on_machine(name: &'static str, how: &'static str) -> Self {
-        let changes = Some(Changes {
-            how,
-            ends_itself: true,
-        });
-        Self {
-            inverse: Some(FaultAction::Restore),
-            changes,
-            ..Self::brief(name)
-        }
-    }
-
-    /// A fault that lasts until `restore`. Only Quorate can revert it.
-    pub(super) fn from_outside(name: &'static str, how: &'static str) -> Self {
-        let changes = Some(Changes {
-            how,
-            ends_itself: false,
-        });
-        Self {
-            inverse: Some(FaultAction::Restore),
-            changes,
-            ..Self::brief(name)
-        }
+    /// Whether the fault with this spec acts on a service, or needs it to be running.
+    pub(super) fn uses(&self, service: Service) -> bool {
+        let is_target = self
+            .effects
+            .iter()
+            .any(|effect| effect.service() == Some(service));
+        is_target || self.needs.contains(&service)
     }
 }
 

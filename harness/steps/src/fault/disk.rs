@@ -5,7 +5,7 @@ use futures::FutureExt;
 use kube::ResourceExt;
 use quorate_model::text::format_size;
 use quorate_model::{
-    ChoiceArgument, ETCD_DISK, FaultAction, MachineName, Selector, Service, Target,
+    ChoiceArgument, ETCD_DISK, Effect, FaultAction, MachineName, Selector, Service, Target,
 };
 use quorate_remote::capability::Capability;
 use quorate_syntax::table::Field;
@@ -37,6 +37,16 @@ pub(super) static FILL: Key = Key {
         "Fill etcd's disk, or the volumes of pods",
         || FILL.schema(),
     ),
+    doc: "\
+        Without `pods`, the fault fills the disk of the etcd member. If Quorate builds the \
+        cluster, etcd gets a file system of 512 MiB for this purpose. In an existing cluster, \
+        etcd's data must already be on a separate file system.\n\n\
+        With `pods`, it fills all volumes of these pods. Each pod must have a \
+        [volume](topology.md#volumes) of the class `standard`, so this works only in clusters \
+        that Quorate builds.\n\n\
+        The disk stays full: Quorate takes the space of a deleted file within half a second. If \
+        etcd has stopped, `restore` restarts kubelet to skip its back-off, unless kubelet uses \
+        the API server on its own machine.",
     what: "`fill-disk`",
     fields: &[
         ON,
@@ -48,10 +58,7 @@ pub(super) static FILL: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode_fill),
-    spec: |verb| match verb {
-        FaultAction::FillDisk { leave, pods } => Some(on_disk_of(pods.as_ref(), fill(*leave))),
-        _ => None,
-    },
+    spec: |fault| Some(on_disk_of(fault, fill(fault.parameter("leave")?))),
 };
 pub(super) static SLOW: Key = Key {
     field: Field::required(
@@ -59,6 +66,11 @@ pub(super) static SLOW: Key = Key {
         "Limit how fast etcd can write to its disk, or pods to their volumes",
         || SLOW.schema(),
     ),
+    doc: "\
+        Acts on the same disks as [`fill-disk`](#fill-disk). Each volume is a separate disk, and \
+        the containers of a pod share its rate. With cgroup v1, a new process or restarted \
+        container can write faster for up to 0.1 s. If the whole pod is replaced, the run is \
+        `broken`.",
     what: "`slow-disk`",
     fields: &[
         ON,
@@ -70,10 +82,7 @@ pub(super) static SLOW: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode_slow),
-    spec: |verb| match verb {
-        FaultAction::SlowDisk { rate, pods } => Some(on_disk_of(pods.as_ref(), slow(*rate))),
-        _ => None,
-    },
+    spec: slow,
 };
 
 /// Reads whose volumes are meant. Without pods, the step must clearly mean etcd.
@@ -107,17 +116,15 @@ fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Selecto
 }
 
 /// Turns a fault of etcd's disk into one of volumes if the step names pods.
-fn on_disk_of(pods: Option<&Selector>, of_etcd: FaultSpec) -> FaultSpec {
-    let Some(pods) = pods else {
+fn on_disk_of(fault: &FaultAction, of_etcd: FaultSpec) -> FaultSpec {
+    if !fault.hits_only_pods() {
         return of_etcd;
-    };
+    }
     FaultSpec {
-        subject: Some(pods.to_string()),
-        pods: Some(pods.clone()),
+        effects: Vec::new(),
         acts_on: Some(Service::Kubelet),
         requires: Some(Capability::Volumes),
         look_up: Some(|tools, machine, verb| pod_ids(tools, machine, verb).boxed_local()),
-        risks_etcd: false,
         needs: &[],
         needs_to_restore: &[],
         ..of_etcd
@@ -129,10 +136,7 @@ async fn pod_ids(
     machine: &MachineName,
     verb: &FaultAction,
 ) -> Result<Vec<String>> {
-    let (FaultAction::FillDisk { pods, .. } | FaultAction::SlowDisk { pods, .. }) = verb else {
-        unreachable!("only verbs of this module get here");
-    };
-    let pods = pod::find(tools, machine, pods.clone()).await?;
+    let pods = pod::find(tools, machine, verb).await?;
     let ids = pods.iter().filter_map(ResourceExt::uid).collect();
     tools.active.remember_hit(machine, verb, pods);
     Ok(ids)
@@ -155,7 +159,10 @@ fn decode_fill(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAc
         "write less than `leave: 384MiB`",
         problems,
     )?;
-    Some(FaultAction::FillDisk { leave, pods })
+    Some(FaultAction {
+        pods,
+        ..given.fault(json!({ "leave": leave }))
+    })
 }
 
 fn decode_slow(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
@@ -169,17 +176,20 @@ fn decode_slow(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAc
         "write at most `rate: 128MiB`",
         problems,
     )?;
-    Some(FaultAction::SlowDisk { rate, pods })
+    Some(FaultAction {
+        pods,
+        ..given.fault(json!({ "rate": rate }))
+    })
 }
 
 fn fill(leave: u64) -> FaultSpec {
     FaultSpec {
         details: if leave > 0 {
-            format!(" leaving {}", format_size(leave))
+            format!("leaving {}", format_size(leave))
         } else {
             String::new()
         },
-        risks_etcd: true,
+        effects: vec![Effect::EtcdImpaired],
         acts_on: Some(Service::Etcd),
         // kubelet is restarted if etcd has ended.
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
@@ -192,22 +202,19 @@ fn fill(leave: u64) -> FaultSpec {
             undo: args(&[&tools.layout.manifests, &"free"]),
         })),
         // A machine remembers one such fault, and `slow-disk` measures the disk with a file.
-        excludes: Some(|next| {
-            matches!(
-                next,
-                FaultAction::FillDisk { .. } | FaultAction::SlowDisk { .. }
-            )
-        }),
+        excludes: Some(Box::new(|next, _| {
+            next.name == FILL.name() || next.name == SLOW.name()
+        })),
         ..FaultSpec::on_machine(
-            FILL.name(),
             "creates the file `quorate-fill` beside etcd's data, and a systemd unit that keeps the disk full",
         )
     }
 }
 
-fn slow(rate: u64) -> FaultSpec {
-    FaultSpec {
-        details: format!(" to {}/s", format_size(rate)),
+fn slow(fault: &FaultAction) -> Option<FaultSpec> {
+    let rate: u64 = fault.parameter("rate")?;
+    let of_etcd = FaultSpec {
+        details: format!("to {}/s", format_size(rate)),
         acts_on: Some(Service::Etcd),
         needs: &[Service::Etcd],
         requires: Some(Capability::DiskRate),
@@ -218,9 +225,28 @@ fn slow(rate: u64) -> FaultSpec {
             inject: args(&[&tools.layout.manifests, &"add", &rate]),
             undo: args(&[&tools.layout.manifests, &"remove"]),
         })),
-        excludes: Some(|next| matches!(next, FaultAction::SlowDisk { .. })),
-        ..FaultSpec::on_machine(SLOW.name(), "limits the control groups of etcd's pod")
+        // A machine remembers one such fault, and a member that starts again has no limit.
+        excludes: Some(Box::new(|next, spec| {
+            next.name == SLOW.name() || spec.uses(Service::Etcd)
+        })),
+        ..FaultSpec::on_machine("limits the control groups of etcd's pod")
+    };
+    if !fault.hits_only_pods() {
+        return Some(of_etcd);
     }
+    let pods = fault.pods.clone();
+    Some(FaultSpec {
+        // Unlike etcd, pods may not sync what they write.
+        milder_without: Some((
+            Capability::WritebackRate,
+            "slows down only the writes that pods sync",
+        )),
+        // A pod that is killed or deleted comes back without the limit.
+        excludes: Some(Box::new(move |next, _| {
+            next.name == SLOW.name() || (!next.lasts() && next.pods == pods)
+        })),
+        ..on_disk_of(fault, of_etcd)
+    })
 }
 
 impl constructors::Fault {

@@ -30,6 +30,14 @@ pub(super) static KEY: Key = Key {
         "Cordon a node and evict its pods. Fails if they do not leave",
         || json!({ "anyOf": [target::schema(), KEY.schema()] }),
     ),
+    doc: "\
+        Evictions respect PodDisruptionBudgets. If a budget, a webhook or a pod that does not \
+        stop prevents the drain, the run fails and names the pod.\n\n\
+        As with `kubectl drain --ignore-daemonsets --delete-emptydir-data`, static pods and the \
+        pods of DaemonSets remain. Quorate refuses to drain a node that has a pod without a \
+        controller, because that pod would be lost.\n\n\
+        `restore` uncordons the node, unless it was already cordoned before the drain. You can \
+        `reboot` the node in between.",
     what: "`drain`",
     fields: &[
         Field::required("on: worker1", "Nodes to drain", target::schema),
@@ -40,7 +48,7 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Short("on", decode),
-    spec: |verb| matches!(verb, FaultAction::Drain { .. }).then(spec),
+    spec: |_| Some(spec()),
 };
 
 fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
@@ -49,7 +57,7 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
     let problem = "a drain may take at most 5m";
     let fix = "write `within: 5m` or less";
     given.check("within", within <= EVICTION_TIMEOUT, problem, fix, problems)?;
-    Some(FaultAction::Drain { within })
+    Some(given.fault(json!({ "within": within })))
 }
 
 fn spec() -> FaultSpec {
@@ -58,7 +66,7 @@ fn spec() -> FaultSpec {
         outlasts_boot: true,
         inject: Some(|tools, machine, verb| drain(tools, machine, verb).boxed_local()),
         restore: Some(|tools, machine, _| uncordon(tools, machine).boxed_local()),
-        ..FaultSpec::from_outside(KEY.name(), "cordons the node, and evicts its pods")
+        ..FaultSpec::from_outside("cordons the node, and evicts its pods")
     }
 }
 
@@ -67,10 +75,8 @@ async fn drain(
     machine: &MachineName,
     verb: &FaultAction,
 ) -> Result<Confirmation> {
-    let FaultAction::Drain { within } = verb else {
-        unreachable!("only `drain` gets here");
-    };
-    let within = tools.fleet.timeout(*within);
+    let within = verb.parameter("within").unwrap_or(EVICTION_TIMEOUT);
+    let within = tools.fleet.timeout(within);
     let node = drainable(tools, machine).await;
     let node = node.map_err(FaultError::refused)?;
     let begun = Timestamp::now();

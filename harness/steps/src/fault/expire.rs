@@ -1,6 +1,6 @@
 //! `expire`: a certificate of the control plane has expired.
 
-use quorate_model::{Certificate, FaultAction, MachineName, Role, Service};
+use quorate_model::{Effect, FaultAction, MachineName, Role, Service};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
@@ -10,7 +10,7 @@ use super::error::Result;
 use super::etcd;
 use super::key::{FaultYaml, Key, ON, Shape};
 use super::tools::FaultTools;
-use crate::constructors;
+use crate::constructors::{self, Certificate};
 
 static CERTIFICATE: Words<Certificate> = Words {
     what: "a certificate",
@@ -23,6 +23,12 @@ pub(super) static KEY: Key = Key {
         "Replace a certificate of the control plane with one that has expired",
         || KEY.schema(),
     ),
+    doc: "\
+        The new certificate has the same key and names, but expired in 2020. Quorate restarts \
+        the program that uses it, and waits until clients see the new certificate.\n\n\
+        The fault needs a kubeadm master with OpenSSL 3 and the keys of the certificate \
+        authorities. Quorate refuses to expire a certificate of an API server whose etcd is \
+        unhealthy, because that server could not start again.",
     what: "`expire`",
     fields: &[
         ON,
@@ -34,10 +40,7 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode),
-    spec: |verb| match verb {
-        FaultAction::Expire { certificate } => Some(spec(*certificate)),
-        _ => None,
-    },
+    spec: |fault| fault.parameter("certificate").map(spec),
 };
 
 fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
@@ -45,7 +48,7 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         .fields
         .read("certificate", problems, |n, p| CERTIFICATE.decode(n, p))?;
     let is_possible =
-        given.scope.roles().etcd == Role::Master || certificate.user() != Service::Etcd;
+        given.scope.roles().etcd == Role::Master || user(certificate) != Service::Etcd;
     let problem = "the etcd machines do not have the key of their authority";
     given.check(
         "certificate",
@@ -54,7 +57,15 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         "let a certificate of the API servers expire",
         problems,
     )?;
-    Some(FaultAction::Expire { certificate })
+    Some(given.fault(json!({ "certificate": certificate })))
+}
+
+/// The service that uses a certificate.
+fn user(certificate: Certificate) -> Service {
+    match certificate {
+        Certificate::EtcdServer | Certificate::EtcdPeer => Service::Etcd,
+        _ => Service::KubeApiserver,
+    }
 }
 
 /// Checks that the API servers can start again, which they do only if their etcd works.
@@ -72,10 +83,10 @@ async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
 }
 
 fn spec(certificate: Certificate) -> FaultSpec {
-    let user = certificate.user();
+    let user = user(certificate);
     FaultSpec {
         subject: Some(certificate.to_string()),
-        risks_etcd: user == Service::Etcd,
+        effects: Vec::from_iter((user == Service::Etcd).then_some(Effect::EtcdImpaired)),
         acts_on: Some(user),
         // kubelet restarts the program that uses the certificate.
         needs: match user {
@@ -103,11 +114,8 @@ fn spec(certificate: Certificate) -> FaultSpec {
             }
         })),
         // The program could not start with two certificates that have expired.
-        excludes: Some(|next| matches!(next, FaultAction::Expire { .. })),
-        ..FaultSpec::on_machine(
-            KEY.name(),
-            "replaces the certificate, and restarts the program that uses it",
-        )
+        excludes: Some(Box::new(|next, _| next.name == KEY.name())),
+        ..FaultSpec::on_machine("replaces the certificate, and restarts the program that uses it")
     }
 }
 
@@ -123,10 +131,8 @@ impl constructors::Fault {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::Certificate;
-
-    use crate::constructors::Fault;
     use crate::constructors::tests::assert_documented;
+    use crate::constructors::{Certificate, Fault};
 
     #[test]
     fn constructors_equal_their_yaml() {

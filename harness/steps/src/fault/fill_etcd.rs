@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use jiff::Timestamp;
-use quorate_model::{FaultAction, MachineName, Service};
+use quorate_model::{Effect, MachineName, Service};
 use serde_json::{Value as Json, json};
 
 use super::definition::{Confirmation, FaultSpec};
@@ -16,8 +16,13 @@ use crate::constructors;
 pub(super) static KEY: Key = Key::machines(
     "fill-etcd: master2",
     "Fill etcd's database to its quota, which raises the alarm `NOSPACE`",
-    FaultAction::FillEtcd,
-    |verb| (*verb == FaultAction::FillEtcd).then(spec),
+    "\
+    The alarm stops writes to the API in the whole cluster. Quorate restarts the member to lower \
+    its quota, and again to reset it. `restore` follows the usual recovery procedure: delete the \
+    keys, compact, defragment and disarm the alarm.\n\n\
+    The fault is refused if etcd already has an alarm, or if a member is unhealthy for a reason \
+    other than an active fault.",
+    |_| Some(spec()),
 );
 
 /// The keys that use up the quota.
@@ -33,12 +38,16 @@ fn spec() -> FaultSpec {
         acts_on: Some(Service::Etcd),
         needs,
         needs_to_restore: needs,
+        needs_network: true,
+        // The member's manifest is set aside, so no other fault can do that. Killing works without.
+        excludes: Some(Box::new(|next, spec| {
+            spec.uses(Service::Etcd) && !next.has(&Effect::ServiceKilled(Service::Etcd))
+        })),
         without_kubeadm: Some(etcd::CUT_OFF),
         look: Some(|tools, on| Box::pin(look(tools, on))),
         inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
         restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
         ..FaultSpec::from_outside(
-            KEY.name(),
             "gives the member a lower quota, and writes keys below `/quorate/fill/`",
         )
     }

@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use quorate_model::{FaultAction, MachineName, Peers, Selector, Service};
+use quorate_model::{Effect, FaultAction, MachineName, Peers, Selector, Service};
 use quorate_observers::probe::locate;
 use quorate_observers::probe::locate::RunningPod;
 use quorate_remote::capability::Capability;
@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 use super::api::{has_ended, is_static};
 use super::definition::{FaultSpec, Script, args};
 use super::error::{FaultError, Result};
-use super::key::{FaultYaml, SpecFn};
+use super::key::FaultYaml;
 use super::pod;
 use super::tools::FaultTools;
 
@@ -48,10 +48,9 @@ pub(super) fn decode(
     problems: &mut Problems,
 ) -> Option<FaultAction> {
     if given.fields.get("pods").is_some() {
-        return Some(FaultAction::InPods {
-            pods: given.pods(problems)?,
-            fault: Box::new(fault),
-            injected_by: None,
+        return Some(FaultAction {
+            pods: Some(given.pods(problems)?),
+            ..fault
         });
     }
     given.check(
@@ -64,61 +63,39 @@ pub(super) fn decode(
     Some(fault)
 }
 
-/// The spec of a fault in pods or on machines, given that of the latter.
-pub(super) fn spec(verb: &FaultAction, on_machines: SpecFn) -> Option<FaultSpec> {
-    let FaultAction::InPods {
-        pods,
-        fault,
-        injected_by,
-    } = verb
-    else {
-        return on_machines(verb);
-    };
-    let FaultSpec {
-        name,
-        details,
-        requires,
-        pod_parameters,
-        ..
-    } = on_machines(fault)?;
-    let (how, programs, requires): (_, &[_], _) = match **fault {
-        FaultAction::Pause => ("stops the processes of the pods with SIGSTOP", &[], None),
-        FaultAction::Slow { .. } => (
-            "adds a queueing discipline to the interfaces of the pods",
-            &["tc", "ping"],
-            requires,
-        ),
-        FaultAction::Partition { .. } => (
-            "drops the packets of the pods with nftables tables named `quorate-…` on their nodes",
-            &["nft", "ping"],
-            None,
-        ),
-        _ => (
-            "drops packets with nftables tables named `quorate-…` in the pods",
-            &["nft"],
-            Some(Capability::EgressFilter),
-        ),
-    };
+/// The spec of a fault that `in-pods.sh` injects. `how` describes its changes, and `arguments`
+/// returns the parameters that the script takes after the name of the fault.
+pub(super) fn spec(
+    fault: &FaultAction,
+    how: &'static str,
+    arguments: impl Fn(&FaultTools<'_>, &MachineName) -> Vec<String> + Send + Sync + 'static,
+) -> FaultSpec {
+    let name = fault.name.clone();
     let id = format!(
         "{name}-{:.8x}",
-        Sha256::digest(format!("{pods} {injected_by:?}"))
+        Sha256::digest(format!("{fault} {:?}", fault.injected_by))
     );
-    Some(FaultSpec {
-        subject: Some(pods.to_string()),
-        details,
-        pods: Some(pods.clone()),
+    FaultSpec {
         acts_on: Some(Service::Kubelet),
-        requires,
-        programs,
-        script: Some(Box::new(move |_, _| Script {
+        script: Some(Box::new(move |tools, machine| Script {
             text: SCRIPT,
-            inject: [args(&[&id, &name]), pod_parameters.clone()].concat(),
+            inject: [args(&[&id, &name]), arguments(tools, machine)].concat(),
             undo: args(&[&id, &"restore"]),
         })),
         look_up: Some(|tools, machine, verb| look_up(tools, machine, verb).boxed_local()),
         look_up_again: Some(|tools, on, verb| current_peers(tools, on, verb).boxed_local()),
-        ..FaultSpec::on_machine(name, how)
-    })
+        ..FaultSpec::on_machine(how)
+    }
+}
+
+/// The spec of a fault that drops packets inside the network namespaces of the pods.
+pub(super) fn firewall(fault: &FaultAction, arguments: Vec<String>) -> FaultSpec {
+    let how = "drops packets with nftables tables named `quorate-…` in the pods";
+    FaultSpec {
+        requires: Some(Capability::EgressFilter),
+        programs: &["nft"],
+        ..spec(fault, how, move |_, _| arguments.clone())
+    }
 }
 
 /// The addresses and the pods that the script needs.
@@ -127,16 +104,12 @@ async fn look_up(
     machine: &MachineName,
     verb: &FaultAction,
 ) -> Result<Vec<String>> {
-    let FaultAction::InPods { pods, fault, .. } = verb else {
-        unreachable!("only faults in pods get here");
-    };
-    let mut arguments = match &**fault {
-        FaultAction::Partition { from, .. } => partition(tools, machine, verb, pods, from).await?,
-        FaultAction::Slow { .. } => args(&[&tools.address(machine)]),
+    let mut arguments = match (&verb.pods, &verb.from) {
+        (Some(pods), Some(from)) => partition(tools, machine, verb, pods, from).await?,
         _ => Vec::new(),
     };
     arguments.push("--".to_owned());
-    let here = pod::find(tools, machine, Some(pods.clone())).await?;
+    let here = pod::find(tools, machine, verb).await?;
     for pod in &here {
         if tools.active.has_already(pod, verb) {
             return Err(FaultError::Refused(format!(
@@ -144,7 +117,7 @@ async fn look_up(
                 pod.name_any()
             )));
         }
-        arguments.push(argument(pod, **fault != FaultAction::Pause)?);
+        arguments.push(argument(pod, !verb.has(&Effect::PodsFrozen))?);
     }
     tools.active.remember_hit(machine, verb, here);
     Ok(arguments)
@@ -269,7 +242,7 @@ async fn current_peers(
     verb: &FaultAction,
 ) -> Result<Vec<String>> {
     let mut exposed = tools.active.hit_by(machine, verb);
-    let peers = match verb.clone().peers_mut() {
+    let peers = match &verb.from {
         None | Some(Peers::Others) => return Ok(Vec::new()),
         Some(Peers::Pods(peers)) => {
             let peers = addresses(peer_pods(tools, peers).await?);

@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::join_all;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_model::event::EventKind;
@@ -22,10 +23,9 @@ use tokio_util::sync::CancellationToken;
 use super::active::FaultTracker;
 use super::definition::Confirmation;
 use super::error::{FaultError, Result};
-use super::network;
-use super::registry::FaultActionExt;
-use super::rules::describe;
-use super::tools::{FaultTools, LIMIT, OtherFaults};
+use super::rules::conflict;
+use super::tools::{FaultTools, LIMIT};
+use super::{inverse, restore, spec};
 
 /// What the scripts of network faults print at their revert if they have had no effect.
 const DROPPED_NOTHING: &str = "dropped 0 packets";
@@ -103,17 +103,17 @@ pub struct RevertedFaults {
 impl FaultContext<'_> {
     /// Does what a step other than `restore` says, to all of its machines at once.
     pub async fn inject(&self, verb: &FaultAction, on: &[MachineName]) -> Result<()> {
-        let verb = &network::resolved(verb, self.fleet, on);
+        let verb = &verb.with_named_peers(self.fleet.machines(), on);
+        let faults = self.active.faults();
         for machine in on {
-            if let Some(other) = self.active.conflict(machine, verb) {
-                let verb = verb.as_str();
-                let active = other.as_str();
+            if let Some(active) = faults.on(machine).find(|active| conflict(active, verb)) {
                 return Err(FaultError::Other(format!(
-                    "cannot `{verb}` {machine} while `{active}` is active there"
+                    "cannot `{}` {machine} while `{}` is active there",
+                    verb.name, active.name
                 )));
             }
         }
-        if let Some(look) = verb.spec().look {
+        if let Some(look) = spec(verb).look {
             look(&self.tools(), on).await.map_err(FaultError::refused)?;
         }
         self.active.begin_step(on, verb);
@@ -123,7 +123,7 @@ impl FaultContext<'_> {
             .iter()
             .zip(vec![PowerCutBarrier::default(); on.len()])
             .map(|(machine, together)| self.inject_into(machine, verb, on, together));
-        let results = futures::future::join_all(each).await;
+        let results = join_all(each).await;
         results.into_iter().collect()
     }
 
@@ -165,7 +165,7 @@ impl FaultContext<'_> {
                 pods,
             });
         }
-        if matches!(verb, FaultAction::Custom(_)) {
+        if verb.commands.is_some() {
             self.check_runtime(machine).await;
         }
         problem
@@ -230,21 +230,19 @@ impl FaultContext<'_> {
         for (fault, mut machines) in faults {
             // A machine that was started has also started its units.
             machines.retain(|machine| self.active.faults().has(machine, &fault));
-            match fault
-                .spec()
-                .inverse
-                .filter(|it| *it != FaultAction::Restore)
-            {
-                Some(inverse) => results.push(self.inject(&inverse, &machines).boxed_local().await),
+            let reverts = machines
+                .iter()
+                .map(|machine| self.restore_one(machine, &fault));
+            if let Some(start) = inverse(&fault).filter(FaultAction::boots) {
+                results.push(self.inject(&start, &machines).boxed_local().await);
+            } else if fault.stops_machine_or_service() {
+                // They may need each other to come back, as the members of etcd do.
+                let reverted = join_all(reverts).await.into_iter();
+                results.extend(reverted.map(|result| result.and_then(Restored::into_result)));
+            } else {
                 // One after the other, because etcd accepts only one new member at a time.
-                None => {
-                    for machine in &machines {
-                        results.push(
-                            self.restore_one(machine, &fault)
-                                .await
-                                .and_then(Restored::into_result),
-                        );
-                    }
+                for revert in reverts {
+                    results.push(revert.await.and_then(Restored::into_result));
                 }
             }
         }
@@ -257,10 +255,9 @@ impl FaultContext<'_> {
         results.into_iter().collect()
     }
 
-    /// Reverts a fault without a verb of its own for that. If that fails, it is tried again at the end of the
-    /// run.
+    /// Reverts a fault that `start` does not revert. After an error, the end of the run tries again.
     async fn restore_one(&self, machine: &MachineName, fault: &FaultAction) -> Result<Restored> {
-        self.active.begin(machine, &FaultAction::Restore)?;
+        self.active.touch([machine].into_iter(), true);
         let (done, problem) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
@@ -268,17 +265,14 @@ impl FaultContext<'_> {
             self.active
                 .has_missed_everywhere(machine, fault, done.proof.contains(DROPPED_NOTHING));
         let had_healed = done.proof.contains(PODS_ENDED);
-        self.record(machine, &FaultAction::Restore, vec![fault.clone()], done);
+        self.record(machine, &restore(), vec![fault.clone()], done);
         self.active.touch([machine].into_iter(), false);
         problem?;
         let missed = has_missed.then(|| {
-            let name = fault.as_str();
-            let fix = match name {
-                "block" => {
-                    "Check its ports: a pod receives at the `targetPort` of a Service, and sends to its `port`"
-                }
-                _ => "Let it last longer, or send traffic while it is active",
-            };
+            let name = &fault.name;
+            let fix = spec(fault)
+                .fix_if_missed
+                .unwrap_or("Let it last longer, or send traffic while it is active");
             format!("`{name}` dropped no packet, so it has tested nothing. {fix}")
         });
         Ok(Restored { had_healed, missed })
@@ -292,8 +286,8 @@ impl FaultContext<'_> {
         verb: &FaultAction,
         restores: bool,
     ) -> Result<Confirmation> {
-        let spec = verb.spec();
-        let name = verb.as_str();
+        let spec = spec(verb);
+        let name = &verb.name;
         let Some(prepare) = spec.script else {
             let function = if restores { spec.restore } else { spec.inject };
             let function = function.ok_or_else(|| {
@@ -345,7 +339,7 @@ impl FaultContext<'_> {
         loop {
             tokio::time::sleep(LOOK_UP_INTERVAL).await;
             for (machine, verb) in self.active.faults().0 {
-                if let Some(look_up) = verb.spec().look_up_again
+                if let Some(look_up) = spec(&verb).look_up_again
                     && let Ok(found) = look_up(&tools, &machine, &verb).await
                 {
                     self.active.add_found(&machine, &verb, found);
@@ -376,49 +370,45 @@ impl FaultContext<'_> {
         chosen: impl Fn(&MachineName, &FaultAction) -> bool,
     ) -> RevertedFaults {
         let mut ended = RevertedFaults::default();
-        for (machine, verb) in self.active.inverses() {
-            // An earlier one may have reverted it as well.
-            let faults = self.active.awaiting(&machine, &verb);
-            for fault in faults.into_iter().filter(|it| chosen(&machine, it)) {
-                let revert = async {
-                    match verb {
-                        FaultAction::Restore => self.restore_one(&machine, &fault).await,
-                        _ => self
-                            .inject(&verb, std::slice::from_ref(&machine))
-                            .await
-                            .map(|()| Restored::default()),
-                    }
-                };
-                let limit = self.fleet.timeout(LIMIT);
-                let reverted = tokio::time::timeout(limit, revert).await;
-                let fault = format!("`{}`", describe(&fault, &machine));
-                match reverted {
-                    Ok(Ok(Restored { had_healed, missed })) => {
-                        ended.reverted.extend((!had_healed).then_some(fault));
-                        ended.missed.extend(missed);
-                    }
-                    Ok(Err(FaultError::Missed(why) | FaultError::PartlyGone(why))) => {
-                        ended.reverted.push(fault);
-                        ended.missed.push(why);
-                    }
-                    Ok(Err(FaultError::Unverified(why))) => ended.missed.push(why),
-                    Ok(Err(FaultError::Gone(why))) => ended.gone.push(format!("{fault}: {why}")),
-                    Ok(Err(error)) => ended.failed.push(format!("{fault}: {error}")),
-                    Err(_) => ended.failed.push(format!(
-                        "{fault}: not reverted within {}",
-                        format_duration(limit)
-                    )),
+        for (machine, fault) in self.active.in_revert_order() {
+            // A machine that was started has also started its units.
+            if !chosen(&machine, &fault) || !self.active.faults().has(&machine, &fault) {
+                continue;
+            }
+            let revert = async {
+                match inverse(&fault).filter(FaultAction::boots) {
+                    Some(start) => self
+                        .inject(&start, std::slice::from_ref(&machine))
+                        .await
+                        .map(|()| Restored::default()),
+                    None => self.restore_one(&machine, &fault).await,
                 }
-                // Every other step reverts all of its faults at once.
-                if verb != FaultAction::Restore {
-                    break;
+            };
+            let limit = self.fleet.timeout(LIMIT);
+            let reverted = tokio::time::timeout(limit, revert).await;
+            let fault = format!("`{}`", fault.describe(&machine));
+            match reverted {
+                Ok(Ok(Restored { had_healed, missed })) => {
+                    ended.reverted.extend((!had_healed).then_some(fault));
+                    ended.missed.extend(missed);
                 }
+                Ok(Err(FaultError::Missed(why) | FaultError::PartlyGone(why))) => {
+                    ended.reverted.push(fault);
+                    ended.missed.push(why);
+                }
+                Ok(Err(FaultError::Unverified(why))) => ended.missed.push(why),
+                Ok(Err(FaultError::Gone(why))) => ended.gone.push(format!("{fault}: {why}")),
+                Ok(Err(error)) => ended.failed.push(format!("{fault}: {error}")),
+                Err(_) => ended.failed.push(format!(
+                    "{fault}: not reverted within {}",
+                    format_duration(limit)
+                )),
             }
         }
         ended
     }
 
-    pub(super) fn record(
+    fn record(
         &self,
         machine: &MachineName,
         verb: &FaultAction,
@@ -427,7 +417,7 @@ impl FaultContext<'_> {
     ) {
         let Confirmation { begun, proof } = done;
         let machine = machine.to_string();
-        let verb = verb.clone();
+        let verb = Box::new(verb.clone());
         self.recorder.record(EventKind::Fault {
             step: self.step,
             machine,

@@ -1,10 +1,10 @@
 //! `isolate`: the provider unplugs the machine's cable to the private network.
 
 use jiff::Timestamp;
-use quorate_model::{FaultAction, MachineName};
+use quorate_model::{Effect, FaultAction, MachineName};
 use quorate_remote::capability::Capability;
 use quorate_syntax::Field;
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
 use super::definition::{Confirmation, FaultSpec, args};
 use super::error::{FaultError, Result};
@@ -19,23 +19,25 @@ pub(super) static KEY: Key = Key {
         "Unplug machines or pods from the network",
         || KEY.short_schema(),
     ),
+    doc: "See also [faults in pods](#faults-in-pods).",
     what: "`isolate`",
     fields: &[in_pods::ON, in_pods::PODS],
     value: Shape::Short("on", |given, problems| {
-        in_pods::decode(FaultAction::Isolate, given, problems)
+        in_pods::decode(given.fault(Json::Null), given, problems)
     }),
-    spec: |verb| in_pods::spec(verb, |verb| (*verb == FaultAction::Isolate).then(spec)),
+    spec: |fault| Some(spec(fault)),
 };
 
-fn spec() -> FaultSpec {
+fn spec(fault: &FaultAction) -> FaultSpec {
+    if fault.hits_only_pods() {
+        return in_pods::firewall(fault, Vec::new());
+    }
     FaultSpec {
+        effects: vec![Effect::Unplugged],
         requires: Some(Capability::Cable),
         inject: Some(|tools, machine, _| Box::pin(plug(tools, machine, false))),
         restore: Some(|tools, machine, _| Box::pin(plug(tools, machine, true))),
-        ..FaultSpec::from_outside(
-            KEY.name(),
-            "unplugs the private network through the machine's provider",
-        )
+        ..FaultSpec::from_outside("unplugs the private network through the machine's provider")
     }
 }
 

@@ -1,4 +1,4 @@
-//! How faults are written in a scenario: what their modules have in common.
+//! The declaration of a fault, and the decoding that all faults share.
 
 use quorate_model::source::Place;
 use quorate_model::{
@@ -13,35 +13,43 @@ use serde_json::{Value as Json, json};
 
 use super::definition::FaultSpec;
 
-/// The step of a fault: its key, and how the value of that key is read.
+/// The declaration of a step that injects or reverts a fault. The JSON Schema and the reference are
+/// generated from it.
 pub struct Key {
+    /// An example that works on the topology `stacked-3` and begins with the name of the step, a
+    /// one-line summary, and the schema of the value.
     pub field: Field,
-    /// What a mapping of parameters is, in messages.
+    /// The text of the fault's section in `docs/reference/steps.md`, as Markdown. May be empty.
+    pub doc: &'static str,
+    /// The name of the mapping of parameters in error messages.
     pub(super) what: &'static str,
+    /// The keys of that mapping.
     pub(super) fields: &'static [Field],
+    /// The form of the value, with the function that decodes it.
     pub(super) value: Shape,
+    /// The behavior of the fault.
     pub(super) spec: SpecFn,
 }
 
-/// The value of a step's key.
+/// The form of a step's value.
 pub(super) enum Shape {
     /// Machines: `kill: master2`.
-    Machines(FaultAction),
-    /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`. The fault's
-    /// own module reads these.
+    Machines,
+    /// A mapping with `on` and parameters: `slow-disk: { on: master2, rate: 1MiB }`.
     Mapping(Decode),
     /// Such a mapping, or only the value of this key: `drain: worker1`.
     Short(&'static str, Decode),
 }
 
-/// What Quorate knows about a verb, if it is the verb of this step.
+/// Builds the spec of a fault from its parameters. Returns `None` if they cannot be read.
 pub(super) type SpecFn = fn(&FaultAction) -> Option<FaultSpec>;
 
-/// Reads the parameters of a fault.
+/// Validates the parameters of a fault, and returns them through [`FaultYaml::fault`].
 pub(super) type Decode = fn(&FaultYaml<'_>, &mut Problems) -> Option<FaultAction>;
 
-/// A mapping whose machines were read.
+/// The mapping of a step, whose key `on` is already decoded.
 pub(super) struct FaultYaml<'a> {
+    name: &'static str,
     pub(super) node: &'a Node,
     pub(super) fields: Fields<'a>,
     pub(super) on: Option<Target>,
@@ -52,15 +60,16 @@ impl Key {
     /// A step without parameters.
     pub(super) const fn machines(
         example: &'static str,
+        summary: &'static str,
         doc: &'static str,
-        verb: FaultAction,
         spec: SpecFn,
     ) -> Self {
         Self {
-            field: Field::required(example, doc, target::schema),
+            field: Field::required(example, summary, target::schema),
+            doc,
             what: "",
             fields: &[],
-            value: Shape::Machines(verb),
+            value: Shape::Machines,
             spec,
         }
     }
@@ -95,6 +104,29 @@ impl Key {
         }
     }
 
+    /// The action of a step without parameters.
+    pub(super) fn action(&self) -> FaultAction {
+        let (action, _) = self.declare(FaultAction {
+            name: self.name().to_owned(),
+            ..FaultAction::default()
+        });
+        action
+    }
+
+    /// Builds the spec of a decoded fault, and copies the parts that events record into the fault.
+    fn declare(&self, fault: FaultAction) -> (FaultAction, FaultSpec) {
+        let spec = (self.spec)(&fault).expect("`spec` reads the parameters that `decode` stores");
+        let pods = fault.pods.as_ref().map(ToString::to_string);
+        let fault = FaultAction {
+            mode: spec.mode,
+            effects: spec.effects.clone(),
+            subject: spec.subject.clone().or(pods),
+            details: spec.details.clone(),
+            ..fault
+        };
+        (fault, spec)
+    }
+
     /// Reads the value of the key.
     pub(super) fn decode(
         &self,
@@ -107,8 +139,8 @@ impl Key {
             _ => node,
         };
         let (verb, on, place) = match &self.value {
-            Shape::Machines(verb) => (
-                Some(verb.clone()),
+            Shape::Machines => (
+                Some(self.action()),
                 target::decode(node, scope, problems),
                 &node.place,
             ),
@@ -116,6 +148,7 @@ impl Key {
                 let fields = self.parameters().open(node, problems)?;
                 let on = fields.read("on", problems, |n, p| target::decode(n, scope, p));
                 let given = FaultYaml {
+                    name: self.name(),
                     node,
                     fields,
                     on,
@@ -128,9 +161,8 @@ impl Key {
                 )
             }
         };
-        let verb = verb?;
-        let spec = (self.spec)(&verb).expect("a key knows the verbs that it reads");
-        let on = on.or_else(|| spec.pods.map(nodes_of))?;
+        let (verb, spec) = self.declare(verb?);
+        let on = on.or_else(|| verb.pods.clone().map(nodes_of))?;
         if matches!(
             spec.requires,
             Some(Capability::Power | Capability::Restart | Capability::Pause)
@@ -145,6 +177,16 @@ impl Key {
 }
 
 impl<'a> FaultYaml<'a> {
+    /// The fault of this step. `parameters` is a JSON object or null, which the [`SpecFn`] reads
+    /// back with [`FaultAction::parameter`].
+    pub(super) fn fault(&self, parameters: Json) -> FaultAction {
+        FaultAction {
+            name: self.name.to_owned(),
+            parameters,
+            ..FaultAction::default()
+        }
+    }
+
     /// The place of a parameter, or else of all parameters.
     fn place(&self, name: &'static str) -> &'a Place {
         &self.fields.get(name).unwrap_or(self.node).place

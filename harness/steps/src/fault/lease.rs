@@ -10,7 +10,6 @@ use quorate_model::{FaultAction, MachineName};
 use super::definition::Script;
 use super::error::{FaultError, Result};
 use super::inject::FaultContext;
-use super::registry::FaultActionExt;
 use super::tools::COMMON;
 
 /// How long a fault goes on without Quorate.
@@ -85,10 +84,10 @@ impl FaultContext<'_> {
 
 /// One word for each fault that can be active on a machine at the same time.
 fn name(verb: &FaultAction) -> String {
-    let subject = verb.spec().subject.unwrap_or_default();
+    let subject = verb.subject.as_deref().unwrap_or_default();
     let step = verb
-        .injected_by()
-        .map(|it| format!("-{it}"))
+        .injected_by
+        .map(|step| format!("-{step}"))
         .unwrap_or_default();
-    format!("{}-{subject}{step}", verb.as_str()).replace(['/', ' '], "_")
+    format!("{}-{subject}{step}", verb.name).replace(['/', ' '], "_")
 }

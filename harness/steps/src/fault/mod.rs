@@ -1,53 +1,110 @@
-//! Faults: each is injected, verified and reverted.
+//! Faults, and how they are injected, verified and reverted.
 //!
-//! Every fault has a module with all that Quorate knows about it: how it is written in a scenario
-//! and in Rust, and how it is injected, proven and reverted. Similar faults share one. A new fault
-//! is such a module, its `mod` line here, a line in `registry::KEYS`, and a variant of `FaultAction`.
+//! Each fault is declared in one module, as a [`Key`] with its syntax, its documentation and its
+//! [`FaultSpec`]. Similar faults share a module. To add a fault, write such a module and register it
+//! in this file. `CONTRIBUTING.md` has the details.
 //!
-//! `inject` injects and reverts faults, `active` remembers them, and `rules` says which of them
-//! exclude each other.
+//! `inject` injects and reverts faults, `active` tracks them, and `rules` finds conflicts.
 
-pub mod active;
-mod api;
+// The declarations of the faults.
 mod change_address;
 mod custom;
-mod definition;
 mod disk;
 mod drain;
-mod error;
-pub mod etcd;
 mod expire;
 mod fill_etcd;
-mod in_pods;
-mod inject;
 mod isolate;
-mod key;
-mod lease;
 mod network;
 mod pod;
 mod power;
-mod registry;
 mod restore;
-mod rules;
 mod service;
 mod skew_clock;
 mod slow;
-mod step;
 mod stress_memory;
-mod tools;
 mod wipe;
 
-pub use definition::Changes;
-pub use error::FaultError;
-pub use inject::{FaultContext, RevertedFaults};
-pub use lease::LEASE;
-pub use registry::{FaultActionExt, KEYS};
-pub use rules::{conflict, describe, impossible, inverse, reverts, short_name};
-pub use step::{Fault, SparedFaults, decode};
-pub use tools::LIMIT;
+// Shared by all faults.
+pub mod active;
+mod api;
+mod definition;
+mod error;
+pub mod etcd;
+mod in_pods;
+mod inject;
+mod key;
+mod lease;
+mod rules;
+mod step;
+#[doc(hidden)]
+pub mod testing;
+mod tools;
+
+pub use self::definition::{Changes, FaultSpec};
+pub use self::error::FaultError;
+pub use self::inject::{FaultContext, RevertedFaults};
+pub use self::key::Key;
+pub use self::lease::LEASE;
+pub use self::rules::{conflict, impossible};
+pub use self::step::{Fault, SparedFaults, decode};
+pub use self::tools::LIMIT;
+use quorate_model::{Effect, FaultAction};
+
+/// The registry: all steps that inject or revert faults, in the order of the reference.
+pub static KEYS: &[&Key] = &[
+    &power::KILL,
+    &power::STOP,
+    &power::START,
+    &power::REBOOT,
+    &power::CRASH,
+    &power::PAUSE,
+    &service::STOP,
+    &service::KILL,
+    &service::RESTART,
+    &service::KILL_PROCESS,
+    &pod::DELETE,
+    &pod::KILL,
+    &drain::KEY,
+    &isolate::KEY,
+    &change_address::KEY,
+    &network::PARTITION,
+    &network::BLOCK,
+    &slow::KEY,
+    &disk::FILL,
+    &disk::SLOW,
+    &stress_memory::KEY,
+    &fill_etcd::KEY,
+    &wipe::KEY,
+    &expire::KEY,
+    &skew_clock::KEY,
+    &custom::KEY,
+    &restore::KEY,
+];
 
 /// A script that exits with 1 if the container runtime of a machine does not answer.
 pub const CHECK_RUNTIME: &str = include_str!("runtime.sh");
+
+/// Looks up the declaration of a fault.
+///
+/// The ledger of another version of Quorate may contain an unknown fault. Its spec is empty, so an
+/// attempt to revert it fails with an error.
+pub fn spec(fault: &FaultAction) -> FaultSpec {
+    let key = KEYS.iter().find(|key| key.name() == fault.name);
+    key.and_then(|key| (key.spec)(fault)).unwrap_or_default()
+}
+
+/// The action of a `restore` step.
+pub fn restore() -> FaultAction {
+    restore::KEY.action()
+}
+
+/// The action that reverts a fault: `start` or `restore`. `None` if the fault does not last.
+pub fn inverse(fault: &FaultAction) -> Option<FaultAction> {
+    if fault.has(&Effect::PoweredOff) {
+        return Some(power::START.action());
+    }
+    fault.lasts().then(restore)
+}
 
 #[cfg(test)]
 mod tests;

@@ -4,9 +4,8 @@
 use std::net::IpAddr;
 
 use futures::FutureExt;
-use quorate_model::{Direction, FaultAction, MachineName, Peers, Role, Target};
+use quorate_model::{Direction, Effect, FaultAction, MachineName, Peers, Role, Target};
 use quorate_remote::capability::Capability;
-use quorate_remote::fleet::Fleet;
 use quorate_syntax::table::{Field, Words, list, number, number_schema};
 use quorate_syntax::{Problems, target};
 use serde_json::json;
@@ -39,6 +38,19 @@ pub(super) static PARTITION: Key = Key {
         "Drop all packets between machines or pods",
         || PARTITION.schema(),
     ),
+    doc: "\
+        The machines in `on` drop packets with nftables. This affects new and established \
+        connections, including those of their pods. As on a real network, the sender gets no \
+        error. Firewall rules cannot override the fault. TCP needs both directions, so a \
+        partition in one `direction` is enough to prevent new connections.\n\n\
+        `partition`, `block` and `isolate` with `pods` need `nft` 1.0.1 and Linux 5.16 or newer \
+        on the machines, which Quorate checks before the run. Machines that are containers use \
+        the kernel of the host.\n\n\
+        Quorate recognizes a machine in `from` by its IP address, its pods and its MAC address. \
+        The MAC address covers additional, virtual and link-local addresses, unless there is a \
+        router in between. Outgoing IPv4 multicast, such as VRRP, does not reach the machines in \
+        `from`. If a machine in `on` has a global IPv6 address on the private network, all \
+        machines in `from` must be running, because Quorate asks them for their addresses.",
     what: "`partition`",
     fields: &[
         in_pods::ON,
@@ -55,12 +67,7 @@ pub(super) static PARTITION: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode_partition),
-    spec: |verb| {
-        in_pods::spec(verb, |verb| match verb {
-            FaultAction::Partition { from, direction } => Some(partition(from, *direction)),
-            _ => None,
-        })
-    },
+    spec: partition,
 };
 
 pub(super) static BLOCK: Key = Key {
@@ -69,6 +76,9 @@ pub(super) static BLOCK: Key = Key {
         "Drop packets to some TCP and UDP ports",
         || BLOCK.schema(),
     ),
+    doc: "\
+        Packets are dropped silently, on established connections too. Connections within the \
+        machine are not affected.",
     what: "`block`",
     fields: &[
         in_pods::ON,
@@ -85,12 +95,7 @@ pub(super) static BLOCK: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode_block),
-    spec: |verb| {
-        in_pods::spec(verb, |verb| match verb {
-            FaultAction::Block { ports, direction } => Some(block(ports, *direction)),
-            _ => None,
-        })
-    },
+    spec: block,
 };
 
 fn decode_partition(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
@@ -127,7 +132,11 @@ fn decode_partition(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Fa
             problems,
         )?;
     }
-    in_pods::decode(FaultAction::Partition { from, direction }, given, problems)
+    let fault = FaultAction {
+        from: Some(from),
+        ..given.fault(json!({ "direction": direction }))
+    };
+    in_pods::decode(fault, given, problems)
 }
 
 fn decode_block(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
@@ -149,8 +158,9 @@ fn decode_block(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultA
         .iter()
         .map(|item| number(item, 1, u16::MAX.into(), problems))
         .collect();
-    let ports = ports.into_iter().collect::<Option<_>>()?;
-    in_pods::decode(FaultAction::Block { ports, direction }, given, problems)
+    let ports: Vec<u16> = ports.into_iter().collect::<Option<_>>()?;
+    let fault = given.fault(json!({ "ports": ports, "direction": direction }));
+    in_pods::decode(fault, given, problems)
 }
 
 /// Whether there is another machine to be cut off from, as far as this is known.
@@ -167,34 +177,35 @@ fn has_peers(given: &FaultYaml<'_>, from: &Peers) -> bool {
         || others.any(|(machine, role)| from.include(machine, role.unwrap_or(Role::Master)))
 }
 
-/// A partition with its peers by name, as it is injected into the machines `on`. Returns other
-/// verbs unchanged.
-pub(super) fn resolved(verb: &FaultAction, fleet: &Fleet, on: &[MachineName]) -> FaultAction {
-    let FaultAction::Partition { from, direction } = verb else {
-        return verb.clone();
-    };
-    let peers = fleet
-        .machines()
-        .filter(|machine| !on.contains(&machine.name) && from.include(&machine.name, machine.role));
-    let from = Peers::Machines(peers.map(|machine| machine.name.clone()).collect());
-    FaultAction::Partition {
-        from,
-        direction: *direction,
+fn describe(direction: Direction) -> &'static str {
+    match direction {
+        Direction::Both => "",
+        Direction::In => "(incoming only)",
+        Direction::Out => "(outgoing only)",
     }
 }
 
-fn partition(from: &Peers, direction: Direction) -> FaultSpec {
-    let (peers, named) = match from {
-        Peers::Others => ("all others".to_owned(), Vec::new()),
-        Peers::OtherMasters => ("the other masters".to_owned(), Vec::new()),
-        Peers::Machines(machines) => (MachineName::list(machines), machines.clone()),
-        Peers::Pods(pods) => (pods.to_string(), Vec::new()),
-        Peers::Choice(choice) => (choice.to_string(), Vec::new()),
+fn partition(fault: &FaultAction) -> Option<FaultSpec> {
+    let direction: Direction = fault.parameter("direction")?;
+    let details = describe(direction).to_owned();
+    if fault.hits_only_pods() {
+        let how =
+            "drops the packets of the pods with nftables tables named `quorate-…` on their nodes";
+        return Some(FaultSpec {
+            details,
+            programs: &["nft", "ping"],
+            ..in_pods::spec(fault, how, move |_, _| args(&[&direction]))
+        });
+    }
+    // The peers are listed by name before the script runs.
+    let named = match &fault.from {
+        Some(Peers::Machines(machines)) => machines.clone(),
+        _ => Vec::new(),
     };
-    FaultSpec {
-        details: format!(" from {peers}{}", direction.details()),
-        risks_etcd: true,
-        pod_parameters: args(&[&direction]),
+    Some(FaultSpec {
+        effects: vec![Effect::Partitioned(direction), Effect::EtcdImpaired],
+        details,
+        needs_network: true,
         requires: Some(Capability::EgressFilter),
         programs: &["nft", "ping"],
         script: Some(Box::new(move |tools, machine| {
@@ -220,8 +231,8 @@ fn partition(from: &Peers, direction: Direction) -> FaultSpec {
             }
         })),
         look_up: Some(|tools, machine, verb| ipv6_of_peers(tools, machine, verb).boxed_local()),
-        ..FaultSpec::on_machine(PARTITION.name(), DROPS)
-    }
+        ..FaultSpec::on_machine(DROPS)
+    })
 }
 
 /// The IPv6 addresses that the peers of a partition have on the private network. Topologies list only
@@ -231,7 +242,7 @@ async fn ipv6_of_peers(
     machine: &MachineName,
     verb: &FaultAction,
 ) -> Result<Vec<String>> {
-    let FaultAction::Partition { from, .. } = verb else {
+    let Some(from) = &verb.from else {
         unreachable!("only partitions get here");
     };
     let mut all = Vec::new();
@@ -258,13 +269,31 @@ async fn ipv6_of(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Vec<St
         .collect())
 }
 
-fn block(ports: &[u16], direction: Direction) -> FaultSpec {
+fn block(fault: &FaultAction) -> Option<FaultSpec> {
+    let ports: Vec<u16> = fault.parameter("ports")?;
+    let direction: Direction = fault.parameter("direction")?;
     let words: Vec<String> = ports.iter().map(ToString::to_string).collect();
     let noun = if ports.len() == 1 { "port" } else { "ports" };
-    FaultSpec {
-        details: format!(" on {noun} {}{}", words.join(", "), direction.details()),
-        risks_etcd: ports.contains(&ETCD_PEERS),
-        pod_parameters: args(&[&direction, &words.join(",")]),
+    let details = format!("on {noun} {} {}", words.join(", "), describe(direction));
+    let details = details.trim_end().to_owned();
+    let fix_if_missed = Some(
+        "Check its ports: a pod receives at the `targetPort` of a Service, and sends to its `port`",
+    );
+    if fault.hits_only_pods() {
+        return Some(FaultSpec {
+            details,
+            fix_if_missed,
+            ..in_pods::firewall(fault, args(&[&direction, &words.join(",")]))
+        });
+    }
+    let impairs_etcd = ports.contains(&ETCD_PEERS);
+    let mut effects = vec![Effect::PortsBlocked { ports, direction }];
+    effects.extend(impairs_etcd.then_some(Effect::EtcdImpaired));
+    Some(FaultSpec {
+        effects,
+        details,
+        fix_if_missed,
+        needs_network: true,
         requires: Some(Capability::EgressFilter),
         programs: &["nft"],
         script: Some(Box::new(move |tools, machine| {
@@ -275,8 +304,8 @@ fn block(ports: &[u16], direction: Direction) -> FaultSpec {
                 undo: args(&[&"restore", &own, &"block"]),
             }
         })),
-        ..FaultSpec::on_machine(BLOCK.name(), DROPS)
-    }
+        ..FaultSpec::on_machine(DROPS)
+    })
 }
 
 impl constructors::Fault {

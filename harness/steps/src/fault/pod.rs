@@ -6,16 +6,16 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
-use quorate_model::{FaultAction, MachineName, Selector, Service};
+use quorate_model::{Effect, FaultAction, MachineName, Selector, Service};
 use quorate_observers::probe::locate;
-use quorate_syntax::{Field, target, text_schema};
+use quorate_syntax::{Field, Problems, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
 use super::api::{EVICTION_TIMEOUT, MIRROR_OF, PAUSE, beside, is_static, names, only};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
-use super::key::{Key, Shape};
+use super::key::{FaultYaml, Key, Shape};
 use super::tools::FaultTools;
 use crate::constructors;
 
@@ -38,20 +38,20 @@ pub(super) static DELETE: Key = Key {
         "Delete the pods with these labels, and wait until they are gone",
         || schema(&DELETE),
     ),
+    doc: "\
+        Deletes the running pods as `kubectl delete` does. The run fails if a pod is still \
+        terminating after five minutes, or is `broken` if the pod's grace period is longer than \
+        that. Static pods are refused, because they would keep running.\n\n\
+        The step does not wait for replacements. Without `on`, it chooses machines as \
+        [`node-of`](targets.md#targets) does, so `chosen` then refers to the nodes of the pods.",
     what: "`delete-pod`",
     fields: FIELDS,
-    value: Shape::Short("pods", |given, problems| {
-        Some(FaultAction::DeletePod {
-            pods: given.pods(problems)?,
-        })
-    }),
-    spec: |verb| {
-        let FaultAction::DeletePod { pods } = verb else {
-            return None;
-        };
+    value: Shape::Short("pods", decode),
+    spec: |_| {
         Some(FaultSpec {
+            acts_on: Some(Service::Kubelet),
             inject: Some(|tools, machine, verb| delete(tools, machine, verb).boxed_local()),
-            ..spec(&DELETE, pods)
+            ..FaultSpec::default()
         })
     },
 };
@@ -62,21 +62,20 @@ pub(super) static KILL: Key = Key {
         "Kill the processes of the pods with these labels",
         || schema(&KILL),
     ),
+    doc: "\
+        Sends SIGKILL to every process in the containers of the pods, and waits until the \
+        processes are gone. The pods remain, and kubelet restarts their containers. Machines are \
+        chosen as for [`delete-pod`](#delete-pod).",
     what: "`kill-pod`",
     fields: FIELDS,
-    value: Shape::Short("pods", |given, problems| {
-        Some(FaultAction::KillPod {
-            pods: given.pods(problems)?,
-        })
-    }),
-    spec: |verb| {
-        let FaultAction::KillPod { pods } = verb else {
-            return None;
-        };
+    value: Shape::Short("pods", decode),
+    spec: |_| {
         Some(FaultSpec {
+            effects: vec![Effect::PodsKilled],
+            acts_on: Some(Service::Kubelet),
             programs: &["ps"],
             inject: Some(|tools, machine, verb| kill(tools, machine, verb).boxed_local()),
-            ..spec(&KILL, pods)
+            ..FaultSpec::default()
         })
     },
 };
@@ -85,30 +84,24 @@ fn schema(key: &Key) -> Json {
     json!({ "anyOf": [text_schema(), key.schema()] })
 }
 
-fn spec(key: &Key, pods: &Selector) -> FaultSpec {
-    FaultSpec {
-        subject: Some(pods.to_string()),
-        acts_on: Some(Service::Kubelet),
-        pods: Some(pods.clone()),
-        ..FaultSpec::brief(key.name())
-    }
-}
-
-fn pods_of(verb: &FaultAction) -> Option<Selector> {
-    match verb {
-        FaultAction::DeletePod { pods } | FaultAction::KillPod { pods } => Some(pods.clone()),
-        _ => None,
-    }
+fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    Some(FaultAction {
+        pods: Some(given.pods(problems)?),
+        ..given.fault(Json::Null)
+    })
 }
 
 /// The running pods of a step on one machine. There is at least one.
 pub(super) async fn find(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    selector: Option<Selector>,
+    fault: &FaultAction,
 ) -> Result<Vec<Pod>> {
-    let selector = selector.ok_or_else(|| FaultError::Refused("no pods are named".to_owned()))?;
-    let located = locate(tools, &selector).await?;
+    let selector = fault
+        .pods
+        .as_ref()
+        .ok_or_else(|| FaultError::Refused("no pods are named".to_owned()))?;
+    let located = locate(tools, selector).await?;
     let get = async |client: Client| {
         let mut pods = Vec::new();
         for pod in located.iter().filter(|it| it.machine == machine.as_str()) {
@@ -141,7 +134,7 @@ async fn delete(
     machine: &MachineName,
     verb: &FaultAction,
 ) -> Result<Confirmation> {
-    let pods = find(tools, machine, pods_of(verb)).await?;
+    let pods = find(tools, machine, verb).await?;
     if let Some(pod) = pods.iter().find(|pod| is_static(pod)) {
         return Err(FaultError::Refused(format!(
             "{} is a static pod, which keeps running if it is deleted: use `kill-pod` or `restart-service`",
@@ -190,7 +183,7 @@ async fn kill(
     machine: &MachineName,
     verb: &FaultAction,
 ) -> Result<Confirmation> {
-    let pods = find(tools, machine, pods_of(verb)).await?;
+    let pods = find(tools, machine, verb).await?;
     let uids = Vec::from_iter(pods.iter().map(uid_on_node));
     let begun = Timestamp::now();
     let script = include_str!("kill-pod.sh");

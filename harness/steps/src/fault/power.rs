@@ -5,51 +5,54 @@
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use quorate_model::{FaultAction, MachineName, State};
+use quorate_model::named::named;
+use quorate_model::{Effect, FaultMode, MachineName, State};
 use quorate_remote::capability::Capability;
 use quorate_remote::error::MachineError;
 use quorate_remote::power::PowerReport;
 use quorate_remote::process::ProcessError;
 use quorate_syntax::Field;
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use tokio_util::sync::CancellationToken;
 
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
+use super::in_pods;
 use super::key::{Key, Shape};
 use super::tools::FaultTools;
-use super::{in_pods, restore};
 use crate::constructors;
 
 pub(super) static KILL: Key = Key::machines(
     "kill: master2",
     "Cut the power to machines",
-    FaultAction::Kill,
-    spec,
+    "Revert it with `start` or `restore`.",
+    |_| Some(kill()),
 );
 pub(super) static STOP: Key = Key::machines(
     "stop: master2",
     "Shut machines down cleanly",
-    FaultAction::Stop,
-    spec,
+    "Revert it with `start` or `restore`.",
+    |_| Some(stop()),
 );
 pub(super) static START: Key = Key::machines(
     "start: master2",
     "Power machines on after `kill` or `stop`",
-    FaultAction::Start,
-    spec,
+    "\
+    Unlike `restore`, this step leaves the machine's other faults active, except that stopped \
+    systemd units start at boot.",
+    |_| Some(start()),
 );
 pub(super) static REBOOT: Key = Key::machines(
     "reboot: master2",
     "Shut machines down cleanly and power them on again",
-    FaultAction::Reboot,
-    spec,
+    "",
+    |_| Some(reboot()),
 );
 pub(super) static CRASH: Key = Key::machines(
     "crash: master2",
     "Restart machines at once, as after a crash: nothing is shut down, and files may be incomplete",
-    FaultAction::Crash,
-    spec,
+    "",
+    |_| Some(crash()),
 );
 pub(super) static PAUSE: Key = Key {
     field: Field::required(
@@ -57,12 +60,23 @@ pub(super) static PAUSE: Key = Key {
         "Freeze machines or pods: nothing in them runs",
         || PAUSE.short_schema(),
     ),
+    doc: "See also [faults in pods](#faults-in-pods).",
     what: "`pause`",
     fields: &[in_pods::ON, in_pods::PODS],
     value: Shape::Short("on", |given, problems| {
-        in_pods::decode(FaultAction::Pause, given, problems)
+        in_pods::decode(given.fault(Json::Null), given, problems)
     }),
-    spec: |verb| in_pods::spec(verb, spec),
+    spec: |fault| match fault.pods {
+        None => Some(pause()),
+        Some(_) => Some(FaultSpec {
+            effects: vec![Effect::PodsFrozen],
+            ..in_pods::spec(
+                fault,
+                "stops the processes of the pods with SIGSTOP",
+                |_, _| Vec::new(),
+            )
+        }),
+    },
 };
 
 /// How long a machine may take to change its state after it was switched.
@@ -71,63 +85,107 @@ const SETTLE: Duration = Duration::from_secs(30);
 const GONE_AFTER: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(250);
 
-fn spec(verb: &FaultAction) -> Option<FaultSpec> {
-    let off = |key: &Key| {
-        let how = "switches the machine off through its provider or your own commands";
-        FaultSpec {
-            inverse: Some(FaultAction::Start),
-            ..FaultSpec::from_outside(key.name(), how)
-        }
-    };
-    let (requires, spec) = match verb {
-        FaultAction::Kill => (Capability::Power, off(&KILL)),
-        FaultAction::Stop => (Capability::Power, off(&STOP)),
-        FaultAction::Pause => {
-            let lasting = FaultSpec::from_outside(
-                PAUSE.name(),
-                "freezes the machine through its provider; `restore` corrects its clock",
-            );
-            (
-                Capability::Pause,
-                FaultSpec {
-                    inverse: Some(FaultAction::Resume),
-                    ..lasting
-                },
-            )
-        }
-        FaultAction::Resume => (Capability::Pause, restore::spec()),
-        FaultAction::Reboot => (Capability::Restart, FaultSpec::brief(REBOOT.name())),
-        FaultAction::Crash => (Capability::Restart, FaultSpec::brief(CRASH.name())),
-        FaultAction::Start => (Capability::Power, FaultSpec::brief(START.name())),
-        _ => return None,
-    };
-    Some(FaultSpec {
-        requires: Some(requires),
-        inject: Some(|tools, machine, verb| Box::pin(switch(tools, machine, verb))),
-        ..spec
+named! {
+    /// A change of a machine's power state, named after the step that causes it.
+    enum Operation {
+        Kill = "kill",
+        Stop = "stop",
+        Start = "start",
+        Reboot = "reboot",
+        Crash = "crash",
+        Pause = "pause",
+        Resume = "restore",
+    }
+}
+
+fn kill() -> FaultSpec {
+    power_cut(FaultSpec {
+        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Kill))),
+        ..stop()
     })
 }
 
-/// Switches a machine as the verb says, and waits until it is in the new state.
+fn stop() -> FaultSpec {
+    FaultSpec {
+        effects: vec![Effect::PoweredOff],
+        requires: Some(Capability::Power),
+        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Stop))),
+        ..FaultSpec::from_outside(
+            "switches the machine off through its provider or your own commands",
+        )
+    }
+}
+
+fn start() -> FaultSpec {
+    FaultSpec {
+        mode: FaultMode::Revert,
+        effects: vec![Effect::PoweredOn],
+        requires: Some(Capability::Power),
+        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Start))),
+        ..FaultSpec::default()
+    }
+}
+
+fn reboot() -> FaultSpec {
+    FaultSpec {
+        effects: vec![Effect::Rebooted],
+        requires: Some(Capability::Restart),
+        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Reboot))),
+        ..FaultSpec::default()
+    }
+}
+
+fn crash() -> FaultSpec {
+    power_cut(FaultSpec {
+        effects: vec![Effect::Reset],
+        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Crash))),
+        ..reboot()
+    })
+}
+
+fn pause() -> FaultSpec {
+    FaultSpec {
+        effects: vec![Effect::Paused],
+        requires: Some(Capability::Pause),
+        milder_in_containers: Some("lets them go on accepting connections"),
+        inject: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Pause))),
+        restore: Some(|tools, machine, _| Box::pin(switch(tools, machine, Operation::Resume))),
+        ..FaultSpec::from_outside(
+            "freezes the machine through its provider; `restore` corrects its clock",
+        )
+    }
+}
+
+/// Adds the ways in which a simulated power cut can be milder than a real one.
+fn power_cut(spec: FaultSpec) -> FaultSpec {
+    FaultSpec {
+        milder_without: Some((Capability::PowerLoss, "keeps data that was never synced")),
+        milder_in_containers: Some(
+            "closes their connections, and keeps data that was never synced",
+        ),
+        ..spec
+    }
+}
+
+/// Performs the operation, and waits until the machine is in the new state.
 async fn switch(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    operation: Operation,
 ) -> Result<Confirmation> {
-    let name = spec(verb).expect("only verbs of this module get here").name;
-    let restarts = matches!(verb, FaultAction::Reboot | FaultAction::Crash);
+    let restarts = matches!(operation, Operation::Reboot | Operation::Crash);
     if restarts && !tools.fleet.can([machine], Capability::Power).await {
-        return restart_from_inside(tools, machine, verb).await;
+        return restart_from_inside(tools, machine, operation).await;
     }
-    let (from, to) = match verb {
-        FaultAction::Start => (State::Stopped, State::Running),
-        FaultAction::Resume => (State::Paused, State::Running),
-        FaultAction::Pause => (State::Running, State::Paused),
-        FaultAction::Reboot | FaultAction::Crash => (State::Running, State::Running),
+    let (from, to) = match operation {
+        Operation::Start => (State::Stopped, State::Running),
+        Operation::Resume => (State::Paused, State::Running),
+        Operation::Pause => (State::Running, State::Paused),
+        Operation::Reboot | Operation::Crash => (State::Running, State::Running),
         _ => (State::Running, State::Stopped),
     };
-    let before = match (verb, tools.step) {
-        (FaultAction::Start, None) => state_after_shutdown(tools, machine).await?,
+    let before = match (operation, tools.step) {
+        (Operation::Start, None) => state_after_shutdown(tools, machine).await?,
         _ => tools
             .fleet
             .state(machine, tools.cancel)
@@ -141,17 +199,17 @@ async fn switch(
     if before.state != from {
         let proof = before.proof;
         return Err(FaultError::Refused(format!(
-            "`{name}` would do nothing to {machine}: {proof}"
+            "`{operation}` would do nothing to {machine}: {proof}"
         )));
     }
     let begun = Timestamp::now();
     if restarts {
         // If this ends halfway, the machine is off.
-        tools.active.begin(machine, &FaultAction::Kill)?;
+        tools.active.begin(machine, &KILL.action())?;
     }
-    let switched = tell_provider(tools, machine, verb).await;
+    let switched = tell_provider(tools, machine, operation).await;
     if restarts && switched.is_ok() {
-        tools.active.forget(machine, &FaultAction::Kill);
+        tools.active.forget(machine, &KILL.action());
     }
     // What failed or was interrupted may have happened halfway.
     let uncancelled = CancellationToken::new();
@@ -173,7 +231,7 @@ async fn switch(
     // Every boot has its own time in the proof, so a reboot that changed nothing did not happen.
     if state != to || proof == before.proof {
         return Err(FaultError::Other(format!(
-            "`{name}` had no effect on {machine}: {proof}"
+            "`{operation}` had no effect on {machine}: {proof}"
         )));
     }
     let proof = cut
@@ -188,29 +246,29 @@ async fn switch(
 async fn tell_provider(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    operation: Operation,
 ) -> Result<Option<String>, MachineError> {
     let fleet = tools.fleet;
     let cancel = tools.cancel;
     let mut proof = None;
-    match verb {
-        FaultAction::Kill | FaultAction::Crash => {
+    match operation {
+        Operation::Kill | Operation::Crash => {
             proof = fleet.kill(machine, tools.together.take(), cancel).await?;
         }
-        FaultAction::Stop | FaultAction::Reboot => fleet.halt(machine, cancel).await?,
-        FaultAction::Pause => fleet.pause(machine, cancel).await?,
-        FaultAction::Resume => fleet.resume(machine, cancel).await?,
+        Operation::Stop | Operation::Reboot => fleet.halt(machine, cancel).await?,
+        Operation::Pause => fleet.pause(machine, cancel).await?,
+        Operation::Resume => fleet.resume(machine, cancel).await?,
         _ => {}
     }
     // Checks must know that the machine is off while the step is still under way.
-    if matches!(verb, FaultAction::Reboot | FaultAction::Crash)
+    if matches!(operation, Operation::Reboot | Operation::Crash)
         && let Ok(off) = fleet.state(machine, cancel).await
     {
         fleet.record_state(machine, off);
     }
     if matches!(
-        verb,
-        FaultAction::Start | FaultAction::Reboot | FaultAction::Crash
+        operation,
+        Operation::Start | Operation::Reboot | Operation::Crash
     ) {
         fleet.start(machine, cancel).await?;
     }
@@ -264,13 +322,13 @@ async fn settled(
 async fn restart_from_inside(
     tools: &FaultTools<'_>,
     machine: &MachineName,
-    verb: &FaultAction,
+    operation: Operation,
 ) -> Result<Confirmation> {
     // In a container, only the first process is new.
     let read = r#"echo "boot $(cat /proc/sys/kernel/random/boot_id), first process $(cut -d ' ' -f 22 /proc/1/stat)""#;
     let before = tools.script(machine, "look at the boot", read, &[]).await?;
-    let restart: &[&str] = match verb {
-        FaultAction::Crash => &["reboot", "--force", "--force", "--no-sync"],
+    let restart: &[&str] = match operation {
+        Operation::Crash => &["reboot", "--force", "--force", "--no-sync"],
         _ => &["systemctl", "reboot"],
     };
     tools.together.take().ready().await;

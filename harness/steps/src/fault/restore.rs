@@ -1,8 +1,8 @@
 //! `restore`: the step that ends any fault.
 
-use quorate_model::FaultAction;
+use quorate_model::FaultMode;
 use quorate_syntax::{Field, text_schema};
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
 use super::definition::FaultSpec;
 use super::key::{Key, ON, Shape};
@@ -14,6 +14,14 @@ pub(super) static KEY: Key = Key {
         "End all faults on these machines, the latest first",
         || KEY.short_schema(),
     ),
+    doc: "\
+        At least one of the machines must have a fault. If a fault has disappeared in the \
+        meantime, the run is `broken`. If one of your commands ends a fault, declare that with \
+        [`repairs`](#run).\n\n\
+        Two choices, such as `first` and `second`, may share a node. In that case, `restore: \
+        first` leaves the pod faults of `second` active. If `first` has only pod faults itself, \
+        all faults of `second` stay active. If no step has injected a fault into `first`, all \
+        faults on its machines end. `repairs: first` covers the same faults as `restore: first`.",
     what: "`restore`",
     fields: &[
         ON,
@@ -23,14 +31,14 @@ pub(super) static KEY: Key = Key {
             text_schema,
         ),
     ],
-    value: Shape::Short("on", |_, _| Some(FaultAction::Restore)),
-    spec: |verb| (*verb == FaultAction::Restore).then(spec),
+    value: Shape::Short("on", |given, _| Some(given.fault(Json::Null))),
+    spec: |_| {
+        Some(FaultSpec {
+            mode: FaultMode::Revert,
+            ..FaultSpec::default()
+        })
+    },
 };
-
-/// The spec of a verb that is a part of `restore`.
-pub(super) fn spec() -> FaultSpec {
-    FaultSpec::brief(KEY.name())
-}
 
 impl constructors::Fault {
     /// Ends all faults on these machines, the latest first.

@@ -2,15 +2,14 @@
 //! systemd. `kill-process` is for programs that are neither.
 
 use quorate_model::text::quoted;
-use quorate_model::{FaultAction, Service, Supervisor};
+use quorate_model::{Effect, FaultAction, Service, Supervisor};
 use quorate_syntax::Problems;
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, text};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
-use super::key::{Decode, FaultYaml, Key, ON, Shape};
-use super::restore;
+use super::key::{Decode, FaultYaml, Key, ON, Shape, SpecFn};
 use crate::constructors;
 
 /// Controls systemd units.
@@ -21,38 +20,26 @@ pub(super) const STATIC_POD: &str = include_str!("static-pod.sh");
 pub(super) static STOP: Key = on_service(
     "stop-service: { service: etcd, on: master2 }",
     "Stop a service and keep it down",
-    |given, problems| {
-        Some(match service(given, problems)? {
-            ServiceName::Known(service) => FaultAction::StopService { service },
-            ServiceName::Unit(unit) => {
-                let is_ssh = matches!(unit.trim_end_matches(".socket"), "ssh" | "sshd");
-                let problem = "without ssh, Quorate could not end this fault".to_owned();
-                let fix = "write `isolate` to cut the machine off";
-                given.check("service", !is_ssh, problem, fix, problems)?;
-                FaultAction::StopUnit { unit }
-            }
-        })
-    },
+    "\
+    Quorate finds a service by its systemd unit, or by its container in the static pod in \
+    `kube-system`, so other processes and pods with the same name are not affected. For static \
+    pods, kubelet must keep its logs in `/var/log/pods`, which is the default.",
+    decode_stop,
+    stop,
 );
 pub(super) static KILL: Key = on_service(
     "kill-service: { service: etcd, on: master2 }",
     "Kill the processes of a service; kubelet or systemd restarts them",
-    |given, problems| {
-        Some(match service(given, problems)? {
-            ServiceName::Known(service) => FaultAction::KillService { service },
-            ServiceName::Unit(unit) => FaultAction::KillUnit { unit },
-        })
-    },
+    "[Services](services.md) lists which services come back by themselves, and how soon.",
+    decode,
+    kill,
 );
 pub(super) static RESTART: Key = on_service(
     "restart-service: { service: kubelet, on: master2 }",
     "Stop a service and start it again",
-    |given, problems| {
-        Some(match service(given, problems)? {
-            ServiceName::Known(service) => FaultAction::RestartService { service },
-            ServiceName::Unit(unit) => FaultAction::RestartUnit { unit },
-        })
-    },
+    "",
+    decode,
+    restart,
 );
 
 pub(super) static KILL_PROCESS: Key = Key {
@@ -61,6 +48,10 @@ pub(super) static KILL_PROCESS: Key = Key {
         "Kill all processes of a program, for example one of your own",
         || KILL_PROCESS.schema(),
     ),
+    doc: "\
+        Use it for a program that is not a service, such as your own agent. Processes are \
+        matched by name, in containers too, so any other program with that name is also killed. \
+        The run is `broken` if no such process is running.",
     what: "`kill-process`",
     fields: &[
         ON,
@@ -71,13 +62,16 @@ pub(super) static KILL_PROCESS: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode_process),
-    spec: |verb| match verb {
-        FaultAction::KillProcess { name } => Some(kill_process(name)),
-        _ => None,
-    },
+    spec: kill_process,
 };
 
-const fn on_service(example: &'static str, doc: &'static str, decode: Decode) -> Key {
+const fn on_service(
+    example: &'static str,
+    summary: &'static str,
+    doc: &'static str,
+    decode: Decode,
+    spec: SpecFn,
+) -> Key {
     const FIELDS: &[Field] = &[
         Field::required(
             "service: etcd",
@@ -87,9 +81,10 @@ const fn on_service(example: &'static str, doc: &'static str, decode: Decode) ->
         ),
         ON,
     ];
-    let field = Field::required(example, doc, || STOP.schema());
+    let field = Field::required(example, summary, || STOP.schema());
     Key {
         field,
+        doc,
         what: "a service fault",
         fields: FIELDS,
         value: Shape::Mapping(decode),
@@ -97,25 +92,30 @@ const fn on_service(example: &'static str, doc: &'static str, decode: Decode) ->
     }
 }
 
-/// The value of the key `service`.
-enum ServiceName {
-    /// Quorate knows where it runs, and what depends on it.
-    Known(Service),
-    /// Any other systemd unit.
-    Unit(String),
-}
-
-fn service(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<ServiceName> {
+/// Stores the parameter `service` for a service whose role Quorate knows, and `unit` for any other
+/// systemd unit.
+fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = given.fields.read("service", problems, text)?;
     let Some(&(_, service)) = Service::WORDS.iter().find(|(word, _)| *word == name) else {
-        return unit(name, given, problems).map(ServiceName::Unit);
+        let unit = unit(name, given, problems)?;
+        return Some(given.fault(json!({ "unit": unit })));
     };
     // So that scenarios for HAProxy work with nginx too.
     let balancer = given.scope.balancer.filter(|_| service.is_balancer());
     let problem = "this cluster has HAProxy, not nginx".to_owned();
     let is_known = service != Service::Nginx || balancer != Some(Service::Haproxy);
     given.check("service", is_known, problem, "write `haproxy`", problems)?;
-    Some(ServiceName::Known(balancer.unwrap_or(service)))
+    Some(given.fault(json!({ "service": balancer.unwrap_or(service) })))
+}
+
+fn decode_stop(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let fault = decode(given, problems)?;
+    let unit: String = fault.parameter("unit").unwrap_or_default();
+    let is_ssh = matches!(unit.trim_end_matches(".socket"), "ssh" | "sshd");
+    let problem = "without ssh, Quorate could not end this fault";
+    let fix = "write `isolate` to cut the machine off";
+    given.check("service", !is_ssh, problem, fix, problems)?;
+    Some(fault)
 }
 
 fn unit(name: &str, given: &FaultYaml<'_>, problems: &mut Problems) -> Option<String> {
@@ -144,82 +144,91 @@ fn decode_process(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Faul
     let problem = format!("{} is not the file name of a program", quoted(&name));
     let fix = "write it without its folder and arguments: `name: calico-node`";
     given.check("name", is_good, problem, fix, problems)?;
-    Some(FaultAction::KillProcess { name })
+    Some(given.fault(json!({ "name": name })))
 }
 
-fn spec(verb: &FaultAction) -> Option<FaultSpec> {
-    let name = match verb {
-        FaultAction::StopUnit { unit }
-        | FaultAction::StartUnit { unit }
-        | FaultAction::KillUnit { unit }
-        | FaultAction::RestartUnit { unit } => unit,
-        _ => verb.service()?.as_str(),
-    };
-    let (action, spec) = match verb {
-        FaultAction::StopService { service } => {
-            let lasting = FaultSpec::on_machine(
-                STOP.name(),
-                "stops the unit, or moves the manifest of the static pod away",
-            );
-            let inverse = Some(FaultAction::StartService { service: *service });
-            ("stop", FaultSpec { inverse, ..lasting })
-        }
-        FaultAction::StopUnit { unit } => {
-            let inverse = Some(FaultAction::StartUnit { unit: unit.clone() });
-            (
-                "stop",
-                FaultSpec {
-                    inverse,
-                    ..FaultSpec::on_machine(STOP.name(), "stops the unit")
-                },
-            )
-        }
-        FaultAction::KillService { .. } | FaultAction::KillUnit { .. } => {
-            ("kill", FaultSpec::brief(KILL.name()))
-        }
-        FaultAction::RestartService { .. } | FaultAction::RestartUnit { .. } => {
-            ("restart", FaultSpec::brief(RESTART.name()))
-        }
-        _ => ("start", restore::spec()),
-    };
-    let name = name.to_owned();
-    let service = verb.service();
-    let is_static_pod =
-        service.is_some_and(|service| service.supervisor() == Supervisor::StaticPod);
+fn stop(fault: &FaultAction) -> Option<FaultSpec> {
+    let lasting =
+        FaultSpec::on_machine("stops the unit, or moves the manifest of the static pod away");
+    let mut spec = control(fault, "stop", Effect::ServiceStopped, lasting)?;
+    if spec
+        .acts_on
+        .is_none_or(|service| service.supervisor() == Supervisor::Unit)
+    {
+        spec.effects.push(Effect::UnitStopped);
+    }
     Some(FaultSpec {
+        needs_to_restore: spec.needs,
+        outlasts_boot: true,
+        ..spec
+    })
+}
+
+fn kill(fault: &FaultAction) -> Option<FaultSpec> {
+    Some(FaultSpec {
+        // Killing a process needs no kubelet.
+        needs: &[],
+        ..control(fault, "kill", Effect::ServiceKilled, FaultSpec::default())?
+    })
+}
+
+fn restart(fault: &FaultAction) -> Option<FaultSpec> {
+    control(
+        fault,
+        "restart",
+        Effect::ServiceRestarted,
+        FaultSpec::default(),
+    )
+}
+
+/// Extends `base` to a fault that passes `command` to the script for its unit or static pod.
+fn control(
+    fault: &FaultAction,
+    command: &'static str,
+    effect: fn(Service) -> Effect,
+    base: FaultSpec,
+) -> Option<FaultSpec> {
+    let service: Option<Service> = fault.parameter("service");
+    let name: String = service
+        .map(String::from)
+        .or_else(|| fault.parameter("unit"))?;
+    // A unit such as `kubelet.service` is a known service too.
+    let is_this_unit =
+        |known: &Service| known.supervisor() == Supervisor::Unit && known.as_str() == name;
+    let affected = service.or_else(|| Service::all().into_iter().find(is_this_unit));
+    Some(FaultSpec {
+        effects: affected.map(effect).into_iter().collect(),
         subject: Some(name.clone()),
         acts_on: service,
-        // Killing a process needs no kubelet.
-        needs: if is_static_pod && action != "kill" {
-            &[Service::Kubelet, Service::Containerd]
-        } else {
-            &[]
+        needs: match service.map(Service::supervisor) {
+            Some(Supervisor::StaticPod) => &[Service::Kubelet, Service::Containerd],
+            _ => &[],
         },
         script: Some(Box::new(move |tools, _| {
             let is_static_pod = service
                 .is_some_and(|service| tools.layout.supervisor(service) == Supervisor::StaticPod);
             Script {
                 text: if is_static_pod { STATIC_POD } else { UNIT },
-                inject: args(&[&action, &name, &tools.layout.manifests]),
+                inject: args(&[&command, &name, &tools.layout.manifests]),
                 undo: args(&[&"start", &name, &tools.layout.manifests]),
             }
         })),
-        ..spec
+        ..base
     })
 }
 
-fn kill_process(name: &str) -> FaultSpec {
-    let inject = args(&[&name]);
-    FaultSpec {
-        subject: Some(name.to_owned()),
+fn kill_process(fault: &FaultAction) -> Option<FaultSpec> {
+    let name: String = fault.parameter("name")?;
+    Some(FaultSpec {
+        subject: Some(name.clone()),
         programs: &["pgrep", "ps"],
         script: Some(Box::new(move |_, _| Script {
             text: include_str!("kill-process.sh"),
-            inject: inject.clone(),
+            inject: args(&[&name]),
             undo: Vec::new(),
         })),
-        ..FaultSpec::brief(KILL_PROCESS.name())
-    }
+        ..FaultSpec::default()
+    })
 }
 
 impl constructors::Fault {

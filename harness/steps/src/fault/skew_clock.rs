@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::SignedDuration;
-use quorate_model::FaultAction;
+use quorate_model::Effect;
 use quorate_model::text::format_duration;
 use quorate_remote::capability::Capability;
 use quorate_syntax::duration;
@@ -20,6 +20,9 @@ pub(super) static KEY: Key = Key {
         "Set the clock forward or back",
         || KEY.schema(),
     ),
+    doc: "\
+        Needs virtual machines, because containers share the clock of the host. Time \
+        synchronization is off while the fault is active.",
     what: "`skew-clock`",
     fields: &[
         ON,
@@ -30,32 +33,26 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(|given, problems| {
-        Some(FaultAction::SkewClock {
-            by: given.fields.read("by", problems, duration::decode_signed)?,
-        })
+        let by = given.fields.read("by", problems, duration::decode_signed)?;
+        Some(given.fault(json!({ "by": by })))
     }),
-    spec: |verb| match verb {
-        FaultAction::SkewClock { by } => Some(spec(*by)),
-        _ => None,
-    },
+    spec: |fault| fault.parameter("by").map(spec),
 };
 
 fn spec(by: SignedDuration) -> FaultSpec {
     let sign = if by.is_negative() { "-" } else { "" };
     FaultSpec {
-        details: format!(" by {sign}{}", format_duration(by.unsigned_abs())),
+        effects: vec![Effect::ClockOffset(by)],
+        details: format!("by {sign}{}", format_duration(by.unsigned_abs())),
         requires: Some(Capability::OwnClock),
         script: Some(Box::new(move |_, _| Script {
             text: include_str!("clock.sh"),
             inject: args(&[&"skew", &by.as_millis()]),
             undo: args(&[&"right"]),
         })),
-        // `resume` would correct the clock.
-        excludes: Some(|next| *next == FaultAction::Pause),
-        ..FaultSpec::on_machine(
-            KEY.name(),
-            "sets the clock and stops the service that corrects it",
-        )
+        // Resuming a paused machine would correct its clock.
+        excludes: Some(Box::new(|next, _| next.has(&Effect::Paused))),
+        ..FaultSpec::on_machine("sets the clock and stops the service that corrects it")
     }
 }
 

@@ -24,6 +24,9 @@ pub(super) static KEY: Key = Key {
         "Limit, delay or drop what machines or pods send",
         schema,
     ),
+    doc: "\
+        Set at least one of `rate`, `delay` and `loss`. `delay` and `loss` need a kernel with \
+        netem.",
     what: "`slow`",
     fields: &[
         in_pods::ON,
@@ -41,12 +44,7 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode),
-    spec: |verb| {
-        in_pods::spec(verb, |verb| match verb {
-            FaultAction::Slow { rate, delay, loss } => Some(spec(*rate, *delay, *loss)),
-            _ => None,
-        })
-    },
+    spec,
 };
 
 fn schema() -> Json {
@@ -85,14 +83,18 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         fix,
         problems,
     )?;
-    in_pods::decode(FaultAction::Slow { rate, delay, loss }, given, problems)
+    let fault = given.fault(json!({ "rate": rate, "delay": delay, "loss": loss }));
+    in_pods::decode(fault, given, problems)
 }
 
-fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultSpec {
+fn spec(fault: &FaultAction) -> Option<FaultSpec> {
+    let rate: Option<u64> = fault.parameter("rate")?;
+    let delay: Option<Duration> = fault.parameter("delay")?;
+    let loss: Option<u32> = fault.parameter("loss")?;
     let parts = [
-        rate.map(|rate| format!(" to {}/s", format_rate(rate))),
-        delay.map(|delay| format!(" by {}", format_duration(delay))),
-        loss.map(|loss| format!(" dropping {loss}%")),
+        rate.map(|rate| format!("to {}/s", format_rate(rate))),
+        delay.map(|delay| format!("by {}", format_duration(delay))),
+        loss.map(|loss| format!("dropping {loss}%")),
     ];
     let is_limited_only = delay.is_none() && loss.is_none();
     let limits = [
@@ -101,33 +103,42 @@ fn spec(rate: Option<u64>, delay: Option<Duration>, loss: Option<u32>) -> FaultS
         loss.map(u128::from),
     ];
     let limits = limits.map(|limit| limit.map_or("-".to_owned(), |limit| limit.to_string()));
-    FaultSpec {
-        details: parts.into_iter().flatten().collect(),
+    let base = if fault.hits_only_pods() {
+        let how = "adds a queueing discipline to the interfaces of the pods";
+        in_pods::spec(fault, how, move |tools, machine| {
+            [limits.to_vec(), args(&[&tools.address(machine)])].concat()
+        })
+    } else {
+        FaultSpec {
+            needs_network: true,
+            script: Some(Box::new(move |tools, machine| {
+                let own = tools.address(machine);
+                Script {
+                    text: include_str!("slow.sh"),
+                    inject: [
+                        args(&[&"add", &own]),
+                        limits.to_vec(),
+                        tools.others(machine),
+                    ]
+                    .concat(),
+                    undo: args(&[&"remove", &own]),
+                }
+            })),
+            ..FaultSpec::on_machine(
+                "adds a queueing discipline to the network interface, which also slows down ssh",
+            )
+        }
+    };
+    Some(FaultSpec {
+        details: Vec::from_iter(parts.into_iter().flatten()).join(" "),
         requires: Some(if is_limited_only {
             Capability::NetworkRate
         } else {
             Capability::NetworkDelay
         }),
-        pod_parameters: limits.to_vec(),
         programs: &["tc", "ping"],
-        script: Some(Box::new(move |tools, machine| {
-            let own = tools.address(machine);
-            Script {
-                text: include_str!("slow.sh"),
-                inject: [
-                    args(&[&"add", &own]),
-                    limits.to_vec(),
-                    tools.others(machine),
-                ]
-                .concat(),
-                undo: args(&[&"remove", &own]),
-            }
-        })),
-        ..FaultSpec::on_machine(
-            KEY.name(),
-            "adds a queueing discipline to the network interface, which also slows down ssh",
-        )
-    }
+        ..base
+    })
 }
 
 impl constructors::Fault {

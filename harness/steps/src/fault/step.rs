@@ -8,8 +8,7 @@ use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, Scope, text};
 
 use super::key::nodes_of;
-use super::registry::{FaultActionExt, KEYS};
-use super::rules::{describe, inverse, is_repetition, short_name};
+use super::{KEYS, inverse};
 
 /// A step that injects or reverts a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,10 +38,8 @@ pub enum SparedFaults {
 impl Fault {
     /// The step that ends just the fault that `step` has injected into these machines, unless it ends by itself.
     pub fn revert_on(&self, step: usize, on: Target) -> Option<Self> {
-        let (verb, only) = match inverse(&self.verb)? {
-            FaultAction::Start => (FaultAction::Start, None),
-            _ => (FaultAction::Restore, Some(short_name(&self.verb))),
-        };
+        let verb = inverse(&self.verb)?;
+        let only = verb.is_restore().then(|| self.verb.short_name().to_owned());
         Some(Self {
             verb,
             on,
@@ -57,7 +54,7 @@ impl Fault {
         match &self.spared {
             SparedFaults::These(faults) => faults.contains(active),
             SparedFaults::AllBut(ended) => {
-                !is_repetition(active, ended) || active.injected_by() != ended.injected_by()
+                !active.repeats(ended) || active.injected_by != ended.injected_by
             }
         }
     }
@@ -68,13 +65,12 @@ impl fmt::Display for Fault {
         if let Some(only) = &self.only {
             return write!(f, "restore {} (only {only})", self.on);
         }
-        let spec = self.verb.spec();
-        match spec.pods {
+        match &self.verb.pods {
             // Their nodes go without saying.
             Some(pods) if self.on == nodes_of(pods.clone()) => {
-                write!(f, "{} {pods}{}", spec.name, spec.details)
+                write!(f, "{}{}", self.verb, self.verb.suffix())
             }
-            _ => f.write_str(&describe(&self.verb, &self.on)),
+            _ => f.write_str(&self.verb.describe(&self.on)),
         }
     }
 }

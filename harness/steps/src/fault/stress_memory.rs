@@ -1,7 +1,7 @@
 //! `stress-memory`: the machine has hardly any memory left.
 
-use quorate_model::FaultAction;
 use quorate_model::text::format_size;
+use quorate_model::{Effect, FaultAction};
 use quorate_syntax::table::Field;
 use quorate_syntax::{Problems, size};
 use serde_json::json;
@@ -19,6 +19,13 @@ pub(super) static KEY: Key = Key {
         "Use up the memory of machines",
         || KEY.schema(),
     ),
+    doc: "\
+        kubelet may evict pods, and the kernel may kill processes. Quorate allocates the memory \
+        only once, so memory that evicted pods and killed processes release becomes available \
+        again. After `restore`, kubelet may wait up to five minutes before it restarts a \
+        container that was killed repeatedly.\n\n\
+        If the machine is a container, the fault applies to its memory limit. It is refused if \
+        the container has no limit, or if the host would have less than 1 GiB left.",
     what: "`stress-memory`",
     fields: &[
         ON,
@@ -29,10 +36,7 @@ pub(super) static KEY: Key = Key {
         ),
     ],
     value: Shape::Mapping(decode),
-    spec: |verb| match verb {
-        FaultAction::EatMemory { leave } => Some(spec(*leave)),
-        _ => None,
-    },
+    spec: |fault| fault.parameter("leave").map(spec),
 };
 
 fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
@@ -48,23 +52,20 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         "write at least `leave: 64MiB`",
         problems,
     )?;
-    Some(FaultAction::EatMemory { leave })
+    Some(given.fault(json!({ "leave": leave })))
 }
 
 fn spec(leave: u64) -> FaultSpec {
     FaultSpec {
-        details: format!(" leaving {}", format_size(leave)),
-        risks_etcd: true,
+        effects: vec![Effect::MemoryPressure, Effect::EtcdImpaired],
+        details: format!("leaving {}", format_size(leave)),
         programs: &["memory-limit"],
         script: Some(Box::new(move |_, _| Script {
             text: include_str!("stress-memory.sh"),
             inject: args(&[&"fill", &leave]),
             undo: args(&[&"free"]),
         })),
-        ..FaultSpec::on_machine(
-            KEY.name(),
-            "fills the memory with a file in `/run/quorate/memory`",
-        )
+        ..FaultSpec::on_machine("fills the memory with a file in `/run/quorate/memory`")
     }
 }
 

@@ -1,15 +1,16 @@
-use std::collections::BTreeSet;
-use std::time::Duration;
+//! Properties of all registered faults, and the rules for conflicts.
 
-use jiff::SignedDuration;
+use std::collections::BTreeSet;
+
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load;
-use quorate_model::{CustomFault, Direction, FaultAction, Peers};
+use quorate_model::{Direction, FaultMode, Service};
 use serde_json::json;
 
+use super::testing::action;
 use super::*;
 
-/// What the examples of all steps do, in the order of the reference.
+/// The actions of the examples of all steps, in the order of the registry.
 pub(super) fn all() -> Vec<FaultAction> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("scenario.yaml");
@@ -31,66 +32,132 @@ pub(super) fn all() -> Vec<FaultAction> {
 }
 
 #[test]
-fn every_step_has_the_name_of_its_verb() {
-    let steps: Vec<&str> = KEYS.iter().map(|key| key.name()).collect();
-    assert_eq!(
-        steps,
-        all().iter().map(FaultAction::as_str).collect::<Vec<_>>()
-    );
-    assert_eq!(steps.iter().collect::<BTreeSet<_>>().len(), steps.len());
+fn registry_has_no_duplicate_names() {
+    let names: BTreeSet<&str> = KEYS.iter().map(|key| key.name()).collect();
+    assert_eq!(names.len(), KEYS.len());
 }
 
 #[test]
-fn every_fault_is_reverted_by_a_step_that_reverts_it() {
-    for verb in all() {
-        assert_eq!(verb.lasts(), inverse(&verb).is_some(), "{verb:?}");
-        if let Some(inverse) = inverse(&verb) {
-            assert!(
-                inverse.reverts() && reverts(&inverse, &verb),
-                "{verb:?} by {inverse:?}"
-            );
-            assert!(!verb.reverts(), "{verb:?} would need to be reverted itself");
+fn every_fault_can_be_injected_and_every_lasting_fault_reverted() {
+    for fault in all().into_iter().filter(|fault| !fault.reverts()) {
+        let spec = spec(&fault);
+        assert!(spec.script.is_some() || spec.inject.is_some(), "{fault}");
+        assert_eq!(inverse(&fault).is_some(), fault.lasts(), "{fault}");
+        if let Some(inverse) = inverse(&fault) {
+            assert!(inverse.reverts() && inverse.ends(&fault), "{fault}");
+            let has_revert = spec.script.is_some() || spec.restore.is_some();
+            assert!(has_revert || inverse.boots(), "{fault}");
         }
     }
 }
 
+/// `quorate clean` reverts faults that it has read from a ledger.
 #[test]
-fn verbs_are_written_to_events_and_read_back() {
+fn recorded_faults_keep_their_effects_and_their_spec() {
     let others = [
-        FaultAction::Partition {
-            from: Peers::Others,
-            direction: Direction::In,
-        },
-        FaultAction::Slow {
-            rate: None,
-            delay: Some(Duration::from_millis(1500)),
-            loss: Some(5),
-        },
-        FaultAction::SkewClock {
-            by: SignedDuration::from_mins(-5),
-        },
+        "partition: { pods: app=db, from: { pods: app=web }, direction: in }",
+        "slow: { delay: 1500ms, loss: 5% }",
+        "skew-clock: { by: -5m }",
+        "stop-service: { service: cron }",
     ];
-    for mut verb in all().into_iter().chain(others) {
-        let text = serde_json::to_string(&verb).unwrap();
-        assert!(
-            text.starts_with(&format!(r#"{{"verb":"{}""#, verb.as_str())),
-            "{text}"
-        );
-        if let FaultAction::Custom(fault) = &mut verb {
-            *fault = CustomFault {
-                name: fault.name.clone(),
-                ..CustomFault::default()
-            };
-        }
-        assert_eq!(
-            serde_json::from_str::<FaultAction>(&text).unwrap(),
-            verb,
-            "{text}"
-        );
+    for mut fault in all().into_iter().chain(others.map(action)) {
+        let text = serde_json::to_string(&fault).unwrap();
+        let recorded: FaultAction = serde_json::from_str(&text).unwrap();
+        fault.commands = None;
+        assert_eq!(recorded, fault, "{text}");
+        let spec = spec(&recorded);
+        assert_eq!((spec.mode, spec.effects), (fault.mode, fault.effects));
     }
 }
 
 #[test]
-fn a_known_verb_without_its_parameters_is_an_error() {
-    assert!(serde_json::from_value::<FaultAction>(json!({ "verb": "stop-service" })).is_err());
+fn commands_of_custom_faults_are_not_recorded() {
+    let fault = action("fault: { name: a, inject: echo hunter2, verify: b, revert: c }");
+    assert!(fault.commands.is_some());
+    assert!(!json!(fault).to_string().contains("hunter2"));
+}
+
+#[test]
+fn recorded_fault_without_a_mode_is_rejected() {
+    assert!(serde_json::from_value::<FaultAction>(json!({ "verb": "kill" })).is_err());
+}
+
+#[test]
+fn unknown_fault_has_nothing_to_run() {
+    for name in ["from-another-version", "stop-service"] {
+        let spec = spec(&FaultAction {
+            name: name.to_owned(),
+            mode: FaultMode::Lasting,
+            ..FaultAction::default()
+        });
+        assert!(spec.script.is_none() && spec.restore.is_none());
+    }
+}
+
+#[test]
+fn effects_depend_on_the_parameters() {
+    use Effect::*;
+    let blocked = |port| PortsBlocked {
+        ports: vec![port],
+        direction: Direction::Both,
+    };
+    let kubelet = vec![ServiceStopped(Service::Kubelet), UnitStopped];
+    for (step, effects) in [
+        ("block: { ports: [80] }", vec![blocked(80)]),
+        (
+            "block: { ports: [2380] }",
+            vec![blocked(2380), EtcdImpaired],
+        ),
+        (
+            "stop-service: { service: etcd }",
+            vec![ServiceStopped(Service::Etcd)],
+        ),
+        ("stop-service: { service: etcd.service }", vec![UnitStopped]),
+        ("stop-service: { service: kubelet }", kubelet.clone()),
+        ("stop-service: { service: kubelet.service }", kubelet),
+    ] {
+        assert_eq!(action(step).effects, effects, "{step}");
+    }
+}
+
+#[test]
+fn faults_in_pods_have_no_effect_on_their_machine() {
+    for (step, effects) in [
+        ("pause: { pods: app=db }", vec![Effect::PodsFrozen]),
+        ("kill-pod: { pods: app=db }", vec![Effect::PodsKilled]),
+        ("isolate: { pods: app=db }", vec![]),
+        ("partition: { pods: app=db }", vec![]),
+        ("block: { pods: app=db, ports: [2380] }", vec![]),
+        ("fill-disk: { pods: app=db }", vec![]),
+    ] {
+        assert_eq!(action(step).effects, effects, "{step}");
+    }
+}
+
+#[test]
+fn conflict_follows_from_effects_and_requirements() {
+    let stop_kubelet = "stop-service: { service: kubelet.service }";
+    let stop_cron = "stop-service: { service: cron }";
+    let slow = "slow: { rate: 1mbit }";
+    let slow_volumes = "slow-disk: { pods: app=db, rate: 1MiB }";
+    for (active, next, expected) in [
+        ("isolate", slow, true),
+        (slow, "isolate", false),
+        (slow, "change-address", true),
+        ("change-address", "isolate", true),
+        ("isolate", "slow: { pods: app=db, rate: 1mbit }", false),
+        ("block: { ports: [2380] }", "wipe", true),
+        ("block: { ports: [80] }", "wipe", false),
+        (stop_kubelet, "restart-service: { service: etcd }", true),
+        (stop_cron, "kill-service: { service: cron }", true),
+        (stop_cron, "crash", false),
+        (slow, "crash", true),
+        (slow_volumes, slow_volumes, true),
+        (slow_volumes, "kill-pod: { pods: app=db }", true),
+        (slow_volumes, "kill-pod: { pods: app=web }", false),
+        (slow_volumes, "restart-service: { service: etcd }", false),
+    ] {
+        let found = conflict(&action(active), &action(next));
+        assert_eq!(found, expected, "{active}, then {next}");
+    }
 }

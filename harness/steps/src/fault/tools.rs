@@ -4,14 +4,14 @@ use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Pod;
-use quorate_model::{FaultAction, Layout, MachineName};
+use quorate_model::{Layout, MachineName};
 use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
 use quorate_remote::power::PowerCutBarrier;
 use quorate_remote::process::ProcessError;
 use tokio_util::sync::CancellationToken;
 
+use super::active::FaultTracker;
 use super::error::{FaultError, Result};
 
 /// How long a step may take to inject or revert a fault. A kubelet that waits for its own API
@@ -54,7 +54,8 @@ pub struct FaultTools<'a> {
     pub(super) cancel: &'a CancellationToken,
     /// The step of the scenario; none at the end of a run.
     pub(super) step: Option<usize>,
-    pub(super) active: &'a dyn OtherFaults,
+    /// The faults that are active now.
+    pub(super) active: &'a FaultTracker,
     /// Where Kubernetes keeps its services.
     pub(super) layout: &'static Layout,
     /// The client whose last request to the API was answered.
@@ -63,34 +64,6 @@ pub struct FaultTools<'a> {
     pub(super) step_machines: &'a [MachineName],
     /// Waits for the other machines of the step.
     pub(super) together: Cell<PowerCutBarrier>,
-}
-
-/// What one fault needs to know about the others that are active. It is a trait so that the modules
-/// of faults do not depend on the list of all faults.
-pub(super) trait OtherFaults {
-    /// Whether an active fault makes the machine's etcd member unavailable to the others.
-    fn lacks_etcd(&self, machine: &MachineName) -> bool;
-
-    /// Whether a machine is off or paused.
-    fn is_down(&self, machine: &MachineName) -> bool;
-
-    /// Whether the etcd member of a machine is wiped.
-    fn wiped(&self, machine: &MachineName) -> bool;
-
-    /// Remembers the pods that a fault hits. Their labels may change afterwards.
-    fn remember_hit(&self, machine: &MachineName, verb: &FaultAction, pods: Vec<Pod>);
-
-    /// The pods that a fault hit when it was last injected.
-    fn hit_by(&self, machine: &MachineName, verb: &FaultAction) -> Vec<Pod>;
-
-    /// Whether an earlier step has hit this pod with the same fault, which is still active.
-    fn has_already(&self, pod: &Pod, verb: &FaultAction) -> bool;
-
-    /// A step is about to act on a machine.
-    fn begin(&self, machine: &MachineName, verb: &FaultAction) -> Result<()>;
-
-    /// One fault of a machine was reverted.
-    fn forget(&self, machine: &MachineName, verb: &FaultAction);
 }
 
 impl FaultTools<'_> {

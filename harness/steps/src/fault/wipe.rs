@@ -2,7 +2,7 @@
 //! member.
 
 use jiff::Timestamp;
-use quorate_model::{FaultAction, MachineName, Service};
+use quorate_model::{Effect, MachineName, Service};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -16,8 +16,14 @@ use crate::constructors;
 pub(super) static KEY: Key = Key::machines(
     "wipe: master2",
     "Stop etcd members and delete their data",
-    FaultAction::Wipe,
-    |verb| (*verb == FaultAction::Wipe).then(spec),
+    "\
+    `restore` removes the dead member from the cluster and adds a new one. You cannot wipe so \
+    many members that etcd loses its quorum.\n\n\
+    etcd accepts a new member only if all others are running, so Quorate checks every member \
+    before it deletes anything. If a member is unhealthy for a reason other than an active \
+    fault, the fault is refused and the run is `broken`. If another fault has taken a member \
+    down, revert that fault first.",
+    |_| Some(spec()),
 );
 
 /// Another machine with a healthy member, which can change the members.
@@ -108,14 +114,17 @@ struct ListedMember {
 
 fn spec() -> FaultSpec {
     FaultSpec {
+        effects: vec![Effect::EtcdDataLost],
         acts_on: Some(Service::Etcd),
         needs: &[Service::Kubelet, Service::Containerd, Service::Etcd],
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
+        needs_network: true,
+        excludes: Some(Box::new(|_, next| next.uses(Service::Etcd))),
         without_kubeadm: Some(etcd::CUT_OFF),
         look: Some(|tools, on| Box::pin(look(tools, on))),
         inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
         restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
-        ..FaultSpec::from_outside(KEY.name(), "deletes the data of the member")
+        ..FaultSpec::from_outside("deletes the data of the member")
     }
 }
 

@@ -1,7 +1,8 @@
 //! Timelines of runs that fail after 100 s, and the cause that the report names.
 
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
-use quorate_model::{FaultAction, Moment, Service, State};
+use quorate_model::{FaultAction, Moment, State};
+use quorate_steps::fault::testing::action;
 
 use crate::report::Summary;
 use crate::report::summary::Failure;
@@ -9,15 +10,14 @@ use crate::report::testing::{LogBuilder, Work, wall, work};
 
 const MEMBER: &str = "the etcd member on master2 is unhealthy";
 const API: &str = "the API does not answer through the balancer";
-const KILL_ETCD: FaultAction = FaultAction::KillService {
-    service: Service::Etcd,
-};
-const STOP_ETCD: FaultAction = FaultAction::StopService {
-    service: Service::Etcd,
-};
-const START_ETCD: FaultAction = FaultAction::StartService {
-    service: Service::Etcd,
-};
+
+fn kill_etcd() -> FaultAction {
+    action("kill-service: { service: etcd }")
+}
+
+fn stop_etcd() -> FaultAction {
+    action("stop-service: { service: etcd }")
+}
 
 fn log(faults: &[(f64, FaultAction, &str)]) -> LogBuilder {
     let mut log = LogBuilder::new("cause");
@@ -92,7 +92,7 @@ fn cause(failure: &Failure) -> Option<&str> {
 
 #[test]
 fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
-    let failure = failed_with(&[(50.0, KILL_ETCD, "master2")], crash("etcd"), MEMBER);
+    let failure = failed_with(&[(50.0, kill_etcd(), "master2")], crash("etcd"), MEMBER);
     assert_eq!(cause(&failure), Some("master2: etcd panics"));
     assert_eq!(
         (failure.machine.as_deref(), failure.logs_from.since_start()),
@@ -104,7 +104,7 @@ fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
 #[test]
 fn a_fault_on_another_machine_does_not_explain_a_crash_of_etcd() {
     let failure = failed_with(
-        &[(50.0, FaultAction::Isolate, "master3")],
+        &[(50.0, action("isolate"), "master3")],
         crash("etcd"),
         MEMBER,
     );
@@ -113,9 +113,12 @@ fn a_fault_on_another_machine_does_not_explain_a_crash_of_etcd() {
 
 #[test]
 fn a_container_that_crashes_because_of_a_fault_is_shown_but_is_not_the_cause() {
-    let active = [(50.0, STOP_ETCD, "master2")];
-    let reverted = [(50.0, STOP_ETCD, "master2"), (90.0, START_ETCD, "master2")];
-    let elsewhere = [(50.0, STOP_ETCD, "master1")];
+    let active = [(50.0, stop_etcd(), "master2")];
+    let reverted = [
+        (50.0, stop_etcd(), "master2"),
+        (90.0, action("restore"), "master2"),
+    ];
+    let elsewhere = [(50.0, stop_etcd(), "master1")];
     for faults in [&active[..], &reverted, &elsewhere] {
         let failure = failed_with(
             faults,
@@ -141,7 +144,7 @@ fn a_container_that_ended_once_or_was_killed_does_not_keep_crashing() {
         MEMBER,
     );
     assert_eq!((cause(&once), once.crashes.len()), (None, 0));
-    let killed = failed_with(&[(82.0, KILL_ETCD, "master2")], crash("etcd"), MEMBER);
+    let killed = failed_with(&[(82.0, kill_etcd(), "master2")], crash("etcd"), MEMBER);
     assert_eq!(
         (cause(&killed), killed.crashes.len()),
         (Some("kill-service etcd on master2"), 0)
@@ -182,7 +185,7 @@ fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
 
 #[test]
 fn after_names_the_latest_fault_if_none_is_active() {
-    let faults = [(50.0, FaultAction::Reboot, "master3")];
+    let faults = [(50.0, action("reboot"), "master3")];
     assert_eq!(cause(&failed(log(&faults), MEMBER)), Some("reboot master3"));
     assert_eq!(cause(&failed(log(&[]), MEMBER)), None);
 }
@@ -190,9 +193,9 @@ fn after_names_the_latest_fault_if_none_is_active() {
 #[test]
 fn after_omits_faults_that_were_injected_during_the_outage() {
     for (at, verb, expected) in [
-        (80.0, FaultAction::Kill, Some("kill master1")),
-        (80.0, FaultAction::Reboot, Some("reboot master1")),
-        (90.0, FaultAction::Kill, None),
+        (80.0, action("kill"), Some("kill master1")),
+        (80.0, action("reboot"), Some("reboot master1")),
+        (90.0, action("kill"), None),
     ] {
         let mut log = log(&[(at, verb, "master1")]);
         let invariant = "API outages stay below 20s".to_owned();

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use quorate_model::event::{Artifact, Event, FileRole, Phase, Provider, Verdict};
 use quorate_model::history::log;
-use quorate_model::{FaultAction, State};
+use quorate_model::{State};
+use quorate_steps::fault::testing::action;
 
 use super::*;
 use crate::report::testing;
@@ -168,7 +169,7 @@ fn text_from_events_cannot_become_markup() {
         Some(EVIL),
         None,
     );
-    log.fault(1.5, FaultAction::Kill, EVIL);
+    log.fault(1.5, action("kill"), EVIL);
     log.work(&testing::work(Phase::Scenario, EVIL, 1.0, 3.0));
     log.end(9.0, Verdict::Failed, &format!("{EVIL}\n{EVIL}"));
     let page = page(log.finish());

@@ -8,8 +8,7 @@ use quorate_diagnosis::Wait;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
 use quorate_model::history::{History, Outage, Periods, between, idle, longest_break};
 use quorate_model::text::time;
-use quorate_model::{App, FaultAction, Moment, State};
-use quorate_steps::fault;
+use quorate_model::{App, Effect, Moment, State};
 use serde::Serialize;
 
 use crate::report::Summary;
@@ -247,7 +246,7 @@ fn application(application: &Application) -> Vec<Row> {
 /// All faults, each from its injection to its end.
 pub(super) fn faults(history: &History, end: Moment) -> Vec<Bar> {
     let faults = history.faults.iter().map(|fault| {
-        let name = fault::describe(&fault.verb, &fault.machine);
+        let name = fault.verb.describe(&fault.machine);
         let class = if fault.over.is_some() {
             "fault"
         } else {
@@ -477,10 +476,11 @@ fn as_reported(reported: Bar, history: &History, machine: &str) -> Bar {
 fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
     let cut_off = history
         .active_faults(machine)
-        .find_map(|fault| match fault.verb {
-            FaultAction::Isolate => Some("isolated"),
-            FaultAction::ChangeAddress => Some("at another address"),
-            FaultAction::Partition { .. } => Some("partitioned"),
+        .flat_map(|fault| &fault.verb.effects)
+        .find_map(|effect| match effect {
+            Effect::Unplugged => Some("isolated"),
+            Effect::Readdressed => Some("at another address"),
+            Effect::Partitioned(_) => Some("partitioned"),
             _ => None,
         });
     let (class, label) = match (history.machines.get(machine)?, cut_off) {
@@ -621,6 +621,7 @@ fn stack(name: &str, class: &'static str, bars: impl IntoIterator<Item = Bar>) -
 #[cfg(test)]
 mod tests {
     use quorate_model::event::Phase;
+    use quorate_steps::fault::testing::action;
 
     use super::*;
     use crate::report::testing;
@@ -721,9 +722,9 @@ mod tests {
     fn a_running_machine_is_isolated_until_the_fault_is_reverted() {
         let mut log = LogBuilder::new("isolated");
         log.machine(1.0, "m1", State::Running);
-        log.fault(2.0, FaultAction::Isolate, "m1");
-        log.fault(4.0, FaultAction::Restore, "m1");
-        log.fault(5.0, FaultAction::Isolate, "m1");
+        log.fault(2.0, action("isolate"), "m1");
+        log.fault(4.0, action("restore"), "m1");
+        log.fault(5.0, action("isolate"), "m1");
         log.machine(6.0, "m1", State::Stopped);
         log.end(9.0, quorate_model::event::Verdict::Passed, "");
         let states = [

@@ -6,7 +6,8 @@ use std::time::Duration;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use quorate_model::event::Ready;
-use quorate_model::{FaultAction, Moment};
+use quorate_model::{Moment};
+use quorate_steps::fault::testing::action;
 
 use super::*;
 use crate::report::testing;
@@ -54,7 +55,7 @@ fn evidence(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
         std::fs::write(folder.join(name), content).unwrap();
     }
     let mut log = LogBuilder::new("kill-master2");
-    log.fault_since(70.1, 70.4, FaultAction::Kill, "master2");
+    log.fault_since(70.1, 70.4, action("kill"), "master2");
     log.node(116.0, "master2", Ready::Unknown);
     (
         temp,

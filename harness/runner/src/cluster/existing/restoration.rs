@@ -15,12 +15,12 @@ use kube::Client;
 use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
-use quorate_model::{Attachment, Cluster, FaultAction, Login, MachineName, State};
+use quorate_model::{Attachment, Cluster, Login, MachineName, State};
 use quorate_providers::machine::attached::AttachedMachines;
 use quorate_providers::machine::vagrant;
 use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
-use quorate_steps::fault::{FaultContext, RevertedFaults, inverse};
+use quorate_steps::fault::{FaultContext, RevertedFaults};
 use quorate_syntax::Rendering;
 use quorate_syntax::cluster_file;
 use tokio::time::timeout;
@@ -176,20 +176,20 @@ impl<'a> Restoration<'a> {
         }
         restored.add(
             context
-                .end_all(|_, fault| !needs_own_revert_step(fault))
+                .end_all(|_, fault| !fault.stops_machine_or_service())
                 .await,
         );
         restored
     }
 
-    /// Reverts the faults of a machine's power.
+    /// Starts a machine and its services again, so that the other faults can be reverted.
     async fn switch_on(&self, context: &FaultContext<'_>, machine: &MachineName) -> RevertedFaults {
         // It may still be booting or shutting down. If it stays silent, its faults will say so.
         if self.is_running(machine).await {
             _ = self.fleet.connect_to(machine, LIMIT, &self.cancel).await;
         }
         context
-            .end_all(|it, fault| it == machine && needs_own_revert_step(fault))
+            .end_all(|it, fault| it == machine && fault.stops_machine_or_service())
             .await
     }
 
@@ -270,9 +270,4 @@ fn is_gone(attachment: &Attachment, ledger: &[Entry]) -> bool {
             None => vagrant::is_destroyed(&attachment.vagrant, machine),
         }
     })
-}
-
-/// Whether a step other than `restore` reverts a fault, as `start` does.
-fn needs_own_revert_step(fault: &FaultAction) -> bool {
-    inverse(fault) != Some(FaultAction::Restore)
 }

@@ -61,13 +61,13 @@ fn a_missing_list_is_blamed_on_the_cluster_only_if_its_api_has_failed_since() {
 #[test]
 fn a_kubelet_is_to_blame_if_a_fault_disables_it_or_its_renewal_is_overdue() {
     // The last renewal was at 9 s.
-    for (verb, listed, expected) in [
-        (BLOCK(), 21.0, TooEarly),
-        (BLOCK(), 21.5, Cluster),
+    for (step, listed, expected) in [
+        (BLOCK, 21.0, TooEarly),
+        (BLOCK, 21.5, Cluster),
         (STOP_KUBELET, 12.0, Cluster),
     ] {
         let story = Story::healthy()
-            .fault(10.5, 11.0, verb, "master2")
+            .fault(10.5, 11.0, action(step), "master2")
             .listed(listed);
         assert_eq!(
             story.obstacle(&is("master2", NodeState::Ready), 11.0),
@@ -121,7 +121,7 @@ fn an_api_server_that_is_ready_counts_a_few_seconds_after_a_fault() {
     });
     for (at, expected) in [(15.25, Some(TooEarly)), (15.5, None)] {
         let story = Story::default()
-            .fault(10.0, 10.0, FaultAction::Kill, "master3")
+            .fault(10.0, 10.0, action("kill"), "master3")
             .readyz(at, "master1", None);
         assert_eq!(story.obstacle(&check, 10.0), expected, "{at}");
     }

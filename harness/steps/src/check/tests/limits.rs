@@ -227,7 +227,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
             .err()
             .map(|doubt| doubt.reason)
     };
-    for verb in [FaultAction::Kill, FaultAction::Reboot, FaultAction::Crash] {
+    for verb in [action("kill"), action("reboot"), action("crash")] {
         assert_eq!(
             reason(paused.clone().fault(11.0, 19.0, verb, "master1")),
             None
@@ -265,8 +265,8 @@ fn failed_attempts_name_only_the_faults_and_the_workloads_that_they_can_be_about
         .add(2.0, attempt(true));
     let story = (0..40)
         .fold(story, |story, _| story.add(2.0, attempt(true)))
-        .fault(3.0, 4.0, FaultAction::Reboot, "master1")
-        .fault(5.0, 5.0, FaultAction::Kill, "master2")
+        .fault(3.0, 4.0, action("reboot"), "master1")
+        .fault(5.0, 5.0, action("kill"), "master2")
         .add(6.0, attempt(false));
     let message = final_violation(
         &Invariant::ErrorShareBelow(Traffic::App(app), Share(1.0)),

@@ -2,14 +2,13 @@
 
 use quorate_model::event::{EventKind, ForcedDeletion, Ready, Window, names};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
-use quorate_model::{
-    Direction, FaultAction, Judgement, Moment, Peers, Replicated, Selector, Service, State,
-};
+use quorate_model::{Effect, FaultAction, Judgement, Moment, Replicated, State};
 
 use super::story::{PODS, Story, cluster, wall};
 use crate::check::object::tests::evaluate_pod;
 use crate::check::replicas::Replicas;
 use crate::check::{Check, PodsConnected, containers, judge};
+use crate::fault::testing::action;
 
 const VICTIM: &str = "master1";
 const POD: &str = "sh-cgi-master1";
@@ -21,14 +20,13 @@ const NOW: f64 = 100.0;
 fn after(verb: &FaultAction) -> Story {
     let story = Story::healthy().fault(20.0, 21.0, verb.clone(), VICTIM);
     let reporting = |story: Story| story.lease(90.0, VICTIM, 90.0).lease(NOW, VICTIM, NOW);
+    let cuts_off_kubelet =
+        verb.disconnects() || verb.partitioned_from().is_some() || verb.blocked_ports().is_some();
     let mut story = match verb {
-        FaultAction::Kill | FaultAction::Stop => story.machine(21.0, VICTIM, State::Stopped),
-        FaultAction::Pause => story.machine(21.0, VICTIM, State::Paused),
-        FaultAction::Isolate
-        | FaultAction::ChangeAddress
-        | FaultAction::Partition { .. }
-        | FaultAction::Block { .. } => story.node(70.0, VICTIM, Ready::Unknown),
-        FaultAction::InPods { .. } | FaultAction::KillPod { .. } => reporting(story.add(
+        _ if verb.has(&Effect::PoweredOff) => story.machine(21.0, VICTIM, State::Stopped),
+        _ if verb.has(&Effect::Paused) => story.machine(21.0, VICTIM, State::Paused),
+        _ if cuts_off_kubelet => story.node(70.0, VICTIM, Ready::Unknown),
+        _ if verb.hits_only_pods() => reporting(story.add(
             21.0,
             EventKind::PodsHit {
                 machine: VICTIM.into(),
@@ -61,60 +59,22 @@ fn answer(check: &Check, story: &Story) -> char {
 
 #[test]
 fn all_checks_agree_on_whether_a_pod_runs() {
-    let direction = Direction::Both;
-    let pods = Selector {
-        labels: "name=sh-cgi".into(),
-        namespace: None,
-    };
     // `daemonset` and `object` give the same answer.
     // The last column is the number of pods that `pods: connected` demands an answer from.
-    for (verb, liveness, expected, connected) in [
-        (FaultAction::Kill, Dead, 'n', 2),
-        (FaultAction::Stop, Dead, 'n', 2),
-        (FaultAction::Reboot, Dead, 'n', 3),
-        (FaultAction::Crash, Dead, 'n', 3),
-        (FaultAction::Pause, Frozen, 'n', 2),
-        (
-            FaultAction::InPods {
-                pods,
-                fault: FaultAction::Pause.into(),
-                injected_by: None,
-            },
-            Frozen,
-            'n',
-            2,
-        ),
-        (FaultAction::Isolate, Unconfirmed, '?', 3),
-        (FaultAction::ChangeAddress, Unconfirmed, '?', 3),
-        (
-            FaultAction::Partition {
-                from: Peers::Others,
-                direction,
-            },
-            Unconfirmed,
-            '?',
-            3,
-        ),
-        (
-            FaultAction::Block {
-                ports: vec![6443],
-                direction,
-            },
-            Unconfirmed,
-            '?',
-            3,
-        ),
-        (
-            FaultAction::Slow {
-                rate: Some(1 << 20),
-                delay: None,
-                loss: None,
-            },
-            Running,
-            'y',
-            3,
-        ),
+    for (step, liveness, expected, connected) in [
+        ("kill", Dead, 'n', 2),
+        ("stop", Dead, 'n', 2),
+        ("reboot", Dead, 'n', 3),
+        ("crash", Dead, 'n', 3),
+        ("pause", Frozen, 'n', 2),
+        ("pause: { pods: name=sh-cgi }", Frozen, 'n', 2),
+        ("isolate", Unconfirmed, '?', 3),
+        ("change-address", Unconfirmed, '?', 3),
+        ("partition: { from: others }", Unconfirmed, '?', 3),
+        ("block: { ports: [6443] }", Unconfirmed, '?', 3),
+        ("slow: { rate: 1mbit }", Running, 'y', 3),
     ] {
+        let verb = action(step);
         let story = after(&verb);
         assert_eq!(
             story.0.pod_liveness(POD, VICTIM, Some(wall(STARTED))),
@@ -138,7 +98,7 @@ fn all_checks_agree_on_whether_a_pod_runs() {
 
 #[test]
 fn pods_that_are_not_ready_do_not_count_as_replicas() {
-    let mut story = after(&FaultAction::Kill);
+    let mut story = after(&action("kill"));
     for pod in story.0.pods.values_mut() {
         pod.owner = Replicated::StatefulSet.owner("db");
     }
@@ -156,16 +116,12 @@ fn pods_that_are_not_ready_do_not_count_as_replicas() {
 
 #[test]
 fn a_killed_pod_is_dead_until_it_has_started_again() {
-    let pods = Selector {
-        labels: "app=db".to_owned(),
-        namespace: None,
-    };
-    let story = after(&FaultAction::KillPod { pods });
+    let story = after(&action("kill-pod: { pods: app=db }"));
     let liveness = |started| story.0.pod_liveness(POD, VICTIM, Some(wall(started)));
     assert_eq!(liveness(STARTED), Dead);
     assert_eq!(liveness(22.0), Running);
     // The pod may restart unseen behind the fault.
-    let isolated = story.clone().fault(NOW, NOW, FaultAction::Isolate, VICTIM);
+    let isolated = story.clone().fault(NOW, NOW, action("isolate"), VICTIM);
     assert_eq!(answer(&PODS(), &isolated), '?');
 }
 
@@ -180,10 +136,9 @@ fn hides_a_crash(story: &Story) -> bool {
 
 #[test]
 fn a_kubelet_without_its_runtime_cannot_rule_out_a_crash() {
-    let service = Service::Containerd;
     for (verb, can) in [
-        (FaultAction::StopService { service }, false),
-        (FaultAction::FillEtcd, true),
+        (action("stop-service: { service: containerd }"), false),
+        (action("fill-etcd"), true),
     ] {
         let watched = EventKind::Watch {
             of: names::CONTAINERS.into(),
@@ -205,27 +160,27 @@ fn a_daemonset_may_start_a_new_pod_beside_the_old_one() {
         (Some("worker1"), false, 'n'),
     ] {
         let story =
-            after(&FaultAction::FillEtcd).pod_as(NOW, "new", node, NOW, "Running", ready, false);
+            after(&action("fill-etcd")).pod_as(NOW, "new", node, NOW, "Running", ready, false);
         assert_eq!(answer(&PODS(), &story), expected);
     }
 }
 
 #[test]
 fn a_pod_stays_dead_while_its_machine_is_being_started() {
-    let starting = after(&FaultAction::Kill).machine(NOW, VICTIM, State::Running);
+    let starting = after(&action("kill")).machine(NOW, VICTIM, State::Running);
     assert_eq!(answer(&PODS(), &starting), 'n');
 }
 
 #[test]
 fn pod_status_is_unknown_until_the_runtime_responds_again() {
-    let stopped = after(&FaultAction::FillEtcd).runtime(NOW, VICTIM, false);
+    let stopped = after(&action("fill-etcd")).runtime(NOW, VICTIM, false);
     assert_eq!(answer(&PODS(), &stopped), '?');
     assert_eq!(answer(&PODS(), &stopped.runtime(NOW, VICTIM, true)), 'y');
 }
 
 #[test]
 fn a_forced_deletion_hides_crashes_unless_the_machine_is_off() {
-    for (verb, is_hidden) in [(FaultAction::Isolate, true), (FaultAction::Kill, false)] {
+    for (verb, is_hidden) in [(action("isolate"), true), (action("kill"), false)] {
         let story = after(&verb);
         assert!(!hides_a_crash(&story), "{verb:?}");
         let deletion = EventKind::ForcedDeletion(ForcedDeletion {
@@ -242,13 +197,13 @@ fn a_forced_deletion_hides_crashes_unless_the_machine_is_off() {
 
 #[test]
 fn a_power_cut_hides_crashes_if_the_node_was_already_impaired() {
-    let isolate = |machine| Story::healthy().fault(20.0, 21.0, FaultAction::Isolate, machine);
+    let isolate = |machine| Story::healthy().fault(20.0, 21.0, action("isolate"), machine);
     for (story, is_hidden) in [
         (isolate(VICTIM), true),
         (Story::healthy().runtime(20.0, VICTIM, false), true),
         (isolate("master2"), false),
     ] {
-        let killed = story.fault(30.0, 31.0, FaultAction::Kill, VICTIM);
+        let killed = story.fault(30.0, 31.0, action("kill"), VICTIM);
         assert_eq!(hides_a_crash(&killed), is_hidden);
     }
 }

@@ -6,12 +6,13 @@ use std::time::Duration;
 use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::event::{Etcd, Readyz, Silence, StreamState, Test, WritesAudit};
 use quorate_model::history::History;
-use quorate_model::{App, Destination, FaultAction, Moment, Probe, Service};
+use quorate_model::{App, Destination, Moment, Probe, Service};
 use quorate_syntax::share::Share;
 use serde_json::json;
 
 use super::*;
 use crate::check::PodsConnected;
+use crate::fault::testing::action;
 
 impl Story {
     pub(super) fn write(self, seq: u64, sent: f64, done: f64, acknowledged: bool) -> Self {
@@ -277,7 +278,7 @@ fn an_api_server_is_ready_if_it_says_so() {
         .holds(&is(true), 9.0);
     let fault = story
         .clone()
-        .fault(11.5, 11.5, FaultAction::Kill, "master3")
+        .fault(11.5, 11.5, action("kill"), "master3")
         .readyz(12.0, "master2", None);
     fault.unknown(
         &is(true),
@@ -399,10 +400,10 @@ fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
     let meanwhile = story
         .clone()
         .leads(20.2, "kube-scheduler", Some("master3"))
-        .fault(20.0, 20.5, FaultAction::Stop, "master2");
+        .fault(20.0, 20.5, action("stop"), "master2");
     meanwhile.listed(21.0).holds(&check, 20.5);
     let killed = story
-        .fault(20.0, 20.5, FaultAction::Kill, "master2")
+        .fault(20.0, 20.5, action("kill"), "master2")
         .listed(21.0);
     killed.misses(
         &check,
@@ -420,10 +421,10 @@ fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
     moved.holds(&check, 20.5);
     // A revert is not a fault, so the lease does not have to move again.
     moved
-        .fault(50.0, 51.0, FaultAction::Start, "master2")
+        .fault(50.0, 51.0, action("start"), "master2")
         .holds(&check, 20.5);
     let unheard = Story::healthy()
-        .fault(20.0, 20.5, FaultAction::Kill, "master2")
+        .fault(20.0, 20.5, action("kill"), "master2")
         .leads(21.0, "kube-scheduler", Some("master1"));
     unheard.unknown(
         &check,
@@ -727,7 +728,7 @@ fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
     let mut story =
         Story::healthy().owned_pod("deployment/web", 10.0, "web-a", Some("master2"), 8.0);
     story = story.owned_pod("deployment/web", 10.0, "web-b", Some("master1"), 8.0);
-    story = story.fault(20.0, 20.0, FaultAction::Kill, "master2");
+    story = story.fault(20.0, 20.0, action("kill"), "master2");
     for index in 0..80 {
         let at = 10.25 + f64::from(index) * 0.25;
         let ok = index < 40 || index % 2 == 0;

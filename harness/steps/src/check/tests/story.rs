@@ -12,7 +12,6 @@ use quorate_model::{
 };
 
 use crate::check::{Always, Check, DaemonSet, Invariant, Limit, judge};
-use crate::fault::reverts;
 
 pub(in crate::check) const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
 
@@ -382,7 +381,7 @@ impl Story {
             .filter(|fault| fault.machine == machine && fault.over.is_none());
         let reverted = active
             .map(|fault| fault.verb.clone())
-            .filter(|active| reverts(&verb, active))
+            .filter(|active| verb.ends(active))
             .collect();
         let machine = machine.to_owned();
         let proof = String::new();
@@ -391,7 +390,7 @@ impl Story {
             at,
             EventKind::Fault {
                 step: None,
-                verb,
+                verb: Box::new(verb),
                 machine,
                 reverted,
                 begun,

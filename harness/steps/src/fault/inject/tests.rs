@@ -1,6 +1,6 @@
 use async_trait::async_trait;
 use quorate_model::problem::Problem;
-use quorate_model::{Machine, Service, State};
+use quorate_model::{Machine, State};
 use quorate_remote::capability::Capability;
 use quorate_remote::error::MachineError;
 use quorate_remote::power::{Link, Power, PowerReport};
@@ -8,6 +8,8 @@ use quorate_remote::process::{Command, ProcessError};
 use quorate_remote::ssh::{HostKeys, Ssh};
 
 use super::*;
+use crate::fault::network;
+use crate::fault::testing::action;
 use crate::fault::tools::{COMMON, REFUSED};
 
 /// Machines that are off and cannot be changed.
@@ -120,16 +122,14 @@ machines:
 #[tokio::test]
 async fn a_machine_that_refuses_after_another_one_is_not_reverted() {
     assert_eq!(
-        active_after(FaultAction::Kill, &CancellationToken::new()).await,
+        active_after(action("kill"), &CancellationToken::new()).await,
         [""; 0]
     );
 }
 
 #[tokio::test]
 async fn a_fault_whose_lease_cannot_be_taken_is_not_reverted() {
-    let verb = FaultAction::StopService {
-        service: Service::Kubelet,
-    };
+    let verb = action("stop-service: { service: kubelet }");
     assert_eq!(active_after(verb, &CancellationToken::new()).await, [""; 0]);
 }
 
@@ -141,7 +141,7 @@ async fn no_fault_is_reverted_if_it_gives_up_before_its_first_change() {
     cancel.cancel();
     for verb in crate::fault::tests::all()
         .into_iter()
-        .filter(|verb| crate::fault::inverse(verb).is_some())
+        .filter(FaultAction::lasts)
     {
         assert_eq!(active_after(verb, &cancel).await, [""; 0]);
     }

@@ -1,10 +1,11 @@
 //! Each case is a list of what happens to one application, at one event per second.
 
+use quorate_model::FaultAction;
 use quorate_model::event::{EventKind, RestartPolicy};
-use quorate_model::{Direction, FaultAction, Peers, Selector};
 
 use super::*;
 use crate::check::tests::story::{Story, cluster, name};
+use crate::fault::testing::action;
 
 /// The digit in the name of a pod is that of its master. `a1'` is a new pod with the name `a1`.
 fn pod(uid: &str, state: &str) -> Pod {
@@ -33,14 +34,7 @@ fn pod(uid: &str, state: &str) -> Pod {
 }
 
 fn pause(story: Story, at: f64, pod: Pod) -> Story {
-    let pause = FaultAction::InPods {
-        pods: Selector {
-            labels: "app=db".to_owned(),
-            namespace: None,
-        },
-        fault: FaultAction::Pause.into(),
-        injected_by: None,
-    };
+    let pause = action("pause: { pods: app=db }");
     let machine = pod.node.unwrap();
     let pods = [(pod.pod, pod.uid)].into();
     story
@@ -54,10 +48,7 @@ fn on_other_masters(story: Story, at: f64, verb: &FaultAction) -> Story {
 }
 
 fn from_master1() -> FaultAction {
-    FaultAction::Partition {
-        from: Peers::Machines(vec![name("master1")]),
-        direction: Direction::Both,
-    }
+    action("partition: { from: master1 }")
 }
 
 fn history(events: &str) -> History {
@@ -75,10 +66,10 @@ fn history(events: &str) -> History {
                 story = story.add(at, began);
             }
             ("injected", _) => story = story.add(at, EventKind::InjectionEnded),
-            ("kill", machine) => story = story.fault(at, at, FaultAction::Kill, machine),
-            ("start", machine) => story = story.fault(at, at, FaultAction::Start, machine),
+            ("kill", machine) => story = story.fault(at, at, action("kill"), machine),
+            ("start", machine) => story = story.fault(at, at, action("start"), machine),
             ("cut-off", _) => story = on_other_masters(story, at, &from_master1()),
-            ("restore", _) => story = on_other_masters(story, at, &FaultAction::Restore),
+            ("restore", _) => story = on_other_masters(story, at, &action("restore")),
             ("pause", name) => story = pause(story, at, pod(name, "ready")),
             ("scale", replicas) => {
                 let owner = "app".to_owned();
@@ -158,10 +149,9 @@ fn a_pod_from_before_a_reboot_is_not_ready_whatever_the_api_says() {
         owner: "sh-cgi".to_owned(),
         replicas: 3,
     };
-    let rebooted =
-        Story::healthy()
-            .add(10.0, scale)
-            .fault(20.0, 21.0, FaultAction::Reboot, "master1");
+    let rebooted = Story::healthy()
+        .add(10.0, scale)
+        .fault(20.0, 21.0, action("reboot"), "master1");
     let restarted = rebooted
         .clone()
         .pod(26.0, "sh-cgi-master1", Some("master1"), 25.0);

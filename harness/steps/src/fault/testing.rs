@@ -1,0 +1,43 @@
+//! Builds faults from their declarations, for tests in all crates.
+
+use std::path::Path;
+
+use quorate_model::source::Source;
+use quorate_model::{FaultAction, MachineName, Role};
+use quorate_syntax::{Rendering, Scope, finish, yaml};
+
+/// The action of a step without its target: `kill`, or `stop-service: { service: etcd }`.
+/// Parameters can refer to the machines `master1` to `master3`, `worker1`, `worker2` and `balancer`.
+///
+/// # Panics
+/// If the step is invalid.
+pub fn action(step: &str) -> FaultAction {
+    let (key, value) = match step.split_once(": {") {
+        Some((key, parameters)) => (key, format!("{{ on: master4, {parameters}")),
+        None => (step, "master4".to_owned()),
+    };
+    // The target is a machine of its own, so that a partition can have any other as its peer.
+    let machines = [
+        ("master1", Role::Master),
+        ("master2", Role::Master),
+        ("master3", Role::Master),
+        ("master4", Role::Master),
+        ("worker1", Role::Worker),
+        ("worker2", Role::Worker),
+        ("balancer", Role::Balancer),
+    ];
+    let machines = machines.map(|(name, role)| (MachineName(name.to_owned()), Some(role)));
+    let scope = Scope {
+        machines: machines.into_iter().collect(),
+        complete: true,
+        ..Scope::default()
+    };
+    let decoded = finish(|problems| {
+        let node = yaml::parse(&Source::new(Path::new("step.yaml"), &value), problems)?;
+        super::decode(key, &node, &scope, problems)
+    });
+    match decoded {
+        Ok((fault, _)) => fault.verb,
+        Err(problems) => panic!("`{step}`: {}", problems.render(Rendering::Plain)),
+    }
+}
