@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use quorate_model::history::History;
 use quorate_model::text::format_duration;
 use quorate_model::{MachineName, Target};
-use quorate_steps::check::registry as check;
+use quorate_steps::check::syntax as check;
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{fault, procedure, upgrade};
 use quorate_syntax::{

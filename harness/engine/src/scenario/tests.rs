@@ -1,14 +1,15 @@
-//! Generates tables in the documentation: the keys of scenario files, from the JSON Schemas, and
-//! the scenarios that ship.
+//! Generates parts of the documentation: the keys of scenario files from the JSON Schemas, the
+//! sections of faults and checks from their declarations, and the scenarios that ship.
 
 use std::path::Path;
 
 use quorate_builder::topology::LoadOptions;
-use quorate_steps::check::registry as check;
+use quorate_model::{FaultAction, FaultMode};
+use quorate_steps::check::{KEYS as CHECKS, syntax as check};
 use quorate_steps::fault;
 use quorate_steps::fault::Changes;
 use quorate_syntax::workload;
-use quorate_syntax::{duration, name, share, size, target};
+use quorate_syntax::{Table, duration, name, share, size, target};
 use serde_json::Value as Json;
 
 use super::{SCENARIOS, ShippedScenario};
@@ -140,6 +141,8 @@ fn value(key: &str, schema: &Json) -> String {
         "[mapping](clients.md)".to_owned()
     } else if schema["type"] == "object" {
         format!("[mapping](#{key})")
+    } else if schema["anyOf"][0] == target::schema() && schema["anyOf"][1]["type"] == "object" {
+        format!("[target](#targets) or [mapping](#{key})")
     } else if let Some(all) = schema["enum"].as_array() {
         words(all).join(", ")
     } else if let Some(examples) = schema["examples"].as_array() {
@@ -182,13 +185,9 @@ fn value(key: &str, schema: &Json) -> String {
             "network" => "such as `172.27.11.0/24`",
             "pod-subnet" => "such as `10.244.0.0/16`",
             "ip" => "such as `172.27.11.10`",
-            "upgrade" => "[target](#targets) or [mapping](#upgrade)",
-            "restore" => "[target](#targets) or [mapping](#restore)",
-            "pause" | "isolate" => "[target](#targets) or [mapping](#faults-in-pods)",
             "api" | "writes" => "word or [mapping](#clients)",
             "http" | "tcp" | "lookup" => "text or [mapping](#clients)",
-            "drain" => "[target](#targets) or [mapping](#drain)",
-            "delete-pod" | "kill-pod" => "labels or [mapping](#pod-faults)",
+            "delete-pod" | "kill-pod" => return format!("labels or [mapping](#{key})"),
             "version" | "to" => "such as `1.36`",
             "description" => "text",
             _ if is_name => "name",
@@ -231,17 +230,81 @@ fn scenarios(group: &str) -> String {
     format!("| Question | Scenario | Minutes | In the suite |\n|---|---|---|---|\n{rows}")
 }
 
+/// The action of the example of a fault.
+fn example(key: &fault::Key) -> FaultAction {
+    let text = format!(
+        "name: a\ntopology: stacked-3\nsteps:\n  - {}",
+        key.field.example
+    );
+    let here = Path::new(".");
+    let loaded = super::load_text(&text, here, here, &LoadOptions::default()).unwrap();
+    loaded.scenario.steps[0].fault().unwrap().verb.clone()
+}
+
+/// One section for each fault or check, from its declaration.
+fn sections(kind: &str) -> String {
+    let sections: Vec<String> = match kind {
+        "faults" => fault::KEYS.iter().copied().map(fault_section).collect(),
+        "checks" => CHECKS
+            .iter()
+            .filter(|key| !key.doc.is_empty())
+            .map(|key| format!("### `{}`\n\n{}\n", key.fields[0].name, key.doc))
+            .collect(),
+        _ => panic!("there are no sections for `{kind}`"),
+    };
+    format!("\n{}\n", sections.join("\n"))
+}
+
+fn fault_section(key: &'static fault::Key) -> String {
+    let name = key.name();
+    let step = key.table().schema();
+    let schema = &step["properties"][name];
+    let summary = schema["description"].as_str().unwrap();
+    let ending = match example(key).mode {
+        FaultMode::Transient => " The fault ends by itself.",
+        FaultMode::Lasting => " The fault stays active until you revert it.",
+        FaultMode::Revert => "",
+    };
+    let mut text = format!(
+        "### `{name}`\n\n{summary}.{ending}\n\n```yaml\n- {}\n```\n",
+        key.field.example
+    );
+    if !key.doc.is_empty() {
+        text += &format!("\n{}\n", key.doc);
+    }
+    if schema["properties"].is_object() || schema["anyOf"][1]["properties"].is_object() {
+        text += &format!("\n{}", keys(name));
+    }
+    text
+}
+
+/// The table of faults or checks in the cheat sheet, with an example and the summary of each.
+fn examples(kind: &str) -> String {
+    let tables: Vec<Table> = match kind {
+        "faults" => fault::KEYS.iter().map(|key| key.table()).collect(),
+        "checks" => check::INVARIANT.tables.clone(),
+        _ => panic!("there are no examples for `{kind}`"),
+    };
+    let row = |table: &Table| {
+        let required = table.fields.iter().filter(|field| field.required);
+        let example = Vec::from_iter(required.map(|field| field.example)).join(", ");
+        let schema = table.schema();
+        let summary = schema["properties"][table.fields[0].name]["description"]
+            .as_str()
+            .unwrap();
+        // Only the summaries of checks have links.
+        let summary = summary.replace("](#", "](checks.md#");
+        format!("| `{example}` | {summary} |\n")
+    };
+    let rows: String = tables.iter().map(row).collect();
+    format!("| YAML | meaning |\n|---|---|\n{rows}")
+}
+
 /// What faults change. Those that change the same share a row.
 fn changes(_: &str) -> String {
     let mut rows: Vec<(Vec<String>, Changes)> = Vec::new();
     for key in fault::KEYS {
-        let text = format!(
-            "name: a\ntopology: stacked-3\nsteps:\n  - {}",
-            key.field.example
-        );
-        let here = Path::new(".");
-        let loaded = super::load_text(&text, here, here, &LoadOptions::default()).unwrap();
-        let verb = &loaded.scenario.steps[0].fault().unwrap().verb;
+        let verb = &example(key);
         let Some(changes) = fault::spec(verb).changes else {
             continue;
         };
@@ -279,7 +342,9 @@ fn filled(page: &str, start: &str, table: fn(&str) -> String) -> String {
 fn the_reference_of_scenario_files_is_current() {
     for (page, _) in PAGES {
         assert_current(&format!("reference/{page}.md"), "<!-- keys: ", keys);
+        assert_current(&format!("reference/{page}.md"), "<!-- sections: ", sections);
     }
+    assert_current("reference/words.md", "<!-- examples: ", examples);
 }
 
 #[test]

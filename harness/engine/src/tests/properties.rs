@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 use quorate_reports::report::Summary;
-use quorate_steps::check::{Invariant, Traffic, invariant, registry};
+use quorate_steps::check::{Invariant, Traffic, invariant, syntax};
 use quorate_syntax::table::Field;
 
 use super::world::{Timeline, Trouble};
@@ -51,7 +51,7 @@ fn spellings(field: &Field) -> Vec<String> {
 /// All checks as scenarios write them, each with its negation.
 fn checks() -> Vec<[String; 2]> {
     let mut all = Vec::new();
-    for table in registry::INVARIANT
+    for table in syntax::INVARIANT
         .tables
         .iter()
         .filter(|table| table.fields[0].name != "not")

@@ -12,7 +12,7 @@ use quorate_builder::topology::LoadOptions;
 use quorate_judge::{Clock, Review};
 use quorate_model::event::{Event, EventKind, Verdict};
 use quorate_reports::report::Summary;
-use quorate_steps::check::registry;
+use quorate_steps::check::syntax;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -258,7 +258,7 @@ fn a_longer_outage_never_makes_a_run_pass() {
 
 #[test]
 fn the_second_judge_knows_every_check() {
-    for field in registry::INVARIANT.tables.iter().map(|it| &it.fields[0]) {
+    for field in syntax::INVARIANT.tables.iter().map(|it| &it.fields[0]) {
         let known = quorate_judge::CHECKS.iter().find(|it| it.0 == field.name);
         let (name, words) = known.unwrap_or_else(|| panic!("add `{}` to tests/judge", field.name));
         let schema = (field.schema)();

@@ -21,6 +21,7 @@ pub(super) static HTTP: Key = Key {
         "The latest request to this URL got a status below 400",
         || clients::HTTP.schema(),
     )],
+    doc: "",
     decode,
 };
 
@@ -30,6 +31,7 @@ pub(super) static TCP: Key = Key {
         "The latest attempt to connect to this host and port succeeded",
         || clients::TCP.schema(),
     )],
+    doc: "",
     decode,
 };
 
@@ -39,6 +41,7 @@ pub(super) static LOOKUP: Key = Key {
         "The latest DNS lookup of this name found an address",
         || clients::LOOKUP.schema(),
     )],
+    doc: "",
     decode,
 };
 

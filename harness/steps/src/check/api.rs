@@ -51,6 +51,7 @@ pub(super) static KEY: Key = Key {
         "The API is `reachable`, `unreachable` or `balanced`",
         || clients::API.schema(),
     )],
+    doc: "",
     decode: |given, problems| clients::API.read(given, problems, decode),
 };
 

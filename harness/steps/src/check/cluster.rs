@@ -42,6 +42,7 @@ pub(super) static KEY: Key = Key {
         "[The cluster does its job](#a-working-cluster) on all machines that have no fault",
         || WORKING.schema(),
     )],
+    doc: "See [A working cluster](#a-working-cluster).",
     decode: |given, problems| given.word("cluster", &WORKING, problems).map(Check::new),
 };
 

@@ -24,7 +24,7 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "command: test -e /run/ready",
-            "[Bash commands](#commands) as for `run`, repeated every second. Exit status 0: true. 1: false. Any other: they could not look",
+            "[Bash commands](#command) as for `run`, repeated every second. Exit status 0: true. 1: false. Any other: they could not look",
             text_schema,
         ),
         Field::optional(
@@ -33,6 +33,15 @@ pub(super) static KEY: Key = Key {
             || json!({ "anyOf": [{ "const": HOST }, target::schema()] }),
         ),
     ],
+    doc: "\
+        The commands run like those of [`run`](steps.md#run), and should change nothing. \
+        Messages show the last line of their output.\n\n\
+        The result is unknown if the commands exit with a status other than 0 or 1, or use an \
+        unset variable. If that persists, the run is `broken`. The result is also unknown if \
+        they take more than 20 s or their machine is down, but then the run fails.\n\n\
+        Check which exit statuses your programs use. `curl` reports a failure with 7 or 22, so \
+        add `|| exit 1`. `kubectl` exits with 1 even if the API is down, so add `|| exit 2` \
+        where that proves nothing.",
     decode,
 };
 

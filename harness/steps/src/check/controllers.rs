@@ -39,6 +39,7 @@ pub(super) static KEY: Key = Key {
         "A new Service gets its Endpoints from the controller manager",
         || WORKING.schema(),
     )],
+    doc: "The Service must get its endpoints within 5 s.",
     decode: |given, problems| {
         given
             .word("controllers", &WORKING, problems)

@@ -35,6 +35,7 @@ pub(super) static KEY: Key = Key {
             || PLACEMENTS.schema(),
         ),
     ],
+    doc: "",
     decode: |given, problems| {
         let name = given.object("daemonset", "DaemonSet", problems);
         let pods = given.word("pods", &PLACEMENTS, problems);

@@ -33,6 +33,9 @@ pub(super) static KEY: Key = Key {
         "Pods on every running node can look up the name of a Service",
         || RESOLVES.schema(),
     )],
+    doc: "\
+        Quorate's pod on each running node looks up `kubernetes.default.svc` eight times, and \
+        must get each answer within 4 s. A single dead DNS server makes the check false.",
     decode: |given, problems| given.word("dns", &RESOLVES, problems).map(Check::new),
 };
 

@@ -40,6 +40,11 @@ pub(super) static KEY: Key = Key {
             || number_schema(1, 1000),
         ),
     ],
+    doc: "\
+        Quorate queries every member four times a second, and compares their data every 10 s. If \
+        a member does not answer this host, Quorate queries it over ssh from its own machine, so \
+        `block` and `isolate` do not hide it. A member that does not answer there either is \
+        unhealthy, which takes about 5 s to detect.",
     decode,
 };
 

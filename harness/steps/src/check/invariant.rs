@@ -19,7 +19,7 @@ use serde_json::{Value as Json, json};
 use super::clients::{Shape, true_schema};
 use super::except::Exception;
 use super::statement::Check;
-use super::{app, clients, except, registry};
+use super::{app, clients, except, syntax};
 
 /// An invariant with its line in the scenario.
 #[derive(Debug, Clone)]
@@ -322,7 +322,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
             .is_some_and(|value| !Shape::of(key.name).is_some_and(|it| it.is_check(value)))
     });
     let Some(key) = key else {
-        let check = registry::decode(&registry::INVARIANT, node, scope, problems)?;
+        let check = syntax::decode(&syntax::INVARIANT, node, scope, problems)?;
         if let Some(instead) = check.spec().instead_of_always {
             problems
                 .error(&node.place, "this check cannot be an invariant")
@@ -560,7 +560,7 @@ fn decode_limit(
 /// The schema of `always`.
 pub fn schema() -> Json {
     let limits = LIMITS.iter().map(|key| mapping(key).schema());
-    let all: Vec<_> = limits.chain([registry::INVARIANT.schema()]).collect();
+    let all: Vec<_> = limits.chain([syntax::INVARIANT.schema()]).collect();
     let entry = beside::allowed_in(json!({ "anyOf": all }), except::KEY, &except::schema());
     json!({ "type": "array", "items": known_failure::allowed_in(entry) })
 }

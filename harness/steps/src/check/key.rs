@@ -1,4 +1,4 @@
-//! How checks are written in a scenario: what their modules have in common.
+//! The declaration of a check, and the decoding that all checks share.
 
 use quorate_model::text::quoted;
 use quorate_model::{Except, MachineName, Role, Target};
@@ -8,10 +8,14 @@ use quorate_syntax::{Problems, Scope, name, target};
 
 use super::statement::Check;
 
-/// How a check is written: its keys, beginning with the one that names it, and the function that
-/// reads them.
-pub(crate) struct Key {
-    pub(super) fields: &'static [Field],
+/// The declaration of a check. The JSON Schema and the reference are generated from it.
+pub struct Key {
+    /// The keys of the check, each with an example and a one-line summary. The first names the check.
+    pub fields: &'static [Field],
+    /// The text of the check's section in `docs/reference/checks.md`, as Markdown. Without text, the
+    /// check appears only in the table of keys.
+    pub doc: &'static str,
+    /// Validates the values of the keys, and builds the check.
     pub(super) decode: fn(&CheckYaml<'_>, &mut Problems) -> Option<Check>,
 }
 

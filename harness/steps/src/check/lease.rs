@@ -41,6 +41,13 @@ pub(super) static KEY: Key = Key {
             || MOVED.schema(),
         ),
     ],
+    doc: "\
+        The check refers to the latest step that injected a fault, including transient faults \
+        such as `reboot`. If nobody held the Lease before that fault, the run is `broken`.\n\n\
+        The leases of the scheduler and the controller manager must move to another machine. Any \
+        other Lease must get another holder. A process that restarts in its pod is the same \
+        holder if its identity begins with the name of the pod, or has the form `HOST_UUID`. A \
+        new pod with the old name is another holder if it has a new identity.",
     decode,
 };
 

@@ -1,9 +1,9 @@
 //! Checks and invariants, and how they are judged. Recorded runs can be judged again: the result
 //! depends only on the [`History`](quorate_model::history::History).
 //!
-//! Every check has a module with all that Quorate knows about it: how it is written in a scenario
-//! and in Rust, its words, what it needs, and how it is judged or tested. A new check is such a
-//! module, its `mod` line here, and a line in `registry::KEYS`.
+//! Each check is declared in one module, as a [`Key`] with its syntax and documentation, and a type
+//! that implements `Definition`. To add a check, write such a module and register it in this file.
+//! `CONTRIBUTING.md` has the details.
 
 mod answers;
 mod api;
@@ -29,9 +29,9 @@ mod nodes;
 mod object;
 mod pods;
 pub mod reach;
-pub mod registry;
 mod replicas;
 mod statement;
+pub mod syntax;
 mod virtual_address;
 mod wanted;
 mod writes;
@@ -45,12 +45,38 @@ pub use dns::DnsResolves;
 pub use etcd::EtcdIs;
 pub use evidence::TOLERANCE;
 pub use invariant::{Always, Invariant, Traffic, Violation};
+pub use key::Key;
 pub use lease::{HolderChanged, LeaseMoved};
 pub use limit::Limit;
 pub use nodes::NodesAre;
 pub use reach::{PodsConnected, network_checks};
 pub use statement::{Check, details, judge};
 pub use virtual_address::VirtualAddressHeld;
+
+/// The registry: all checks, in the order of the reference. `not` must be the last.
+pub static KEYS: &[&Key] = &[
+    &cluster::KEY,
+    &nodes::ALL,
+    &nodes::SOME,
+    &daemonset::KEY,
+    &replicas::DEPLOYMENT,
+    &replicas::STATEFUL_SET,
+    &etcd::KEY,
+    &api::KEY,
+    &virtual_address::KEY,
+    &certificates::KEY,
+    &writes::KEY,
+    &lease::KEY,
+    &controllers::KEY,
+    &reach::KEY,
+    &dns::KEY,
+    &object::KEY,
+    &answers::HTTP,
+    &answers::TCP,
+    &answers::LOOKUP,
+    &command::KEY,
+    &syntax::NOT,
+];
 
 #[cfg(test)]
 mod tests;

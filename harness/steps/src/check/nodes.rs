@@ -30,6 +30,7 @@ pub(super) static ALL: Key = Key {
         "All masters and workers are Ready",
         || READY.schema(),
     )],
+    doc: "",
     decode: |given, problems| given.word("nodes", &READY, problems).map(Check::new),
 };
 
@@ -46,6 +47,7 @@ pub(super) static SOME: Key = Key {
             || STATES.schema(),
         ),
     ],
+    doc: "",
     decode: |given, problems| {
         let node = given.machines("node", key::NODES, problems);
         let is = given.word("is", &STATES, problems);

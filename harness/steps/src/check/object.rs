@@ -26,7 +26,7 @@ pub(super) static KEY: Key = Key {
     fields: &[
         Field::required(
             "object: deployment/web",
-            "[Object](#objects) of any kind, as kubectl names it: `KIND/NAME`. Or all with some labels: `pods app=db`",
+            "[Object](#object) of any kind, as kubectl names it: `KIND/NAME`. Or all with some labels: `pods app=db`",
             text_schema,
         ),
         Field::required(
@@ -40,6 +40,20 @@ pub(super) static KEY: Key = Key {
             name::label_schema,
         ),
     ],
+    doc: "\
+        Checks an object of any kind that the API serves, including custom resources. Quorate \
+        reads it through the load balancer once a second. The result is unknown while the API \
+        does not answer, or while the `observedGeneration` of the status is out of date.\n\n\
+        Name the kind as you would for kubectl, and add the group if it is ambiguous: \
+        `cluster.postgresql.cnpg.io/db`. An unknown kind or namespace makes the run `broken`, \
+        even with `delete`. With labels, at least one object must match, and all matching \
+        objects must meet the condition. With `delete`, none may match.\n\n\
+        Quote a JSONPath condition, as in `has: \"jsonpath={.status.readyInstances}=2\"`. If the \
+        path selects several values, all of them must equal the expected one.\n\n\
+        The phase, readiness and `containerStatuses` of pods follow the rules for [node and pod \
+        status](#node-and-pod-status), where any status change since the last step counts like a \
+        start of the pod. For other kinds, the check trusts the API. For example, a Deployment \
+        on a dead node stays Available for 40 s or more.",
     decode,
 };
 
@@ -269,8 +283,8 @@ impl constructors::Check {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use quorate_model::event::Ready;
     use quorate_model::State;
+    use quorate_model::event::Ready;
 
     use super::*;
     use crate::check::tests::story::{Story, cluster, wall};

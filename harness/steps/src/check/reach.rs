@@ -44,6 +44,10 @@ pub(super) static KEY: Key = Key {
             || number_schema(1, 65_535),
         ),
     ],
+    doc: "\
+        Each running pod sends HTTP requests to the pods on other machines, which must answer \
+        within 4 s, with any status. Pods that are paused, or whose machine is off or paused, \
+        are excluded. The check works without the API.",
     decode: |given, problems| {
         let of = given.object("of", "DaemonSet", problems);
         let port = given

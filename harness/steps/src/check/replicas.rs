@@ -34,6 +34,7 @@ pub(super) static DEPLOYMENT: Key = Key {
         COUNT,
         ON,
     ],
+    doc: "",
     decode: |given, problems| decode(Replicated::Deployment, given, problems),
 };
 
@@ -47,6 +48,7 @@ pub(super) static STATEFUL_SET: Key = Key {
         COUNT,
         ON,
     ],
+    doc: "",
     decode: |given, problems| decode(Replicated::StatefulSet, given, problems),
 };
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
-use quorate_model::{ChoiceRule, Judgement, MachineName, Moment, Obstacle, Replicated, State, Target};
+use quorate_model::{
+    ChoiceRule, Judgement, MachineName, Moment, Obstacle, Replicated, State, Target,
+};
 
 use super::invariant::Traffic;
 use super::nodes::NodeState;

@@ -22,6 +22,7 @@ pub(super) static KEY: Key = Key {
         "Exactly one machine has the virtual address of the API",
         || HELD.schema(),
     )],
+    doc: "",
     decode: |given, problems| {
         given
             .word("virtual-address", &HELD, problems)

@@ -40,6 +40,12 @@ pub(super) static KEY: Key = Key {
         "The writes to the API or to an application are `acknowledged`, `stopped` or `present`",
         || clients::WRITES.schema(),
     )],
+    doc: "\
+        An application's client sends one write at a time, so `acknowledged` is also false if an \
+        earlier write hangs for 2 s of the step and then fails.\n\n\
+        `stopped` becomes true when all writes have failed for 2 s. In a `hold`, a single \
+        acknowledged write fails the step. For example, `hold: { writes: stopped, for: 30s }` \
+        shows that a cluster without quorum accepts no writes.",
     decode: |given, problems| clients::WRITES.read(given, problems, decode),
 };
 

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use quorate_model::State;
 use quorate_model::event::{Artifact, Event, FileRole, Phase, Provider, Verdict};
 use quorate_model::history::log;
-use quorate_model::{State};
 use quorate_steps::fault::testing::action;
 
 use super::*;

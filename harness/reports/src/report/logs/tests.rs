@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use quorate_model::Moment;
 use quorate_model::event::Ready;
-use quorate_model::{Moment};
 use quorate_steps::fault::testing::action;
 
 use super::*;

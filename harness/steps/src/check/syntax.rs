@@ -1,4 +1,4 @@
-//! The list of all checks, and how a check is read from a scenario.
+//! Decodes a check of any kind from a scenario, and declares `not`.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -7,34 +7,9 @@ use quorate_syntax::table::{Field, Table, TableUnion};
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, Scope, duration};
 
-use super::clients;
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
-
-/// The checks in the order of the reference. `not` is the last.
-static KEYS: &[&Key] = &[
-    &super::cluster::KEY,
-    &super::nodes::ALL,
-    &super::nodes::SOME,
-    &super::daemonset::KEY,
-    &super::replicas::DEPLOYMENT,
-    &super::replicas::STATEFUL_SET,
-    &super::etcd::KEY,
-    &super::api::KEY,
-    &super::virtual_address::KEY,
-    &super::certificates::KEY,
-    &super::writes::KEY,
-    &super::lease::KEY,
-    &super::controllers::KEY,
-    &super::reach::KEY,
-    &super::dns::KEY,
-    &super::object::KEY,
-    &super::answers::HTTP,
-    &super::answers::TCP,
-    &super::answers::LOOKUP,
-    &super::command::KEY,
-    &NOT,
-];
+use super::{KEYS, clients};
 
 const WITHIN: Field = Field::required("within: 2m", "Time limit", duration::schema);
 
@@ -60,12 +35,13 @@ pub static INVARIANT: LazyLock<TableUnion> =
 static NEGATED: LazyLock<TableUnion> =
     LazyLock::new(|| choice("not: { nodes: ready }", &KEYS[..KEYS.len() - 1], None));
 
-static NOT: Key = Key {
+pub(super) static NOT: Key = Key {
     fields: &[Field::required(
         "not: { nodes: ready }",
         "Check that must not be true",
         || NEGATED.schema(),
     )],
+    doc: "",
     decode: |given, problems| {
         let check = given.read("not", problems, |node, problems| {
             decode(&NEGATED, node, given.scope, problems)
