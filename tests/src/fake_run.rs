@@ -89,6 +89,7 @@ impl FakeRun {
                 title,
                 machine: None,
                 step,
+                stage: None,
             },
         );
         let message = (verdict != Verdict::Passed).then(|| "master2 is still Ready".to_owned());
@@ -192,7 +193,7 @@ impl FakeRun {
             EventKind::RunEnded {
                 verdict,
                 reason: reason.to_owned(),
-                violated: false,
+                symptom: None,
             },
         );
     }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use quorate_diagnosis::Finding;
+use quorate_diagnosis::{Finding, FindingKind};
 use quorate_model::event::Verdict;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -26,6 +26,8 @@ pub enum Severity {
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub struct Weakness {
+    /// The rule that found it.
+    pub kind: FindingKind,
     /// The worst that it has caused.
     pub severity: Severity,
     /// What is wrong, in one sentence.
@@ -57,7 +59,9 @@ pub(crate) fn ranked(runs: &[&Summary]) -> Vec<Weakness> {
     all.sort_by_key(|(severity, ..)| *severity);
     // The first run of a scenario that shows a weakness stands for its repetitions.
     let mut seen = BTreeSet::new();
-    all.retain(|(_, finding, run)| seen.insert((&run.run.scenario, finding.because.clone())));
+    all.retain(|(_, finding, run)| {
+        seen.insert((&run.run.scenario, finding.kind, finding.because.clone()))
+    });
 
     let mut weaknesses: Vec<Weakness> = Vec::new();
     for (severity, finding, run) in all {
@@ -73,6 +77,7 @@ pub(crate) fn ranked(runs: &[&Summary]) -> Vec<Weakness> {
 impl Weakness {
     fn new(severity: Severity, finding: &Finding, run: &Summary) -> Self {
         let mut weakness = Self {
+            kind: finding.kind,
             severity,
             title: finding.because.clone(),
             evidence: Vec::new(),
@@ -82,8 +87,11 @@ impl Weakness {
         weakness
     }
 
+    /// Findings of one kind share an entry if it would otherwise repeat their title or their remedy.
     fn covers(&self, finding: &Finding) -> bool {
-        self.title == finding.because || self.change.is_some() && self.change == finding.change
+        self.kind == finding.kind
+            && (self.title == finding.because
+                || self.change.is_some() && self.change == finding.change)
     }
 
     fn add(&mut self, finding: &Finding, run: &Summary) {
@@ -118,7 +126,10 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
         let causes = failure.diagnosis.findings.iter();
         all.extend(causes.map(|it| (Severity::Failed, it.clone())));
         if all.is_empty() {
-            let unexplained = Finding::new("a run has failed, and Quorate has found no cause");
+            let unexplained = Finding::new(
+                FindingKind::Unexplained,
+                "a run has failed, and Quorate has found no cause",
+            );
             all.push((Severity::Failed, unexplained.seen([run.why()])));
         }
     }
@@ -133,7 +144,7 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
 fn lost_writes(run: &Summary) -> impl Iterator<Item = Finding> {
     run.applications.iter().filter_map(|application| {
         let read = application.read_back.as_ref().filter(|it| it.lost > 0)?;
-        let finding = Finding::new(format!("{} loses writes that it has acknowledged", application.name));
+        let finding = Finding::new(FindingKind::WritesLost, format!("{} loses writes that it has acknowledged", application.name));
         Some(
             finding
                 .seen([format!("it lost {} of {}", read.lost, read.acknowledged)])

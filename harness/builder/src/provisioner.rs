@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
-use quorate_model::record::{Recorder, Span};
+use quorate_model::record::{Recorder, Span, SpanOf};
 use quorate_model::{API_PORT, Cluster, Machine, Release, paths, secret};
 use quorate_providers::artifact::NodeImage;
 use quorate_remote::access::Access;
@@ -112,14 +112,29 @@ impl Provisioner {
         deadline: Duration,
         work: impl FnOnce(Arc<Span>) -> F,
     ) -> Result<T> {
-        let machine = machine.map(|machine| machine.name.to_string());
+        let of = machine.map_or(SpanOf::Nothing, |machine| {
+            SpanOf::Machine(machine.name.to_string())
+        });
+        self.step_of(title, of, deadline, work).await
+    }
+
+    /// The same for a step that belongs to any part of the run.
+    pub(super) async fn step_of<T, F: Future<Output = Result<T>>>(
+        &self,
+        title: &str,
+        of: SpanOf,
+        deadline: Duration,
+        work: impl FnOnce(Arc<Span>) -> F,
+    ) -> Result<T> {
+        let place = match &of {
+            SpanOf::Machine(machine) => format!(" on {machine}"),
+            _ => String::new(),
+        };
         let deadline = self.fleet.timeout(deadline);
-        let span = Arc::new(self.recorder.span_about(
-            Phase::BringUp,
-            title.to_owned(),
-            machine.clone(),
-            None,
-        ));
+        let span = Arc::new(
+            self.recorder
+                .span_about(Phase::BringUp, title.to_owned(), of),
+        );
         let bounded = tokio::time::timeout(deadline, work(Arc::clone(&span)));
         let ended = match self.cancel.run_until_cancelled(bounded).await {
             Some(ended) => ended.unwrap_or_else(|_| Err(span.overdue(deadline).into())),
@@ -131,9 +146,7 @@ impl Provisioner {
             Err(_) => Verdict::Broken,
         };
         span.end(verdict, ended.as_ref().err().map(ToString::to_string));
-        let place = machine
-            .map(|machine| format!(" on {machine}"))
-            .unwrap_or_default();
+
         ended.map_err(|error| format!("cannot {title}{place}: {error}").into())
     }
 

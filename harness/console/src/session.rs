@@ -172,7 +172,7 @@ impl<'a> Session<'a> {
     fn note(&mut self, failure: Failure) {
         let counts = match failure {
             Failure::Failed(_) | Failure::Violated(_) => true,
-            Failure::Broken(_) => !self.frontend.is_attended(),
+            Failure::Unhealthy(_) | Failure::Broken(_) => !self.frontend.is_attended(),
             Failure::Interrupted => false,
         };
         if counts && self.result.is_ok() {

@@ -2,25 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::Moment;
 use quorate_model::history::{History, Refusal};
 use quorate_model::snapshot::{NodeConstraint, PodSnapshot, ServiceSnapshot};
 use quorate_model::text::whole_seconds;
+use quorate_model::{Moment, SymptomKind};
 
 use crate::case::{Case, is_dns};
 use crate::finding::{REMOVE_CAUSE, application, list};
-use crate::{Finding, Stop};
+use crate::{Finding, FindingKind, Stop};
 
 /// The default of `unhealthy-zone-threshold`, in percent.
 const NO_EVICTIONS: usize = 55;
-/// A failure with one of these phrases is about the pods of an application, not about its requests.
-const ABOUT_PODS: [&str; 5] = [
-    "pods of",
-    "pod of",
-    "not been replaced",
-    "Deployment",
-    "StatefulSet",
-];
 const SPREAD: &str =
     "run two or more pods, and keep them on different machines with `topologySpreadConstraints`";
 
@@ -42,9 +34,8 @@ impl Obstacle {
     /// A finding with the text `because`, and this obstacle as its evidence and remedy.
     fn explains(self, because: String) -> Finding {
         Finding {
-            because,
-            seen: vec![self.seen],
             change: self.change.map(str::to_owned),
+            ..Finding::new(FindingKind::NotReplaced, because).seen([self.seen])
         }
     }
 }
@@ -83,11 +74,14 @@ fn on_one_machine(
     need: &str,
     obstacle: Option<Obstacle>,
 ) -> Finding {
-    let finding = Finding::new(format!(
-        "all pods of {} were on {}{need}",
-        application(owner),
-        list(machines)
-    ));
+    let finding = Finding::new(
+        FindingKind::SingleInstance,
+        format!(
+            "all pods of {} were on {}{need}",
+            application(owner),
+            list(machines)
+        ),
+    );
     let change = match obstacle.as_ref().and_then(|it| it.change) {
         Some(other) => format!("{SPREAD}. Or {other}"),
         None => SPREAD.to_owned(),
@@ -130,7 +124,9 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
         // The check `cluster: working` ignores pods on lost machines, so only other pods can make it fail.
         let is_meant = case.has_symptom()
             && case.names(owner)
-            && (case.says(&ABOUT_PODS) || cannot_start && case.says(&["ready pod"]));
+            && (case.shows(&[SymptomKind::PodsMissing])
+                || cannot_start
+                    && case.shows(&[SymptomKind::PodsNotReady, SymptomKind::ConditionUnmet]));
         let obstacle = obstacle.filter(|_| is_meant)?;
         return Some(obstacle.explains(format!("{name} does not get all its pods back")));
     }
@@ -161,11 +157,11 @@ fn explain(case: &Case<'_>, owner: &str, pods: &[&PodSnapshot]) -> Option<Findin
 fn need_for(case: &Case<'_>, service: &ServiceSnapshot) -> Option<String> {
     let is_quoted = |text: &str| {
         let mut errors = case.survivors().flat_map(|(_, it)| &it.errors);
-        case.says(&[text]) || errors.any(|it| it.message.contains(text))
+        errors.any(|it| it.message.contains(text))
     };
     let mut webhooks = case.snapshot.webhooks.iter();
     if let Some((webhook, _)) = webhooks.find(|(name, of)| {
-        **of == service.name && (is_quoted(name) || case.says(&["not admitted"]))
+        **of == service.name && (is_quoted(name) || case.shows(&[SymptomKind::NotAdmitted]))
     }) {
         return Some(format!(
             ", and the API refuses requests without its webhook {webhook} (`failurePolicy: Fail`)"
@@ -183,7 +179,7 @@ fn need_for(case: &Case<'_>, service: &ServiceSnapshot) -> Option<String> {
     let caller = errors.find(|it| {
         !service.address.is_empty()
             && it.message.contains(&service.address)
-            && case.says(&[&it.program])
+            && case.names(&it.program)
     })?;
     Some(format!(
         ", and {} cannot reach its Service {}",

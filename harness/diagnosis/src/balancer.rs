@@ -2,15 +2,25 @@
 
 use std::time::Duration;
 
+use quorate_model::SymptomKind;
 use quorate_model::snapshot::MachineSnapshot;
 
-use crate::Finding;
 use crate::case::{Case, endpoints, settings};
 use crate::finding::list;
 use crate::requests::loses_requests;
+use crate::{Finding, FindingKind};
 
 /// Requests that ended up to this long before the failure count.
 const RECENT: Duration = Duration::from_secs(10);
+
+/// The symptoms that failing requests to the API can cause.
+const NEED_THE_API: [SymptomKind; 5] = [
+    SymptomKind::ApiUnavailable,
+    SymptomKind::ClusterNotWorking,
+    SymptomKind::LossUnnoticed,
+    SymptomKind::NodeNotReady,
+    SymptomKind::Unobservable,
+];
 
 pub(crate) fn in_the_way(case: &Case<'_>) -> Vec<Finding> {
     let history = case.history;
@@ -19,10 +29,7 @@ pub(crate) fn in_the_way(case: &Case<'_>) -> Vec<Finding> {
         .iter()
         .filter(|it| (case.at - RECENT..=case.at).contains(&it.done));
     let failed = Vec::from_iter(recent.clone().filter(|it| !it.ok));
-    let Some(last) = failed
-        .last()
-        .filter(|_| case.says(&["API", "Ready", "virtual address", "the cluster"]))
-    else {
+    let Some(last) = failed.last().filter(|_| case.shows(&NEED_THE_API)) else {
         return Vec::new();
     };
     let ready = history
@@ -60,9 +67,12 @@ fn is_on_the_way(case: &Case<'_>, name: &str) -> bool {
 fn only_address(case: &Case<'_>) -> Option<Finding> {
     let machine = case.api_machine().filter(|it| case.has_fault(it))?;
     Some(
-        Finding::new(format!("all clients reach the API through {machine}"))
-            .seen([format!("its address is {}", case.snapshot.api)])
-            .change("use two balancers, and let keepalived move a virtual address between them"),
+        Finding::new(
+            FindingKind::SingleServer,
+            format!("all clients reach the API through {machine}"),
+        )
+        .seen([format!("its address is {}", case.snapshot.api)])
+        .change("use two balancers, and let keepalived move a virtual address between them"),
     )
 }
 
@@ -80,9 +90,10 @@ fn virtual_address(case: &Case<'_>) -> Option<Finding> {
         )
     };
     if let Some(holder) = holders.iter().find(|it| case.has_fault(it)) {
-        let finding = Finding::new(format!(
-            "{holder} keeps the virtual address, although it does not serve the API"
-        ));
+        let finding = Finding::new(
+            FindingKind::VirtualIp,
+            format!("{holder} keeps the virtual address, although it does not serve the API"),
+        );
         keepalived(holder, &["priority"])?;
         return Some(match keepalived(holder, &["track_"]) {
             None => finding.seen(["its keepalived.conf has no `track_script`"]).change("add a `track_script` that fails when the balancer or the API does"),
@@ -95,9 +106,10 @@ fn virtual_address(case: &Case<'_>) -> Option<Finding> {
         let machine = case.snapshot.machines.get(*holder)?;
         let has_proxy = machine.runs("haproxy") || machine.runs("nginx");
         return (!has_proxy && !case.history.nodes.contains_key(*holder)).then(|| {
-            Finding::new(format!(
-                "{holder} has taken the virtual address, but runs no balancer"
-            ))
+            Finding::new(
+                FindingKind::VirtualIp,
+                format!("{holder} has taken the virtual address, but runs no balancer"),
+            )
             .seen(["neither the unit haproxy nor nginx is active there"])
             .change("start and enable the balancer on every machine that can get the address")
         });
@@ -105,7 +117,10 @@ fn virtual_address(case: &Case<'_>) -> Option<Finding> {
     let (name, machine) = case
         .survivors()
         .find(|(name, _)| candidates.contains_key(*name))?;
-    let finding = Finding::new(format!("{name} has not taken over the virtual address"));
+    let finding = Finding::new(
+        FindingKind::VirtualIp,
+        format!("{name} has not taken over the virtual address"),
+    );
     Some(match machine.units.get("keepalived")?.state.as_str() {
         "active" => finding.seen(keepalived(name, &["advert_int", "track_"])),
         state => finding
@@ -135,10 +150,10 @@ fn proxy(
     };
     if !listed.is_empty() && !ready.iter().any(|it| listed.contains(it)) {
         return Some(
-            Finding::new(format!(
-                "the balancer on {name} knows only {}",
-                list(listed)
-            ))
+            Finding::new(
+                FindingKind::SingleServer,
+                format!("the balancer on {name} knows only {}", list(listed)),
+            )
             .seen([&servers])
             .change("add a `server` line for every master"),
         );
@@ -149,10 +164,10 @@ fn proxy(
         .all(|it| status(it).is_some_and(|it| !is_used(it)))
     {
         return Some(
-            Finding::new(format!(
-                "the balancer on {name} does not use {}",
-                list(ready)
-            ))
+            Finding::new(
+                FindingKind::HealthCheck,
+                format!("the balancer on {name} does not use {}", list(ready)),
+            )
             .seen(
                 ready
                     .iter()
@@ -191,9 +206,10 @@ fn proxy(
         _ => "check more often, and give up sooner: lower `inter` and `fall`",
     };
     Some(
-        Finding::new(format!(
-            "the balancer on {name} keeps sending requests to {broken}"
-        ))
+        Finding::new(
+            FindingKind::HealthCheck,
+            format!("the balancer on {name} keeps sending requests to {broken}"),
+        )
         .seen(status(broken).map(|it| format!("its status there is `{it}`")))
         .seen(settings(
             machine,

@@ -6,7 +6,7 @@ use quorate_model::snapshot::MachineSnapshot;
 
 use crate::case::{Case, endpoints};
 use crate::finding::{application, list};
-use crate::{Finding, MOST_FINDINGS};
+use crate::{Finding, FindingKind, MOST_FINDINGS};
 
 /// A program of the platform that has a server.
 struct Client {
@@ -69,11 +69,14 @@ pub(crate) fn of_the_platform(case: &Case<'_>) -> Vec<Finding> {
             }
         }
         findings.extend(by_server.into_iter().map(|(server, (machines, seen))| {
-            Finding::new(format!(
-                "{} on {} keeps calling {server}, and knows no other server",
-                client.program,
-                list(machines)
-            ))
+            Finding::new(
+                FindingKind::SingleServer,
+                format!(
+                    "{} on {} keeps calling {server}, and knows no other server",
+                    client.program,
+                    list(machines)
+                ),
+            )
             .seen(seen.into_iter().rev())
             .change(client.change)
         }));
@@ -187,10 +190,13 @@ pub(crate) fn of_applications(case: &Case<'_>) -> Vec<Finding> {
         }
     }
     let each = callers.into_iter().map(|((owner, to, lost), machines)| {
-        Finding::new(format!(
-            "{} keeps calling {to}, which was on {lost}",
-            application(owner)
-        ))
+        Finding::new(
+            FindingKind::SingleServer,
+            format!(
+                "{} keeps calling {to}, which was on {lost}",
+                application(owner)
+            ),
+        )
         .seen([format!(
             "the connection attempts of its pods on {}",
             list(machines)

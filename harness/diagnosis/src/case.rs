@@ -1,31 +1,19 @@
 //! The evidence about one failure, and the questions that several links ask about it.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use quorate_model::event::Ready;
 use quorate_model::history::{History, Periods};
 use quorate_model::snapshot::{MachineSnapshot, ServiceSnapshot, Snapshot};
-use quorate_model::{Direction, Effect, Moment, Peers};
-
-/// Failures with these words are about data.
-const ABOUT_DATA: [&str; 6] = [
-    " lost",
-    "primary at a time",
-    "stale",
-    "more than once",
-    "refused write",
-    " missed",
-];
-/// An outage does not explain failures with these words either.
-const OTHER_SYMPTOMS: [&str; 2] = ["run `", "crash"];
-
-/// Whether an expectation is about the correctness of data. A slow or missing machine does not excuse such a failure.
-pub fn is_about_data(expected: &str) -> bool {
-    ABOUT_DATA.iter().any(|it| expected.contains(it))
-}
+use quorate_model::{App, Destination, Direction, Effect, Moment, Peers, Symptom, SymptomKind};
 
 pub(crate) struct Case<'a> {
     pub(crate) history: &'a History,
     pub(crate) snapshot: &'a Snapshot,
-    symptom: Option<&'a str>,
+    symptom: Option<&'a Symptom>,
+    /// The names of the symptom's subjects.
+    names: BTreeSet<String>,
     /// When the failure was noticed.
     pub(crate) at: Moment,
 }
@@ -34,30 +22,31 @@ impl<'a> Case<'a> {
     pub(crate) fn new(
         history: &'a History,
         snapshot: &'a Snapshot,
-        symptom: Option<&'a str>,
+        symptom: Option<&'a Symptom>,
         at: Moment,
     ) -> Self {
         Self {
             history,
             snapshot,
             symptom,
+            names: symptom.map(Symptom::names).unwrap_or_default(),
             at,
         }
     }
 
-    /// Whether something was expected to work, and did not. The first line of the symptom says what was expected.
+    /// Whether an outage of the platform or of an application could explain the failure.
     pub(crate) fn is_about_availability(&self) -> bool {
-        let expected = self
-            .symptom
-            .and_then(|it| it.lines().next())
-            .unwrap_or_default();
-        let expects_trouble = expected.starts_with("not ")
-            || ["unreachable", " stopped"]
-                .iter()
-                .any(|it| expected.contains(it));
-        !expects_trouble
-            && !is_about_data(expected)
-            && !OTHER_SYMPTOMS.iter().any(|it| expected.contains(it))
+        use SymptomKind::{
+            CommandFailed, ContainerCrashed, DataInconsistent, DataLost, NotDisrupted, Unobservable,
+        };
+        self.shows(&[Unobservable])
+            || !self.shows(&[
+                NotDisrupted,
+                DataLost,
+                DataInconsistent,
+                ContainerCrashed,
+                CommandFailed,
+            ])
     }
 
     /// The state before the first fault. If the run has not come that far, the state now.
@@ -73,39 +62,44 @@ impl<'a> Case<'a> {
         self.symptom.is_some()
     }
 
-    /// Whether the symptom has one of these phrases.
-    pub(crate) fn says(&self, phrases: &[&str]) -> bool {
+    /// Whether the symptom has one of these kinds. True without a symptom.
+    pub(crate) fn shows(&self, kinds: &[SymptomKind]) -> bool {
         self.symptom
-            .is_none_or(|symptom| phrases.iter().any(|it| symptom.contains(it)))
+            .is_none_or(|symptom| kinds.iter().any(|kind| symptom.kinds.contains(kind)))
     }
 
-    /// Whether the symptom has the last part of a name such as `deployment/shop/web` as a word.
+    /// Whether a subject of the symptom is named like the last part of `name`, such as `web` in
+    /// `deployment/shop/web`. True without a symptom.
     pub(crate) fn names(&self, name: &str) -> bool {
         let name = name.rsplit('/').next().unwrap_or(name);
-        self.symptom.is_none_or(|symptom| {
-            symptom
-                .split(|it: char| !it.is_alphanumeric() && it != '-')
-                .any(|it| it == name)
-        })
+        !self.has_symptom() || self.names.contains(name)
     }
 
-    /// Whether the symptom is about a Service.
+    /// The clients whose requests have failed.
+    pub(crate) fn clients(&self) -> impl Iterator<Item = &'a App> {
+        self.symptom.into_iter().flat_map(Symptom::clients)
+    }
+
+    /// Whether the symptom is about a Service, or about a client that needs the Service.
     pub(crate) fn is_about(&self, service: &ServiceSnapshot) -> bool {
-        self.names(&service.name)
-            || service
-                .node_ports
-                .iter()
-                .any(|it| self.names(&it.to_string()))
-            || service.name == "default/kubernetes"
-                && self.says(&["the API from a pod", "does not reach the API"])
-            || is_dns(service)
-                && self.says(&[
-                    "DNS",
-                    "look up",
-                    "lookup",
-                    "resol",
-                    "the Service of a new pod",
-                ])
+        self.names(&service.name) || self.clients().any(|client| self.needs(client, service))
+    }
+
+    fn needs(&self, client: &App, service: &ServiceSnapshot) -> bool {
+        match client.probe().map(|probe| probe.to) {
+            None => false,
+            Some(Destination::Api) => client.is_in_pod() && service.name == "default/kubernetes",
+            Some(Destination::Lookup(_)) => is_dns(service),
+            Some(Destination::Http(_) | Destination::Tcp(_)) => {
+                let host = client.host();
+                let is_address = host.parse::<IpAddr>().is_ok() || self.machine_at(&host).is_some();
+                host == service.address
+                    || client
+                        .port()
+                        .is_some_and(|port| service.node_ports.contains(&port))
+                    || is_dns(service) && client.is_in_pod() && !is_address
+            }
+        }
     }
 
     /// Whether a machine is [`lost`], or NotReady behind any partition.

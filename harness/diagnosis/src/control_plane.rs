@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use quorate_model::SymptomKind;
 use quorate_model::event::{Etcd, Silence};
 use quorate_model::text::time;
 
 use crate::case::{Case, lost};
 use crate::finding::list;
-use crate::{Finding, machines};
+use crate::{Finding, FindingKind, machines};
 
 const CONTROLLER_MANAGER: &str = "kube-controller-manager";
 /// By default, Kubernetes notices a lost node within this time, even if it led the controller manager.
@@ -31,7 +32,7 @@ pub(crate) fn etcd_on_its_own(case: &Case<'_>) -> Vec<Finding> {
     let differences = case.history.first_snapshot.differences.iter();
     let differences = differences.filter(|it| it.program == "etcd");
     let each = alone.map(|(name, _)| {
-        Finding::new(format!("etcd on {name} has formed a cluster of its own"))
+        Finding::new(FindingKind::EtcdMemberLost, format!("etcd on {name} has formed a cluster of its own")).about("etcd", name)
             .seen([format!("since {name} has booted, it lists 1 member instead of {}", members.len())])
             .seen(differences.clone().map(machines::describe))
             .change("make it return as a member: it must keep its data, and must not have `--force-new-cluster`")
@@ -42,8 +43,8 @@ pub(crate) fn etcd_on_its_own(case: &Case<'_>) -> Vec<Finding> {
 pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
     let members = &case.history.etcd;
     if let Some(alarm) = members.values().flat_map(|it| &it.alarms).next() {
-        let finding =
-            Finding::new("etcd refuses writes").seen([format!("it reports the alarm {alarm}")]);
+        let finding = Finding::new(FindingKind::EtcdAlarm, "etcd refuses writes")
+            .seen([format!("it reports the alarm {alarm}")]);
         return vec![
             finding
                 .seen(case.flag("etcd", "quota-backend-bytes"))
@@ -73,10 +74,10 @@ pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
     let (down, left): (Vec<_>, Vec<_>) = members.keys().partition(is_down);
     if left.len() >= needed {
         let timeout = case.flag("etcd", "election-timeout");
-        let finding = Finding::new(format!(
-            "etcd has no leader, although {} have no fault",
-            list(&left)
-        ));
+        let finding = Finding::new(
+            FindingKind::EtcdLeaderless,
+            format!("etcd has no leader, although {} have no fault", list(&left)),
+        );
         let errors = case
             .survivors()
             .flat_map(|(_, it)| &it.calls)
@@ -93,10 +94,13 @@ pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
             None => return Vec::new(),
         }];
     }
-    let finding = Finding::new(format!(
-        "etcd has lost its quorum: it needs {needed} of its {listed} members, and has {}",
-        left.len()
-    ));
+    let finding = Finding::new(
+        FindingKind::EtcdLeaderless,
+        format!(
+            "etcd has lost its quorum: it needs {needed} of its {listed} members, and has {}",
+            left.len()
+        ),
+    );
     vec![if listed > machines {
         finding
             .seen([format!("its member list has {listed} entries, but only {machines} machines run etcd")])
@@ -114,11 +118,11 @@ pub(crate) fn etcd(case: &Case<'_>) -> Vec<Finding> {
 }
 
 pub(crate) fn controllers(case: &Case<'_>) -> Vec<Finding> {
-    let needs_notice = case.says(&["not noticed", "NotReady", "still reports"]);
-    let needs_controllers = needs_notice || case.says(&["controller"]);
+    let needs_notice = case.shows(&[SymptomKind::LossUnnoticed]);
+    let needs_controllers = needs_notice || case.shows(&[SymptomKind::ControllersStalled]);
     let leaders = [
         (CONTROLLER_MANAGER, needs_controllers),
-        ("kube-scheduler", case.says(&["schedule"])),
+        ("kube-scheduler", case.shows(&[SymptomKind::NotScheduled])),
     ];
     let findings = Vec::from_iter(
         leaders
@@ -145,8 +149,11 @@ fn no_leader(case: &Case<'_>, program: &str) -> Option<Finding> {
         .filter(|_| {
             case.has_symptom() || case.at - case.history.last_change() > USUALLY_REPLACED
         })?;
-    let finding = Finding::new(format!("no other {program} has taken over from {holder}"))
-        .seen([format!("its Lease still names {holder}")]);
+    let finding = Finding::new(
+        FindingKind::NoLeader,
+        format!("no other {program} has taken over from {holder}"),
+    )
+    .seen([format!("its Lease still names {holder}")]);
     let manifest = format!("/{program}.yaml");
     let has_manifest = |it: &quorate_model::snapshot::MachineSnapshot| {
         it.files.keys().any(|it| it.ends_with(&manifest))
@@ -189,9 +196,10 @@ pub(crate) fn not_noticed(case: &Case<'_>, node: &str) -> Option<Finding> {
         .find(|it| it.contains(&case.at))
         .filter(|_| case.is_ready(node))
         .filter(|it| case.has_symptom() || case.at - it.start > USUALLY_NOTICED)?;
-    let finding = Finding::new(format!(
-        "Kubernetes has not noticed yet that {node} is gone"
-    ))
+    let finding = Finding::new(
+        FindingKind::LossUnnoticed,
+        format!("Kubernetes has not noticed yet that {node} is gone"),
+    )
     .seen([format!(
         "it was still Ready after {}",
         time(case.at - lost.start)

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use quorate_model::snapshot::MachineSnapshot;
 
-use crate::Finding;
 use crate::case::{Case, endpoints};
 use crate::finding::list;
+use crate::{Finding, FindingKind};
 
 /// The ports of etcd and of the API servers.
 const PORTS: [&str; 3] = ["2379", "2380", "6443"];
@@ -29,7 +29,7 @@ fn closed(case: &Case<'_>, name: &str, machine: &MachineSnapshot, port: &str) ->
         dropping(case, name, machine).filter(|it| it.contains(port) || !it.contains("--dport"));
     let rules = Vec::from_iter(rules.map(|it| has_dropped(case, it)));
     (!callers.is_empty() && !rules.is_empty()).then(|| {
-        Finding::new(format!("the firewall of {name} blocks port {port}"))
+        Finding::new(FindingKind::Firewall, format!("the firewall of {name} blocks port {port}"))
             .seen([format!("{} gets no answer from there", list(callers))])
             .seen(rules)
             .change("open this port to all machines of the cluster, also in the rules that are loaded at boot")
@@ -46,9 +46,10 @@ pub(crate) fn new_since_boot(case: &Case<'_>) -> Vec<Finding> {
             .filter(|it| !before.contains_key(*it) && !it.contains(" -s "));
         let rules = Vec::from_iter(new.map(|it| has_dropped(case, it)));
         (!rules.is_empty()).then(|| {
-            Finding::new(format!(
-                "{name} has booted with a stricter firewall than it had before"
-            ))
+            Finding::new(
+                FindingKind::Firewall,
+                format!("{name} has booted with a stricter firewall than it had before"),
+            )
             .seen(rules)
             .change("correct the rules that are loaded at boot, for example in /etc/iptables")
         })

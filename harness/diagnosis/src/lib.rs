@@ -27,16 +27,16 @@ mod tests;
 mod waits;
 mod weaknesses;
 
-use quorate_model::Moment;
 use quorate_model::history::History;
 use quorate_model::snapshot::{MachineSnapshot, Snapshot};
+use quorate_model::{Moment, Symptom};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::case::Case;
-pub use self::case::is_about_data;
-pub use self::finding::Finding;
+
 use self::finding::list;
+pub use self::finding::{Finding, FindingKind};
 pub use self::outages::{LongOutage, long_outages};
 pub use self::stops::{Recovery, Stop, stops};
 pub use self::waits::Wait;
@@ -107,9 +107,9 @@ impl Diagnosis {
     }
 }
 
-/// Looks for the cause of a failure that was noticed `at` this time of the run. `symptom` says what was
-/// expected and what happened instead. Without one, all that is broken counts.
-pub fn diagnose(history: &History, symptom: Option<&str>, at: Moment) -> Diagnosis {
+/// Looks for the cause of a failure that was noticed `at` this time of the run. Without a `symptom`, all
+/// that is broken counts.
+pub fn diagnose(history: &History, symptom: Option<&Symptom>, at: Moment) -> Diagnosis {
     // A machine that has not answered in time probably has the files that it had before the first fault.
     let mut snapshot = Snapshot::clone(&history.snapshot);
     let mut silent = Vec::new();

@@ -10,7 +10,7 @@ use quorate_model::{Effect, Service};
 
 use crate::case::{Case, settings};
 use crate::finding::{REMOVE_CAUSE, list};
-use crate::{Finding, MOST_FINDINGS, firewall};
+use crate::{Finding, FindingKind, MOST_FINDINGS, firewall};
 
 pub(crate) fn not_restored(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -46,14 +46,14 @@ fn lost_kernel_settings(
     let changed = settings.filter(|(path, old)| is_node && now.files.get(*path) != Some(old));
     let each = changed.filter_map(|(path, old)| {
         let finding = match path.rsplit('/').next()? {
-            "hostname" if !case.is_ready(name) => Finding::new(format!(
+            "hostname" if !case.is_ready(name) => Finding::new(FindingKind::KernelSettingLost, format!(
                 "the host name of {name} has changed"
             ))
             .change(
                 "make sure that it stays the same after a reboot: check /etc/hostname, cloud-init and DHCP",
             ),
             setting if *old == ["1"] => {
-                Finding::new(format!("{name} has lost the kernel setting `{setting}`"))
+                Finding::new(FindingKind::KernelSettingLost, format!("{name} has lost the kernel setting `{setting}`"))
                     .change("set it at each boot, for example in /etc/sysctl.d")
             }
             _ => return None,
@@ -95,7 +95,7 @@ fn expired_certificates(
             None => return None,
         };
         Some(
-            Finding::new(expired(name, file))
+            Finding::new(FindingKind::CertificateExpired, expired(name, file))
                 .seen([seen])
                 .change(format!("renew it, and restart {program}")),
         )
@@ -145,7 +145,7 @@ pub(crate) fn stopped_together(case: &Case<'_>) -> Vec<Finding> {
         settings(machine, "/etcd.yaml", &["kind:"])?;
         let is_down = case.history.etcd.get(name)?.silence == Some(Silence::Down);
         (is_down && !ties.is_empty() && case.history.faults_of(name).count() == 1).then(|| {
-            Finding::new(format!(
+            Finding::new(FindingKind::UnitsCoupled, format!(
                 "stopping {unit} on {name} has stopped the container of etcd too"
             ))
             .seen(ties)
@@ -219,10 +219,10 @@ fn lost_routes(case: &Case<'_>, name: &str, now: &MachineSnapshot) -> Option<Fin
     });
     let (nodes, routes): (BTreeSet<_>, BTreeSet<_>) = lost.unzip();
     (!nodes.is_empty()).then(|| {
-        Finding::new(format!(
-            "{name} has lost its routes to the pods of {}",
-            list(nodes)
-        ))
+        Finding::new(
+            FindingKind::RoutesLost,
+            format!("{name} has lost its routes to the pods of {}", list(nodes)),
+        )
         .seen([format!("before the first fault, it had {}", list(routes))])
         .change("set these routes at each boot, or repair the network plugin that sets them")
     })
@@ -242,9 +242,11 @@ fn lost_etcd_data(case: &Case<'_>, name: &str, before: &MachineSnapshot) -> Opti
     let folder = before.etcd_in_memory.as_ref()?;
     let is_unhealthy = case.history.etcd.get(name).is_some_and(|it| !it.healthy);
     (is_unhealthy && case.has_booted(name)).then(|| {
-        Finding::new(format!(
-            "etcd on {name} has lost its data, which it kept only in memory"
-        ))
+        Finding::new(
+            FindingKind::EtcdMemberLost,
+            format!("etcd on {name} has lost its data, which it kept only in memory"),
+        )
+        .about("etcd", name)
         .seen([
             format!("{folder} was on a tmpfs before the first fault"),
             format!("{name} has booted since"),
@@ -268,20 +270,27 @@ fn stopped_unit(
         } else {
             String::new()
         };
-        return Finding::new(format!("{unit} on {name} does not start at boot"))
-            .seen([seen])
-            .change(format!(
-                "run {unmask}`systemctl enable {unit}` on all machines that need it"
-            ));
+        return Finding::new(
+            FindingKind::UnitStopped,
+            format!("{unit} on {name} does not start at boot"),
+        )
+        .seen([seen])
+        .change(format!(
+            "run {unmask}`systemctl enable {unit}` on all machines that need it"
+        ));
     }
     // The cause may be in another unit, which this one needs.
     let edits = applied_edits(case, name).map(|it| edited(name, it));
     let differences = case.before().differences.iter();
     let only_here = differences.filter(|it| it.with.contains(&vec![name.to_owned()]));
     let suspects = edits.chain(only_here.map(describe)).take(MOST_FINDINGS);
-    let finding = Finding::new(format!("{unit} on {name} does not run"))
-        .seen([seen])
-        .seen(suspects);
+    let finding = Finding::new(
+        FindingKind::UnitStopped,
+        format!("{unit} on {name} does not run"),
+    )
+    .about(unit, name)
+    .seen([seen])
+    .seen(suspects);
     match machine.errors.iter().find(|it| it.program == unit) {
         Some(error) => finding
             .seen([format!("it logs `{}`", case.with_names(&error.message))])

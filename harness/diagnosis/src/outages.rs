@@ -9,14 +9,14 @@ use std::time::Duration;
 use quorate_model::event::{Event, EventKind, Ready};
 use quorate_model::history::{History, Outage, Periods};
 use quorate_model::text::whole_seconds;
-use quorate_model::{App, Moment};
+use quorate_model::{App, Moment, Subject, Symptom};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Stop;
 use crate::case::Case;
 use crate::waits::{
-    NOT_EXPLAINED, UNTIL_BACK, UNTIL_NOTICED, UNTIL_REVERTED, Wait, last_end, reverted, split, sum,
+    UNTIL_BACK, UNTIL_NOTICED, UNTIL_REVERTED, Wait, last_end, reverted, split, sum,
 };
 
 /// A shorter outage is not split. The observers ask about once a second.
@@ -42,9 +42,7 @@ pub struct LongOutage {
 impl LongOutage {
     /// Whether something that was observed explains its end.
     pub fn is_explained(&self) -> bool {
-        self.waits
-            .last()
-            .is_some_and(|it| it.reason != NOT_EXPLAINED)
+        self.waits.last().is_some_and(|it| it.reason.is_some())
     }
 }
 
@@ -94,7 +92,7 @@ fn of_an_application(
     let gap = &(outage.start..outage.end);
     let is_close = |one: Moment, other: Moment| one.max(other) - one.min(other) <= DELAY;
     let before = &history.first_snapshot;
-    let symptom = client.to_string();
+    let symptom = Symptom::from(Subject::Client(client.clone()));
     let case = Case::new(history, before, Some(&symptom), gap.start + LONG);
     let is_served_by = |owner: &str| {
         let pods = before.pods.iter().filter(|it| it.owner == owner);
@@ -109,9 +107,9 @@ fn of_an_application(
     if let Some(stop) = stop.filter(|it| !it.waits.is_empty()) {
         let ends = stop.waits.iter().scan(stop.start, |at, wait| {
             *at = *at + wait.duration;
-            Some((Some(at.max(gap.start).min(gap.end)), wait.reason.as_str()))
+            Some((Some(at.max(gap.start).min(gap.end)), wait.reason.as_deref()))
         });
-        return split(gap, ends, NOT_EXPLAINED);
+        return split(gap, ends, None);
     }
     let faulty = history
         .nodes
@@ -131,7 +129,7 @@ fn of_an_application(
     ];
     let has_helped = |at: &Moment| !outage.open && is_close(*at, gap.end);
     let last = moments.map(|(at, reason)| (at.filter(has_helped), reason));
-    split(gap, last, NOT_EXPLAINED)
+    split(gap, last, None)
 }
 
 fn of_the_api(events: &[Event], history: &History, time: &Range<Moment>) -> Vec<LongOutage> {
@@ -177,11 +175,11 @@ fn of_the_api(events: &[Event], history: &History, time: &Range<Moment>) -> Vec<
             (moved, until_moved),
         ];
         let rest = match ready {
-            _ if unready.overlaps(gap.end, gap.end) => "without a ready API server",
+            _ if unready.overlaps(gap.end, gap.end) => Some("without a ready API server"),
             Some(_) if !outage.open && runs("haproxy") => {
-                "until the balancer used it (`inter`, `rise`)"
+                Some("until the balancer used it (`inter`, `rise`)")
             }
-            _ => NOT_EXPLAINED,
+            _ => None,
         };
         LongOutage {
             of: "the API".to_owned(),

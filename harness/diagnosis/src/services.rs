@@ -2,10 +2,10 @@
 
 use quorate_model::snapshot::ServiceSnapshot;
 
-use crate::Finding;
 use crate::case::Case;
 use crate::control_plane::not_noticed;
 use crate::finding::list;
+use crate::{Finding, FindingKind};
 
 pub(crate) fn leading_to_lost_machines(case: &Case<'_>) -> Vec<Finding> {
     let concerned = case.snapshot.services.iter().filter(|it| case.is_about(it));
@@ -26,10 +26,10 @@ fn stale_endpoints(case: &Case<'_>, service: &ServiceSnapshot) -> Option<Finding
         .iter()
         .find_map(|it| Some((it, lost_machine(case, it)?)))?;
     let seen = format!("the Endpoints of {} list {address}", service.name);
-    let finding = Finding::new(format!(
-        "the Service {} still leads to {lost}",
-        service.name
-    ))
+    let finding = Finding::new(
+        FindingKind::StaleEndpoints,
+        format!("the Service {} still leads to {lost}", service.name),
+    )
     .seen([&seen]);
     if service.name == "default/kubernetes" {
         let reconciler = case
@@ -89,10 +89,13 @@ fn stale_rules(case: &Case<'_>, service: &ServiceSnapshot) -> Option<Finding> {
         .iter()
         .any(|it| it.node == **first && it.name.contains("kube-proxy") && it.ready);
     Some(
-        Finding::new(format!(
-            "kube-proxy on {} does not update its rules",
-            list(nodes.iter().map(|(name, _)| name))
-        ))
+        Finding::new(
+            FindingKind::StaleEndpoints,
+            format!(
+                "kube-proxy on {} does not update its rules",
+                list(nodes.iter().map(|(name, _)| name))
+            ),
+        )
         .seen([format!(
             "they lead to a lost machine, which the Endpoints of {} no longer list",
             service.name

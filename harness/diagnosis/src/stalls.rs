@@ -6,13 +6,16 @@ use quorate_model::history::{History, Outage, between};
 use quorate_model::text::whole_seconds;
 use quorate_model::{App, Moment};
 
-use crate::Finding;
 use crate::case::{Case, lost, settings};
 use crate::requests::{WINDOW, is_in_trouble};
+use crate::{Finding, FindingKind};
 
 /// Explains a violated threshold if a reused connection was the worst client.
 pub(crate) fn behind_violation(case: &Case<'_>) -> Vec<Finding> {
-    if !case.has_symptom() || !case.says(&[" over a reused connection to "]) {
+    if !case
+        .clients()
+        .any(|client| matches!(client, App::ReusedApi(..)))
+    {
         return Vec::new();
     }
     Vec::from_iter(longest(case.history, case.at, 2 * WINDOW))
@@ -33,7 +36,7 @@ pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> O
             stall.duration() >= shortest && was_avoidable(history, master, stall)
         })
         .max_by_key(|(_, stall)| stall.duration())?;
-    let finding = Finding::new(format!(
+    let finding = Finding::new(FindingKind::StalledConnection, format!(
         "the load balancer keeps connections to {master} open during its fault, so long-lived clients such as controllers hang"
     ))
     .seen([format!(

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::case::lost;
 use crate::finding::application;
-use crate::waits::{self, NOT_EXPLAINED, UNTIL_BACK, UNTIL_NOTICED, UNTIL_REVERTED, Wait};
+use crate::waits::{self, UNTIL_BACK, UNTIL_NOTICED, UNTIL_REVERTED, Wait};
 
 /// A shorter stop is not reported. The API reports pods with about this delay.
 const SHORTEST: Duration = Duration::from_secs(2);
@@ -186,7 +186,9 @@ impl ObservedRun<'_> {
             let stop = self.stop(node, &gap);
             let reverted = [(waits::reverted(&gap, self.history), UNTIL_REVERTED)];
             let waits = match stop.recovery {
-                Recovery::AfterRevert => waits::split(&gap, reverted, "until its kubelet reported"),
+                Recovery::AfterRevert => {
+                    waits::split(&gap, reverted, Some("until its kubelet reported"))
+                }
                 Recovery::ByItself | Recovery::Never => Vec::new(),
             };
             Stop {
@@ -280,14 +282,14 @@ impl ObservedRun<'_> {
         ];
         let rest = match stop.recovery {
             Recovery::Never if evicted.is_some() && stop.name.starts_with("statefulset/") => {
-                "until somebody acts"
+                Some("until somebody acts")
             }
             Recovery::Never if noticed.is_some() && evicted.or(back).is_none() => {
-                "without an eviction (`tolerationSeconds`)"
+                Some("without an eviction (`tolerationSeconds`)")
             }
-            Recovery::Never if scheduled.or(back).is_some() => "without a ready pod",
-            _ if scheduled.or(back).is_some() => "to start",
-            _ => NOT_EXPLAINED,
+            Recovery::Never if scheduled.or(back).is_some() => Some("without a ready pod"),
+            _ if scheduled.or(back).is_some() => Some("to start"),
+            _ => None,
         };
         waits::split(&gap, moments, rest)
     }

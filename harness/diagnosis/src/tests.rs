@@ -2,12 +2,13 @@
 
 use quorate_model::event::Event;
 use quorate_model::history::History;
-use quorate_model::{App, Moment};
+use quorate_model::{App, MachineName, Moment, Subject, Symptom, SymptomKind};
 use serde_json::{Value, json};
 
 use super::{diagnose, long_outages, stops, weaknesses};
 
-const API_FAILS: Option<&str> = Some("the cluster working\na request to the API failed");
+const API_FAILS: Option<SymptomKind> = Some(SymptomKind::ApiUnavailable);
+const STILL_READY: Option<SymptomKind> = Some(SymptomKind::LossUnnoticed);
 
 /// The events of a run with two masters. master1 is killed after 10 s.
 struct Run(Vec<Event>);
@@ -60,12 +61,18 @@ impl Run {
     }
 
     /// The lines of the diagnosis, if these are the machines of the snapshot.
-    fn lines(mut self, at: f64, symptom: Option<&str>, machines: &Value) -> String {
+    fn lines(mut self, at: f64, symptom: Option<impl Into<Symptom>>, machines: &Value) -> String {
         let addresses =
             json!({ "master1": "192.0.2.1", "master2": "192.0.2.2", "balancer": "192.0.2.9" });
         let services = json!([{ "name": "default/kubernetes" }]);
         self.add(at, json!({ "kind": "snapshot", "addresses": addresses, "machines": machines, "services": services }));
-        let lines = diagnose(&History::of(&self.0), symptom, Moment::from_secs(at)).lines();
+        let symptom: Option<Symptom> = symptom.map(Into::into);
+        let lines = diagnose(
+            &History::of(&self.0),
+            symptom.as_ref(),
+            Moment::from_secs(at),
+        )
+        .lines();
         let lines = lines
             .iter()
             .map(|(label, text)| format!("{label}: {text}\n"));
@@ -78,7 +85,7 @@ fn without_a_failure_a_normal_wait_is_no_finding() {
     for (at, symptom, is_named) in [
         (20.0, None, false),
         (120.0, None, true),
-        (20.0, Some("master1 NotReady"), true),
+        (20.0, STILL_READY, true),
     ] {
         let lines = Run::new().lines(at, symptom, &json!({}));
         assert_eq!(
@@ -180,11 +187,7 @@ fn the_grace_period_is_blamed_only_for_a_wait_that_it_can_explain() {
         (150.0, "--node-monitor-grace-period=5m", true),
     ] {
         let files = json!({ "/etc/kubernetes/manifests/kube-controller-manager.yaml": [flag] });
-        let lines = Run::new().lines(
-            at,
-            Some("master1 NotReady"),
-            &json!({ "master2": { "files": files } }),
-        );
+        let lines = Run::new().lines(at, STILL_READY, &json!({ "master2": { "files": files } }));
         assert_eq!(lines.contains("change: lower"), is_blamed, "{lines}");
     }
 }
@@ -204,7 +207,7 @@ fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() 
             22.0,
             json!({ "kind": "etcd", "machine": "master2", "healthy": false }),
         );
-        let lines = run.lines(30.0, Some("no acknowledged write is lost"), &json!({}));
+        let lines = run.lines(30.0, Some(SymptomKind::DataLost), &json!({}));
         assert_eq!(
             lines.contains("a cluster of its own"),
             !has_procedure,
@@ -394,10 +397,10 @@ fn stalled_connection_is_a_weakness_only_if_new_connections_work() {
 
 #[test]
 fn stalled_connection_explains_only_its_own_violation() {
-    let violation =
-        "API outages stay below 15s\nthe API over a reused connection to master1 did not work";
-    for (symptom, is_reported) in [(Some(violation), true), (API_FAILS, false)] {
-        let lines = run_with_stall(99).lines(40.0, symptom, &json!({}));
+    let reused = App::ReusedApi(Box::new(App::API), MachineName("master1".to_owned()));
+    for (client, is_reported) in [(reused, true), (App::API, false)] {
+        let symptom = Symptom::from(SymptomKind::ApiUnavailable).with(Subject::Client(client));
+        let lines = run_with_stall(99).lines(40.0, Some(symptom), &json!({}));
         assert_eq!(
             lines.contains("on-marked-down shutdown-sessions"),
             is_reported,

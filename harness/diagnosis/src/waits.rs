@@ -9,7 +9,6 @@ use quorate_model::{FaultAction, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub(crate) const NOT_EXPLAINED: &str = "not explained";
 pub(crate) const UNTIL_REVERTED: &str = "until somebody reverted the fault";
 pub(crate) const UNTIL_BACK: &str = "until the machine was back";
 pub(crate) const UNTIL_NOTICED: &str = "until NotReady (`node-monitor-grace-period`)";
@@ -21,8 +20,15 @@ pub struct Wait {
     #[serde(rename = "seconds", with = "quorate_model::seconds")]
     #[schemars(with = "f64")]
     pub duration: Duration,
-    /// What was waited for, with the setting that decides it.
-    pub reason: String,
+    /// What was waited for, with the setting that decides it. Absent if nothing observed explains the time.
+    pub reason: Option<String>,
+}
+
+impl Wait {
+    /// The reason, as reports show it.
+    pub fn label(&self) -> &str {
+        self.reason.as_deref().unwrap_or("not explained")
+    }
 }
 
 /// When the last fault was reverted during this time.
@@ -46,20 +52,20 @@ pub(crate) fn last_end(
 /// Splits a time at those of the moments that were observed. `rest` names what follows the last one.
 pub(crate) fn split<'a>(
     time: &Range<Moment>,
-    moments: impl IntoIterator<Item = (Option<Moment>, &'a str)>,
-    rest: &'a str,
+    moments: impl IntoIterator<Item = (Option<Moment>, impl Into<Option<&'a str>>)>,
+    rest: Option<&'a str>,
 ) -> Vec<Wait> {
-    let mut moments = Vec::from_iter(
+    let mut moments: Vec<(Moment, Option<&str>)> = Vec::from_iter(
         moments
             .into_iter()
-            .filter_map(|(at, reason)| Some((at?, reason))),
+            .filter_map(|(at, reason)| Some((at?, reason.into()))),
     );
     moments.sort_by(|one, other| one.0.total_cmp(&other.0));
     moments.push((time.end, rest));
     let mut since = time.start;
     let waits = moments.into_iter().map(|(at, reason)| Wait {
         duration: at - std::mem::replace(&mut since, at),
-        reason: reason.to_owned(),
+        reason: reason.map(str::to_owned),
     });
     waits
         .filter(|it| it.duration >= Duration::from_millis(500))
@@ -70,7 +76,7 @@ pub(crate) fn sum(waits: &[Wait]) -> String {
     Vec::from_iter(
         waits
             .iter()
-            .map(|it| format!("{} {}", whole_seconds(it.duration), it.reason)),
+            .map(|it| format!("{} {}", whole_seconds(it.duration), it.label())),
     )
     .join(" + ")
 }

@@ -13,7 +13,7 @@ use quorate_model::text::whole_seconds;
 
 use crate::case::Case;
 use crate::requests::{WINDOW, is_in_trouble, loses_requests};
-use crate::{Finding, Stop, applications, balancer, control_plane, stalls};
+use crate::{Finding, FindingKind, Stop, applications, balancer, control_plane, stalls};
 
 /// A good balancer avoids a broken master within this time.
 const TO_AVOID: Duration = Duration::from_secs(15);
@@ -88,9 +88,10 @@ fn slow_to_notice(node: &str, time: &Range<Moment>, history: &History) -> Option
     })?;
     let took = *noticed - time.start;
     (took >= TO_NOTICE).then(|| {
-        Finding::new(format!(
-            "requests to {application} failed until Kubernetes noticed the loss of {node}"
-        ))
+        Finding::new(
+            FindingKind::LossUnnoticed,
+            format!("requests to {application} failed until Kubernetes noticed the loss of {node}"),
+        )
         .seen([format!("that took {}", whole_seconds(took))])
         .change(control_plane::NOTICE_SOONER)
     })

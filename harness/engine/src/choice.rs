@@ -12,14 +12,14 @@ use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
     ChoiceArgument, ChoiceRule, Cluster, Doubt, Except, FaultAction, MachineName, Moment, Obstacle,
-    Peers, Replicated, Selector, Service, Target, qualified_name,
+    Peers, Replicated, Selector, Service, Subject, SymptomKind, Target, qualified_name,
 };
 use quorate_observers::probe::locate::{NodeOrPod, RunningPod};
 use quorate_steps::fault::Fault;
 use sha2::{Digest, Sha256};
 
 use crate::Engine;
-use crate::failure::{Failure, Result, broken};
+use crate::failure::{Result, broken, failed};
 
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
 /// elects a leader within 2 s.
@@ -366,7 +366,7 @@ async fn search(
             let reason = format!("cannot choose `{target}` within {limit}: {reason}");
             // A target that was found before has no typo.
             return Err(match engine.found_targets.borrow().contains(&target) {
-                true => Failure::Failed(reason),
+                true => failed(SymptomKind::ConditionUnmet, reason).with(Subject::Mention(target)),
                 false => broken(reason),
             });
         }

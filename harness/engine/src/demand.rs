@@ -23,9 +23,11 @@ impl Engine<'_> {
     ) -> T {
         let cancel = self.cancel.child_token();
         let _cancels_when_dropped = cancel.clone().drop_guard();
-        let tested = checks.iter().filter(|check| check.spec().is_tested);
+        let tested = checks
+            .iter()
+            .filter_map(|check| Some((check, check.spec().test?)));
         let tests = async {
-            join_all(tested.map(|check| self.keep_testing(check, &cancel))).await;
+            join_all(tested.map(|(check, id)| self.keep_testing(check, id, &cancel))).await;
             std::future::pending().await
         };
         // The work comes first, because only tests that begin after it count.
@@ -36,7 +38,12 @@ impl Engine<'_> {
         }
     }
 
-    async fn keep_testing(&self, check: &Check, cancel: &CancellationToken) -> Infallible {
+    async fn keep_testing(
+        &self,
+        check: &Check,
+        id: String,
+        cancel: &CancellationToken,
+    ) -> Infallible {
         loop {
             let began = self.recorder.now();
             let history = self.monitor.history().clone();
@@ -61,6 +68,7 @@ impl Engine<'_> {
                 }
             }
             self.recorder.record(EventKind::Test(Test {
+                id: id.clone(),
                 check: check.inner().to_string(),
                 began,
                 judgement,

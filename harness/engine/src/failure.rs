@@ -5,10 +5,10 @@ use std::any::Any;
 use std::fmt::Display;
 use std::time::Duration;
 
-use quorate_model::event::{EventKind, INTERRUPTED, Verdict};
+use quorate_model::event::{EventKind, Verdict};
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
-use quorate_model::{Doubt, Obstacle};
+use quorate_model::{Doubt, Mismatch, Obstacle, Symptom, SymptomKind};
 use tokio_util::sync::CancellationToken;
 
 /// The result of a part of a run.
@@ -18,9 +18,12 @@ pub type Result<T, E = Failure> = std::result::Result<T, E>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
     /// The cluster misbehaved.
-    Failed(String),
+    Failed(Mismatch),
     /// The cluster violated an invariant or hid its evidence, whichever step was under way.
-    Violated(String),
+    Violated(Mismatch),
+    /// The cluster or its workload was not ready for the first step. The run is broken, because the
+    /// scenario has not done anything yet.
+    Unhealthy(Mismatch),
     /// Quorate or its host could not do its job.
     Broken(String),
     /// The user stopped the run.
@@ -32,7 +35,7 @@ impl Failure {
     pub fn verdict(&self) -> Verdict {
         match self {
             Self::Failed(_) | Self::Violated(_) => Verdict::Failed,
-            Self::Broken(_) => Verdict::Broken,
+            Self::Unhealthy(_) | Self::Broken(_) => Verdict::Broken,
             Self::Interrupted => Verdict::Interrupted,
         }
     }
@@ -40,15 +43,38 @@ impl Failure {
     /// The reason for the verdict, as reports show it.
     pub fn reason(&self) -> String {
         match self {
-            Self::Failed(reason) | Self::Violated(reason) | Self::Broken(reason) => reason.clone(),
-            Self::Interrupted => INTERRUPTED.into(),
+            Self::Failed(mismatch) | Self::Violated(mismatch) | Self::Unhealthy(mismatch) => {
+                mismatch.reason.clone()
+            }
+            Self::Broken(reason) => reason.clone(),
+            Self::Interrupted => "the run was interrupted".to_owned(),
+        }
+    }
+
+    /// The symptom, if the cluster is the cause.
+    pub fn symptom(&self) -> Option<&Symptom> {
+        match self {
+            Self::Failed(mismatch) | Self::Violated(mismatch) | Self::Unhealthy(mismatch) => {
+                Some(&mismatch.symptom)
+            }
+            Self::Broken(_) | Self::Interrupted => None,
+        }
+    }
+
+    /// Adds to the symptom, if the cluster has failed the work that this failure ended.
+    #[must_use]
+    pub fn with(self, symptom: impl Into<Symptom>) -> Self {
+        match self {
+            Self::Failed(mismatch) => Self::Failed(mismatch.with(symptom)),
+            other => other,
         }
     }
 
     /// Adds to the reason, unless the failure has nothing to do with the work that it ended.
     pub fn map(self, reason: impl FnOnce(String) -> String) -> Self {
         match self {
-            Self::Failed(failed) => Self::Failed(reason(failed)),
+            Self::Failed(failed) => Self::Failed(failed.map(reason)),
+            Self::Unhealthy(unhealthy) => Self::Unhealthy(unhealthy.map(reason)),
             Self::Broken(broken) => Self::Broken(reason(broken)),
             Self::Violated(_) | Self::Interrupted => self,
         }
@@ -70,9 +96,14 @@ pub fn unseen(
 ) -> Failure {
     let reason = format!("{problem}: {reason}");
     match obstacle {
-        Obstacle::Cluster => Failure::Failed(reason),
+        Obstacle::Cluster => failed(SymptomKind::Unobservable, reason),
         Obstacle::TooEarly | Obstacle::Quorate => Failure::Broken(reason),
     }
+}
+
+/// A failure of the cluster.
+pub fn failed(symptom: impl Into<Symptom>, reason: impl Display) -> Failure {
+    Failure::Failed(Mismatch::new(reason.to_string()).with(symptom))
 }
 
 /// Turns an error of Quorate or its host into a failure.
@@ -107,17 +138,16 @@ pub fn bug(panic: &(dyn Any + Send)) -> Failure {
 
 /// The event that ends a run with this result.
 pub fn last_event(ended: Result<()>) -> EventKind {
-    let violated = matches!(ended, Err(Failure::Violated(_)));
     match ended {
         Ok(()) => EventKind::RunEnded {
             verdict: Verdict::Passed,
             reason: "all checks passed".to_owned(),
-            violated,
+            symptom: None,
         },
         Err(failure) => EventKind::RunEnded {
             verdict: failure.verdict(),
             reason: failure.reason(),
-            violated,
+            symptom: failure.symptom().cloned(),
         },
     }
 }

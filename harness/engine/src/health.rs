@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{join, join_all, try_join, try_join_all};
 use quorate_model::Target;
-use quorate_model::event::{Phase, UNHEALTHY};
+use quorate_model::event::Phase;
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
@@ -120,7 +120,9 @@ impl HealthCheck<'_> {
             (Phase::Scenario, failure) => {
                 failure.map(|reason| format!("after the last step: {reason}"))
             }
-            (_, Failure::Failed(reason)) => broken(format!("{UNHEALTHY}: {reason}")),
+            (_, Failure::Failed(mismatch)) => Failure::Unhealthy(
+                mismatch.map(|reason| format!("the cluster is unhealthy: {reason}")),
+            ),
             (_, failure) => failure,
         });
         end(span, result)
@@ -143,7 +145,11 @@ impl HealthCheck<'_> {
 
     async fn inspect_once(&self, inspection: Inspection) -> Result<()> {
         let span = self.span(inspection.title());
-        self.end(&span, self.engine.world.inspect(inspection).await)
+        let result = self.engine.world.inspect(inspection).await;
+        self.end(
+            &span,
+            result.map_err(|failure| failure.with(inspection.symptom())),
+        )
     }
 
     /// Looks again until all is well or the time is up. The last attempt decides whether the run
@@ -173,6 +179,7 @@ impl HealthCheck<'_> {
         {
             Some(Ok(())) => Ok(()),
             Some(Err(_)) => Err(last
+                .with(inspection.symptom())
                 .map(|reason| format!("still failing after {}: {reason}", format_duration(limit)))),
             None => Err(Failure::Interrupted),
         };

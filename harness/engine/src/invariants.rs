@@ -7,7 +7,9 @@ use quorate_model::event::{EventKind, Phase, Window};
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{Doubt, Judgement, Moment, Obstacle};
+use quorate_model::{
+    Doubt, Judgement, Mismatch, Moment, Obstacle, ScenarioPart, Symptom, SymptomKind,
+};
 use quorate_steps::check::{Always, Limit, TOLERANCE, Violation};
 
 use crate::Engine;
@@ -17,6 +19,8 @@ use crate::tracker::{Breach, CheckTracker};
 
 /// An invariant under watch.
 pub(super) struct WatchedInvariant<'a> {
+    /// Its position in `always`, from 0.
+    index: usize,
     pub(super) always: &'a Always,
     /// For a check: its tracker, and after the steps another one, which takes only new evidence.
     pub(super) trackers: RefCell<Vec<Tracked>>,
@@ -27,8 +31,9 @@ pub(super) struct WatchedInvariant<'a> {
 }
 
 impl<'a> WatchedInvariant<'a> {
-    pub(super) fn new(always: &'a Always) -> Self {
+    pub(super) fn new((index, always): (usize, &'a Always)) -> Self {
         Self {
+            index,
             always,
             trackers: RefCell::default(),
             checked: Cell::default(),
@@ -49,12 +54,12 @@ impl<'a> WatchedInvariant<'a> {
             .iter()
             .find_map(|it| Some((it.borrow().breach.clone()?, it.borrow().tolerance)))?;
         Some(match breach {
-            Breach::False(Violation { message, began }) => Breach::False(Violation {
+            Breach::False(violation) => Breach::False(Violation {
                 message: format!(
-                    "expected {} at all times, but {message}",
-                    self.always.invariant
+                    "expected {} at all times, but {}",
+                    self.always.invariant, violation.message
                 ),
-                began,
+                ..violation
             }),
             Breach::Unseen(doubt) => {
                 let time = format_duration(tolerance);
@@ -64,11 +69,21 @@ impl<'a> WatchedInvariant<'a> {
         })
     }
 
+    /// The failure of a run that has violated the invariant. `details` add to its declared symptom.
+    pub(super) fn violated(&self, reason: String, details: impl Into<Symptom>) -> Failure {
+        let symptom = self.always.invariant.symptom().with(details);
+        Failure::Violated(
+            Mismatch::new(reason)
+                .with(symptom)
+                .with(ScenarioPart::Invariant(self.index)),
+        )
+    }
+
     /// The failure of a run in which nobody could judge it.
     pub(super) fn unjudged(&self, doubt: &Doubt) -> Failure {
         let reason = format!("cannot judge `{}`: {}", self.always, doubt.reason);
         match doubt.obstacle {
-            Obstacle::Cluster => Failure::Violated(reason),
+            Obstacle::Cluster => self.violated(reason, SymptomKind::Unobservable),
             Obstacle::TooEarly | Obstacle::Quorate => Failure::Broken(reason),
         }
     }
@@ -77,7 +92,10 @@ impl<'a> WatchedInvariant<'a> {
     /// because its number is still growing.
     pub(super) fn failure(&self) -> Option<Failure> {
         Some(match self.breach.get()? {
-            Breach::False(_) => Failure::Violated(format!("`{}` was violated", self.always)),
+            Breach::False(violation) => self.violated(
+                format!("`{}` was violated", self.always),
+                violation.symptom.clone(),
+            ),
             Breach::Unseen(doubt) => self.unjudged(doubt),
         })
     }
@@ -139,11 +157,13 @@ impl Engine<'_> {
         let mut lack = None;
         self.wait(limit, |history| {
             let mut meant = self.invariants.iter().filter(|it| is_meant(it.always));
-            lack = meant.find_map(|it| match self.has_worked(it, history) {
-                Judgement::True => None,
-                Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) => {
-                    Some(format!("cannot watch `{}`: {reason}", it.always))
-                }
+            lack = meant.find_map(|watched| {
+                let worked = self.has_worked(watched, history);
+                Some(format!(
+                    "cannot watch `{}`: {}",
+                    watched.always,
+                    worked.reason()?
+                ))
             });
             lack.is_none().then_some(())
         })
@@ -225,6 +245,7 @@ impl Engine<'_> {
         watched.breach.get_or_init(|| {
             if let Breach::False(violation) = &breach {
                 self.recorder.record(EventKind::Violation {
+                    index: watched.index,
                     invariant: watched.always.to_string(),
                     message: violation.message.clone(),
                     since: violation.began,

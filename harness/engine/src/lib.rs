@@ -38,18 +38,21 @@ use std::pin::pin;
 use std::time::Duration;
 
 pub use choice::known as known_machines;
-use failure::{Failure, Result, broken, end, unseen};
+use failure::{Failure, Result, broken, end, failed, unseen};
 pub use interactive::{Console, Controls};
 use invariants::WatchedInvariant;
 pub use monitor::Monitor;
 use monitor::Tracked;
 use quorate_diagnosis::Diagnosis;
-use quorate_model::event::{EventKind, KnownFailureScope, NO_LINE, Phase};
+use quorate_model::event::{EventKind, NO_LINE, Phase};
 use quorate_model::history::History;
-use quorate_model::record::{Recorder, Span};
+use quorate_model::record::{Recorder, Span, SpanOf};
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, Target};
+use quorate_model::{
+    App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, ScenarioPart, SymptomKind,
+    Target,
+};
 use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
 use quorate_steps::fault::{Fault, RevertedFaults};
 use quorate_steps::procedure::Procedure;
@@ -145,22 +148,22 @@ pub fn record_plan(scenario: &Scenario, recorder: &Recorder) {
             expects: step.expects(),
         });
         record_known_failure(
-            KnownFailureScope::Step(index),
+            ScenarioPart::Step(index),
             step.known_failure.as_deref(),
             recorder,
         );
     }
-    for always in &scenario.always {
+    for (index, always) in scenario.always.iter().enumerate() {
         recorder.record(EventKind::InvariantPlanned {
             invariant: always.to_string(),
             line: always.line,
         });
-        let of = KnownFailureScope::Invariant(always.to_string());
+        let of = ScenarioPart::Invariant(index);
         record_known_failure(of, always.known_failure.as_deref(), recorder);
     }
 }
 
-fn record_known_failure(of: KnownFailureScope, link: Option<&str>, recorder: &Recorder) {
+fn record_known_failure(of: ScenarioPart, link: Option<&str>, recorder: &Recorder) {
     if let Some(link) = link.map(str::to_owned) {
         recorder.record(EventKind::KnownFailure { of, link });
     }
@@ -205,7 +208,12 @@ impl<'a> Engine<'a> {
             planned: Cell::new(scenario.planned_steps().len()),
             position: Cell::default(),
             seed,
-            invariants: scenario.always.iter().map(WatchedInvariant::new).collect(),
+            invariants: scenario
+                .always
+                .iter()
+                .enumerate()
+                .map(WatchedInvariant::new)
+                .collect(),
             steps_began: Cell::default(),
             step_failed_as_known: OnceCell::new(),
             choosing_steps: RefCell::default(),
@@ -331,7 +339,7 @@ impl<'a> Engine<'a> {
             line,
             expects,
         });
-        record_known_failure(KnownFailureScope::Step(index), known_failure, self.recorder);
+        record_known_failure(ScenarioPart::Step(index), known_failure, self.recorder);
         Heading {
             index,
             line,
@@ -349,13 +357,17 @@ impl<'a> Engine<'a> {
         let title = heading.title.clone();
         let span = self
             .recorder
-            .span_about(Phase::Scenario, title, None, Some(heading.index));
+            .span_about(Phase::Scenario, title, SpanOf::Step(heading.index));
         let ended = end(&span, work(&span).await);
         if let Err(Failure::Failed(_)) = ended {
             self.step_failed_as_known
                 .get_or_init(|| heading.is_known_to_fail);
         }
-        ended.map_err(|failure| failure.map(|reason| format!("{heading}: {reason}")))
+        ended.map_err(|failure| {
+            failure
+                .with(ScenarioPart::Step(heading.index))
+                .map(|reason| format!("{heading}: {reason}"))
+        })
     }
 
     /// Says what is broken now.
@@ -528,15 +540,10 @@ impl<'a> Engine<'a> {
     ) -> Result<()> {
         let within = within * slowness();
         let deadline = self.recorder.now() + within;
-        let mut reported = String::new();
         let is_true = |_: &History| {
             let tracker = tracked.borrow();
-            if let Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) =
-                &tracker.latest
-                && *reason != reported
-            {
+            if let Some(reason) = tracker.latest.reason() {
                 span.progress(reason);
-                reported.clone_from(reason);
             }
             tracker.first_true
         };
@@ -599,9 +606,16 @@ impl<'a> Engine<'a> {
                 ))
             }
             Judgement::Unknown(doubt) => unseen("nobody could tell", doubt.clone()),
-            Judgement::False(reason) => Failure::Failed(format!("{reason} (since {since})")),
-            Judgement::True => Failure::Failed(format!("it became true too late, at {since}")),
+            Judgement::False(mismatch) => failed(
+                mismatch.symptom.clone(),
+                format!("{} (since {since})", mismatch.reason),
+            ),
+            Judgement::True => failed(
+                check.symptom(),
+                format!("it became true too late, at {since}"),
+            ),
         }
+        .with(check.symptom())
         .with_details(self.details(check, tracker))
     }
 
@@ -609,7 +623,7 @@ impl<'a> Engine<'a> {
     fn check_breach(&self, check: &Check, tracked: &Tracked) -> Option<Failure> {
         let tracker = tracked.borrow();
         let failure = match tracker.breach.clone()? {
-            Breach::False(violation) => Failure::Failed(violation.message),
+            Breach::False(violation) => failed(violation.symptom, violation.message),
             Breach::Unseen(doubt) => unseen(
                 &format!(
                     "nobody could tell for {}",
@@ -618,7 +632,11 @@ impl<'a> Engine<'a> {
                 doubt,
             ),
         };
-        Some(failure.with_details(self.details(check, &tracker)))
+        Some(
+            failure
+                .with(check.symptom())
+                .with_details(self.details(check, &tracker)),
+        )
     }
 
     fn details(&self, check: &Check, tracker: &CheckTracker) -> Option<String> {
@@ -722,10 +740,10 @@ impl<'a> Engine<'a> {
             return Err(Failure::Broken(failed.join("; ")));
         }
         if !reverted.is_empty() {
-            return Err(Failure::Failed(format!(
-                "not repaired: {}",
-                reverted.join(", ")
-            )));
+            return Err(crate::failure::failed(
+                SymptomKind::CommandFailed,
+                format!("not repaired: {}", reverted.join(", ")),
+            ));
         }
         if !missed.is_empty() {
             return Err(Failure::Broken(missed.join("; ")));

@@ -10,18 +10,18 @@ use std::panic::Location;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use quorate_model::Target;
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
+use quorate_model::{Subject, SymptomKind, Target};
 use quorate_steps::fault::SparedFaults;
 use quorate_syntax::Scope;
 use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use crate::failure::{Failure, Result, broken};
+use crate::failure::{Failure, Result, broken, failed};
 use crate::request::{Line, OwnStep, PassedStep, TestRequest};
 use crate::scenario::{Action, Step, Written, next_step, place};
 use crate::{Engine, Heading, plan};
@@ -258,7 +258,9 @@ impl<'a> StepServer<'a> {
                 ended = tokio::time::timeout(within, step.ended) => ended,
             };
             match ended {
-                Ok(Ok(ended)) => ended.map_err(|reason| self.own_failure(reason)),
+                Ok(Ok(ended)) => {
+                    ended.map_err(|reason| self.own_failure(&reason).with(Subject::Mention(reason)))
+                }
                 Ok(Err(_)) => {
                     span.end(Verdict::Interrupted, Some("the test dropped it".to_owned()));
                     self.dropped.get_or_init(|| heading.clone());
@@ -266,7 +268,7 @@ impl<'a> StepServer<'a> {
                 }
                 Err(_) => {
                     engine.was_running_before(deadline, within)?;
-                    Err(self.own_failure(span.overdue(within)))
+                    Err(self.own_failure(&span.overdue(within)))
                 }
             }
         };
@@ -277,9 +279,9 @@ impl<'a> StepServer<'a> {
         })
     }
 
-    fn own_failure(&self, reason: String) -> Failure {
+    fn own_failure(&self, reason: &str) -> Failure {
         self.has_failed_itself.set(!self.stop.is_cancelled());
-        Failure::Failed(reason)
+        failed(SymptomKind::ConditionUnmet, reason)
     }
 
     async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {

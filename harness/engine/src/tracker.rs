@@ -81,10 +81,11 @@ impl CheckTracker {
             self.applies_since = now;
         }
         match &self.latest {
-            Judgement::False(reason) if applies => {
+            Judgement::False(mismatch) if applies => {
                 let began = Some(now);
                 self.breach = Some(Breach::False(Violation {
-                    message: reason.clone(),
+                    message: mismatch.reason.clone(),
+                    symptom: mismatch.symptom.clone(),
                     began,
                 }));
             }

@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_model::event::{
-    CHECK_INVARIANTS, EventKind, InvariantOutcome, InvariantResult, LeftOut, Phase, Verdict, Window,
+    EventKind, InvariantOutcome, InvariantResult, LeftOut, Phase, Stage, Verdict, Window,
 };
 use quorate_model::history::{History, between};
-use quorate_model::record::Span;
+use quorate_model::record::{Span, SpanOf};
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Obstacle};
+use quorate_model::{App, Doubt, Judgement, Obstacle, Subject, SymptomKind};
 use quorate_steps::check::{Invariant, Traffic};
 use tokio::time::timeout;
 
 use crate::Engine;
-use crate::failure::{Failure, Result, end, unseen};
+use crate::failure::{Failure, Result, end, failed, unseen};
 use crate::invariants::WatchedInvariant;
 use crate::tracker::{Breach, CheckTracker};
 
@@ -67,7 +67,10 @@ impl Engine<'_> {
         } else {
             Phase::CleanUp
         };
-        let span = self.recorder.span(phase, CHECK_INVARIANTS);
+        let stage = SpanOf::Stage(Stage::EvaluateInvariants);
+        let span = self
+            .recorder
+            .span_about(phase, "check the invariants".to_owned(), stage);
         let mut window = self.window_so_far(&self.monitor.history());
         for watched in &self.invariants {
             let mut trackers = watched.trackers.borrow_mut();
@@ -133,7 +136,7 @@ impl Engine<'_> {
             Ok(()) => false,
             Err(Failure::Violated(_)) => self.unexpected_breach().is_some(),
             Err(Failure::Failed(_)) => self.step_failed_as_known.get() != Some(&true),
-            Err(Failure::Broken(_) | Failure::Interrupted) => true,
+            Err(Failure::Unhealthy(_) | Failure::Broken(_) | Failure::Interrupted) => true,
         }
     }
 
@@ -202,8 +205,11 @@ impl Engine<'_> {
             let rank = rank(watched, &result, failure.as_ref(), is_first);
             reasons.extend(failure.map(|failure| (rank, failure)));
             let invariant = watched.always.to_string();
-            self.recorder
-                .record(EventKind::Judged { invariant, result });
+            self.recorder.record(EventKind::Judged {
+                index,
+                invariant,
+                result,
+            });
         }
         if let Err(failure @ Failure::Failed(_)) = &closing.ended {
             let is_known = !self.has_unexpected_failure(&closing.ended);
@@ -275,7 +281,11 @@ impl Engine<'_> {
                 (lost > 0).then(|| {
                     (
                         Rank::LostWrites,
-                        Failure::Failed(format!("{name} has lost {lost} acknowledged writes")),
+                        failed(
+                            SymptomKind::DataLost,
+                            format!("{name} has lost {lost} acknowledged writes"),
+                        )
+                        .with(Subject::Client(App::Client(name.to_owned(), None))),
                     )
                 })
             }
@@ -361,7 +371,7 @@ impl Engine<'_> {
                 result.outcome = InvariantOutcome::Violated;
                 result.reason = Some(violation.message.clone());
                 result.since = violation.began;
-                Some(Failure::Violated(violation.message))
+                Some(watched.violated(violation.message, violation.symptom))
             }
             Some(Breach::Unseen(doubt)) => {
                 result.reason = Some(doubt.reason.clone());

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use quorate_model::history::History;
-use quorate_model::{App, Doubt, FaultAction, MachineName, Selector};
+use quorate_model::{App, Doubt, FaultAction, MachineName, Selector, SymptomKind};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
@@ -110,6 +110,16 @@ pub enum Inspection {
 }
 
 impl Inspection {
+    /// The problem that exists if this part is unhealthy.
+    pub(super) fn symptom(self) -> SymptomKind {
+        match self {
+            Self::Clocks | Self::Runtimes => SymptomKind::NodeNotReady,
+            Self::ControlPlanes => SymptomKind::ClusterNotWorking,
+            Self::Peers => SymptomKind::EtcdUnhealthy,
+            Self::Dns | Self::Workload => SymptomKind::PodsMissing,
+        }
+    }
+
     pub(super) fn title(self) -> &'static str {
         match self {
             Self::Clocks => "check the clocks",

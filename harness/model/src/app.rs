@@ -195,10 +195,17 @@ impl App {
             .unwrap_or_default()
     }
 
-    /// Whether it reads from the Kubernetes API.
+    /// The port in its address, if that names one.
+    pub fn port(&self) -> Option<u16> {
+        self.address().parse::<Uri>().ok()?.port_u16()
+    }
+
+    /// Whether it uses the Kubernetes API.
     pub fn is_api(&self) -> bool {
-        self.probe()
-            .is_some_and(|probe| probe.to == Destination::Api)
+        *self == Self::ApiWriter
+            || self
+                .probe()
+                .is_some_and(|probe| probe.to == Destination::Api)
     }
 
     /// The machine that sends the requests, unless that is the host of Quorate.

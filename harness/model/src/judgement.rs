@@ -1,7 +1,7 @@
 //! The three answers to a check: it is true, it is false, or nobody could look. The third is never
 //! evidence for one of the others.
 
-use crate::Moment;
+use crate::{Mismatch, Moment, Symptom};
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ pub enum Judgement {
     /// Quorate has seen that it is true.
     True,
     /// Quorate has seen that it is false, for this reason.
-    False(String),
+    False(Mismatch),
     /// Nobody could look.
     Unknown(Doubt),
 }
@@ -90,9 +90,33 @@ impl Judgement {
         Doubt::new(obstacle, reason).into()
     }
 
+    /// False for this reason.
+    pub fn fails(reason: impl Into<String>) -> Self {
+        Self::False(Mismatch::new(reason))
+    }
+
+    /// Adds to the symptom, if it is false.
+    #[must_use]
+    pub fn with(self, symptom: impl Into<Symptom>) -> Self {
+        match self {
+            Self::False(mismatch) => Self::False(mismatch.with(symptom)),
+            other => other,
+        }
+    }
+
+    /// Why it is false or unknown. `None` if it is true.
+    pub fn reason(&self) -> Option<&str> {
+        match self {
+            Self::True => None,
+            Self::False(Mismatch { reason, .. }) | Self::Unknown(Doubt { reason, .. }) => {
+                Some(reason)
+            }
+        }
+    }
+
     /// False if there is a problem, and true otherwise. Only for things that Quorate has seen.
     pub fn unless(problem: Option<String>) -> Self {
-        problem.map_or(Self::True, Self::False)
+        problem.map_or(Self::True, Self::fails)
     }
 
     /// False if any part is false. Otherwise unknown if any part is unknown.
@@ -100,8 +124,11 @@ impl Judgement {
         parts
             .into_iter()
             .fold(Self::True, |all, part| match (all, part) {
-                (Self::False(one), Self::False(other)) => Self::False(format!("{one}; {other}")),
-                (Self::False(reason), _) | (_, Self::False(reason)) => Self::False(reason),
+                (Self::False(one), Self::False(other)) => {
+                    let both = one.map(|reason| format!("{reason}; {}", other.reason));
+                    Self::False(both.with(other.symptom))
+                }
+                (Self::False(mismatch), _) | (_, Self::False(mismatch)) => Self::False(mismatch),
                 (Self::Unknown(one), Self::Unknown(other)) => Self::Unknown(one.and(other)),
                 (Self::True, part) | (part, Self::True) => part,
             })
@@ -110,7 +137,7 @@ impl Judgement {
     /// The opposite, which is false for this reason. The opposite of unknown is unknown.
     pub fn negated(self, reason: impl FnOnce() -> String) -> Self {
         match self {
-            Self::True => Self::False(reason()),
+            Self::True => Self::fails(reason()),
             Self::False(_) => Self::True,
             Self::Unknown(doubt) => Self::Unknown(doubt),
         }
@@ -123,7 +150,7 @@ mod tests {
 
     #[test]
     fn a_false_part_decides_and_otherwise_an_unknown_one() {
-        let wrong = |reason: &str| Judgement::False(reason.to_owned());
+        let wrong = |reason: &str| Judgement::fails(reason);
         let early = || {
             Doubt::new(Obstacle::TooEarly, "early")
                 .since(Moment::from_secs(7.0))

@@ -39,6 +39,7 @@ mod network_plugin;
 mod requirements;
 mod selector;
 mod service;
+mod symptom;
 mod target;
 mod workload;
 
@@ -56,5 +57,6 @@ pub use network_plugin::*;
 pub use requirements::*;
 pub use selector::*;
 pub use service::*;
+pub use symptom::*;
 pub use target::*;
 pub use workload::*;

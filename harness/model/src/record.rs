@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::Moment;
-use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Verdict};
+use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Stage, Verdict};
 use crate::secret;
 use crate::text::format_duration;
 
@@ -146,17 +146,17 @@ impl Recorder {
 
     /// Starts a span. It ends with [`Span::end`], or as interrupted when it is dropped.
     pub fn span(&self, phase: Phase, title: impl Into<String>) -> Span {
-        self.span_about(phase, title.into(), None, None)
+        self.span_about(phase, title.into(), SpanOf::Nothing)
     }
 
-    /// Starts a span that is about a machine or a step of the scenario.
-    pub fn span_about(
-        &self,
-        phase: Phase,
-        title: String,
-        machine: Option<String>,
-        step: Option<usize>,
-    ) -> Span {
+    /// Starts a span that belongs to a machine, a step or a stage.
+    pub fn span_about(&self, phase: Phase, title: String, of: SpanOf) -> Span {
+        let (machine, step, stage) = match of {
+            SpanOf::Nothing => (None, None, None),
+            SpanOf::Machine(machine) => (Some(machine), None, None),
+            SpanOf::Step(step) => (None, Some(step), None),
+            SpanOf::Stage(stage) => (None, None, Some(stage)),
+        };
         let id = {
             let mut log = self.log();
             log.spans += 1;
@@ -168,6 +168,7 @@ impl Recorder {
             title,
             machine,
             step,
+            stage,
         });
         Span {
             id,
@@ -204,6 +205,19 @@ pub fn append(path: &Path, end: &Event, what: EventKind) -> std::io::Result<Even
     let mut file = File::options().append(true).open(path)?;
     write(&mut file, &event)?;
     Ok(event)
+}
+
+/// The part of a run that a span belongs to.
+#[derive(Debug, Clone)]
+pub enum SpanOf {
+    /// No particular part.
+    Nothing,
+    /// The machine with this name.
+    Machine(String),
+    /// The step with this index, from 0.
+    Step(usize),
+    /// A stage.
+    Stage(Stage),
 }
 
 /// A span of work in progress.

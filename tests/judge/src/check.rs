@@ -96,8 +96,6 @@ impl Answers {
 pub(crate) struct Question<'a> {
     pub(crate) log: &'a Log,
     pub(crate) faults: &'a Faults<'a>,
-    /// The title of the step or invariant. It has the words of the check's `test` events.
-    pub(crate) title: &'a str,
     pub(crate) time: Period,
 }
 
@@ -122,17 +120,22 @@ impl Question<'_> {
             ("api", "balanced") | ("writes", "present") => return None,
             ("cluster", _) => {
                 // The trial is only one of its parts.
-                let mut trials = self.tests(|test| (test["result"] == "false").then_some(false))?;
+                let mut trials =
+                    self.tests(key, |test| (test["result"] == "false").then_some(false))?;
                 trials.iter_mut().for_each(|it| it.is_binding = false);
                 (trials, false)
             }
-            ("object", _) => (self.tests(|test| self.objects_have(check, test))?, true),
+            ("object", _) => (
+                self.tests(key, |test| self.objects_have(check, test))?,
+                true,
+            ),
             ("api", _) if !check["on"].is_null() => (self.states(key, check)?, false),
             ("api" | "writes" | "http" | "tcp" | "lookup", _) => (self.requests(key, check)?, true),
-            ("dns" | "pods", _) => (self.tests(|test| self.pods_get_answers(test))?, true),
-            ("certificates" | "controllers" | "command", _) => {
-                (self.tests(|test| Some(test["result"] == "true"))?, true)
-            }
+            ("dns" | "pods", _) => (self.tests(key, |test| self.pods_get_answers(test))?, true),
+            ("certificates" | "controllers" | "command", _) => (
+                self.tests(key, |test| Some(test["result"] == "true"))?,
+                true,
+            ),
             _ => (self.states(key, check)?, false),
         };
         all.retain(|it| it.at <= self.time.end);
@@ -190,15 +193,20 @@ impl Question<'_> {
         (has_passed || !is_disturbed).then_some(has_passed)
     }
 
-    fn tests(&self, value: impl Fn(&Json) -> Option<bool>) -> Option<Vec<Answer>> {
-        let tests = self.log.all("test").iter();
-        let tests: Vec<_> = tests
-            .filter(|it| self.title.contains(text(&it["check"])))
-            .collect();
-        let words = &tests.first()?["check"];
-        if tests.iter().any(|it| it["check"] != *words) {
+    /// The results of the tests of the check with this key, unless two such checks ran at this time.
+    fn tests(&self, key: &str, value: impl Fn(&Json) -> Option<bool>) -> Option<Vec<Answer>> {
+        let all = self.log.all("test").iter();
+        let current = all
+            .clone()
+            .filter(|test| float(&test["began"]) >= self.time.start && at(test) <= self.time.end);
+        let mut ids = current
+            .map(|test| text(&test["id"]))
+            .filter(|id| id.split(' ').next() == Some(key));
+        let id = ids.next()?;
+        if ids.any(|other| other != id) {
             return None;
         }
+        let tests = Vec::from_iter(all.filter(|test| test["id"] == id));
         let stalls = self.log.stalls().widened(self.log.clock.slack());
         let answers = tests
             .iter()

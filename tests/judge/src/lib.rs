@@ -137,7 +137,7 @@ impl Run<'_> {
         self.log
             .all("known-failure")
             .iter()
-            .any(|it| it["of"]["invariant"] == event["invariant"])
+            .any(|it| it["of"]["invariant"] == event["index"])
     }
 
     fn is_known_step(&self, step: &Span) -> bool {
@@ -362,7 +362,6 @@ impl Run<'_> {
         let question = Question {
             log: self.log,
             faults: self.faults,
-            title,
             time: self.log.measured(),
         };
         let mut answers = question.answers(entry)?;
@@ -405,7 +404,6 @@ impl Run<'_> {
         let question = Question {
             log: self.log,
             faults: self.faults,
-            title: &span.title,
             time: span.time,
         };
         let (may_pass, may_fail) = if let Some(duration) = number(check) {

@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use quorate_model::Role;
-use quorate_model::event::CHECK_SETTINGS;
+use quorate_model::event::Stage;
 use quorate_model::problem::{Error, Problem};
+use quorate_model::record::SpanOf;
 use quorate_remote::process::ProcessError;
 
 use super::config;
@@ -40,7 +41,10 @@ pub(crate) async fn validate(provisioner: &Provisioner, driver: &str) -> Result 
         }
         Ok(())
     };
-    provisioner.step(CHECK_SETTINGS, None, DEADLINE, work).await
+    let stage = SpanOf::Stage(Stage::ValidateSettings);
+    provisioner
+        .step_of("check the settings for kubeadm", stage, DEADLINE, work)
+        .await
 }
 
 /// One file of each kind that the cluster needs. Machines with the same role get the same patches.

@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate_engine::failure::{Failure, Result, last_event};
+use quorate_engine::failure::{Failure, Result, failed, last_event};
 use quorate_engine::scenario::{Scenario, Step};
 use quorate_engine::{Console, Engine, Inspection, Monitor, World, record_plan};
 use quorate_model::event::{
@@ -21,7 +21,7 @@ use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::{
     App, Doubt, Effect, FaultAction, Judgement, MachineName, Moment, Obstacle, Replicated,
-    Selector, Service, State,
+    Selector, Service, State, SymptomKind,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
@@ -1065,7 +1065,7 @@ impl World for Script<'_> {
         });
         ended.ok_or(Failure::Interrupted)?;
         if procedure.command == "false" {
-            Err(Failure::Failed("`false` failed".to_owned()))
+            Err(failed(SymptomKind::CommandFailed, "`false` failed"))
         } else {
             Ok(())
         }
@@ -1152,7 +1152,10 @@ impl World for Script<'_> {
 
     async fn inspect(&self, inspection: Inspection) -> Result<()> {
         if self.has(Trouble::Unwell(inspection)) {
-            Err(Failure::Failed(format!("{inspection:?} is unwell")))
+            Err(failed(
+                SymptomKind::NodeNotReady,
+                format!("{inspection:?} is unwell"),
+            ))
         } else {
             Ok(())
         }

@@ -19,30 +19,19 @@ use serde_json::Value as Json;
 use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
-use crate::{App, ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Moment, Service, State};
+use crate::{
+    App, ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Moment, Object, ScenarioPart,
+    Service, State, Symptom,
+};
 
 /// The format version of `events.jsonl`. It changes when an old reader would misread new logs.
-pub const FORMAT: u32 = 2;
+pub const FORMAT: u32 = 3;
 
 /// The line of a step that was taken by hand.
 pub const NO_LINE: u32 = 0;
 
-/// The reason that an interrupted run reports.
-pub const INTERRUPTED: &str = "the run was interrupted";
-
 /// Vagrant's output while it removed the machines, in the folder of the run that created them.
 pub const REMOVAL_LOG: &str = "logs/removal.log";
-
-/// The title of the span in which kubeadm validates the user's settings.
-pub const CHECK_SETTINGS: &str = "check the settings for kubeadm";
-/// How the reason begins if the health check before the first step has failed.
-pub const UNHEALTHY: &str = "the cluster is unhealthy";
-
-/// The title of the last span of the scenario.
-pub const CHECK_INVARIANTS: &str = "check the invariants";
-
-/// The title of the span that removes the machines.
-pub const REMOVE_MACHINES: &str = "remove the machines";
 
 /// How often the pressure on the host is recorded.
 pub const PRESSURE_INTERVAL: Duration = Duration::from_secs(2);
@@ -136,14 +125,14 @@ pub enum Phase {
     CleanUp,
 }
 
-/// The part of a scenario that a known failure is about.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A span that reports treat specially.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum KnownFailureScope {
-    /// The step with this index, from 0.
-    Step(usize),
-    /// The invariant with this title.
-    Invariant(String),
+pub enum Stage {
+    /// kubeadm validates the user's settings.
+    ValidateSettings,
+    /// The invariants are evaluated, after the last step.
+    EvaluateInvariants,
 }
 
 /// The status of a node's Ready condition.
@@ -443,6 +432,8 @@ pub struct Readyz {
 /// A test of the cluster for a check, because the observers do not see what it needs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Test {
+    /// Identifies the check: its key in scenarios, followed by its parameters after a space.
+    pub id: String,
     /// The check in words.
     pub check: String,
     /// When it began.
@@ -584,7 +575,7 @@ pub enum EventKind {
     },
     /// An invariant of the scenario. All are recorded before the run starts.
     InvariantPlanned {
-        /// Its title. [`EventKind::Violation`] repeats it.
+        /// Its title.
         invariant: String,
         /// Its line in the scenario file, from 1.
         line: u32,
@@ -592,7 +583,7 @@ pub enum EventKind {
     /// The scenario says that a step or an invariant fails because of an open bug.
     KnownFailure {
         /// What fails.
-        of: KnownFailureScope,
+        of: ScenarioPart,
         /// The address of the bug report.
         link: String,
     },
@@ -608,6 +599,9 @@ pub enum EventKind {
         machine: Option<String>,
         /// The scenario's step, if it is one.
         step: Option<usize>,
+        /// The stage, if it is one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        stage: Option<Stage>,
     },
     /// The progress of a span. Replaces earlier progress.
     Progress {
@@ -956,8 +950,8 @@ pub enum EventKind {
     Crash(Crash),
     /// Kubernetes reported a problem: an event of the type `Warning`.
     Warning {
-        /// The kind and the name of the object.
-        object: String,
+        /// The object that has the problem.
+        object: Object,
         /// The event's reason, for example `FailedScheduling`.
         reason: String,
         /// The text for the user.
@@ -970,6 +964,8 @@ pub enum EventKind {
     },
     /// An invariant was seen to be violated. [`EventKind::Judged`] has its final number.
     Violation {
+        /// The index of the invariant, from 0.
+        index: usize,
         /// The invariant in words.
         invariant: String,
         /// How it was violated.
@@ -983,6 +979,8 @@ pub enum EventKind {
     Measured(Window),
     /// The result of an invariant. They come in the order of [`EventKind::InvariantPlanned`].
     Judged {
+        /// The index of the invariant, from 0.
+        index: usize,
         /// The invariant in words.
         invariant: String,
         /// Its result.
@@ -1010,10 +1008,9 @@ pub enum EventKind {
         verdict: Verdict,
         /// The reason for the verdict.
         reason: String,
-        /// Whether the reason is an invariant. A step can fail for another reason although one
-        /// was violated.
-        #[serde(default)]
-        violated: bool,
+        /// The reason as data. A broken run has it only if the cluster was not ready for the first step.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        symptom: Option<Symptom>,
     },
     /// The run was compared with a baseline.
     Compared {

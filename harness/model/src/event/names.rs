@@ -23,8 +23,5 @@ pub const PODS: &str = "pods";
 /// The annotation that excludes a controller from `cluster: working`, if its value is `true`.
 pub const IGNORE_REPLICAS: &str = "quorate/ignore-replicas";
 
-/// The measurement of `staleness-below`.
-pub const STALENESS: &str = "oldest missed write";
-
 /// How the owner of a static pod begins. The name of the pod follows.
 pub const STATIC_POD: &str = "static-pod/";

@@ -98,6 +98,8 @@ pub enum Unit {
     Seconds,
     /// Seconds, which reports show as milliseconds.
     Latency,
+    /// Seconds by which a read was behind the writes.
+    Staleness,
     /// Percent.
     Percent,
     /// How often something went wrong.
@@ -126,7 +128,9 @@ impl Measurement {
 impl Unit {
     fn short(self, value: f64) -> String {
         match self {
-            Self::Seconds => time(Duration::try_from_secs_f64(value).unwrap_or_default()),
+            Self::Seconds | Self::Staleness => {
+                time(Duration::try_from_secs_f64(value).unwrap_or_default())
+            }
             Self::Latency => format!("{:.0} ms", value * 1e3),
             Self::Percent => format!("{value:.2} %"),
             Self::Count => value.to_string(),
@@ -139,7 +143,7 @@ impl fmt::Display for Measurement {
         let limit = match self.unit {
             Unit::Count => return write!(f, "{} {}", self.amount(), self.name),
             Unit::Percent => format!("{} %", self.limit),
-            Unit::Seconds | Unit::Latency => {
+            Unit::Seconds | Unit::Latency | Unit::Staleness => {
                 format_duration(Duration::try_from_secs_f64(self.limit).unwrap_or_default())
             }
         };

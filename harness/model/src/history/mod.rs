@@ -107,7 +107,7 @@ pub struct History {
     pub stale_reads: Vec<LastSeen<StaleRead>>,
     /// The long watch of these writes.
     pub stream: WatchDeliveries,
-    /// The latest test for each check that needs one.
+    /// The latest test for each check that needs one, by [`Test::id`].
     pub tests: BTreeMap<String, LastSeen<Test>>,
     /// When the last fault was verified, the last revert began, or the last command of the user's
     /// ended, by the host's clock. Older reports of kubelets do not count.
@@ -558,7 +558,7 @@ impl History {
                 ..
             } if reason == "FailedCreate" => self.refusals.push(Refusal {
                 at: event.began(),
-                controller: object.rsplit(' ').next().unwrap_or(object).to_owned(),
+                controller: object.name.clone(),
                 message: message.clone(),
             }),
             EventKind::PodsHit { machine, pods } => {
@@ -613,8 +613,8 @@ impl History {
 
     fn test(&mut self, at: Moment, test: &Test) {
         let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
-        LastSeen::after(self.tests.get(&test.check), at, test, is_evidence)
-            .replace(&test.check, &mut self.tests);
+        LastSeen::after(self.tests.get(&test.id), at, test, is_evidence)
+            .replace(&test.id, &mut self.tests);
     }
 
     fn runtime(&mut self, at: Moment, machine: &str, responds: bool) {

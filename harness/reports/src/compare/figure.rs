@@ -3,8 +3,8 @@
 
 use indexmap::IndexMap;
 use quorate_model::comparison::Unit;
-use quorate_model::event::names::STALENESS;
-use quorate_model::seconds;
+
+use quorate_model::{event, seconds};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
@@ -199,7 +199,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
         .always
         .iter()
         .filter_map(|it| it.result.measurement.as_ref());
-    for staleness in measurements.filter(|it| it.name == STALENESS) {
+    for staleness in measurements.filter(|measured| measured.unit == event::Unit::Staleness) {
         add("reads.staleness", staleness.value, OUTAGE);
     }
     figures

@@ -20,8 +20,8 @@ const SLACK: Duration = Duration::from_secs(2);
 /// service was started.
 const AFTERMATH: Duration = Duration::from_secs(30);
 
-/// What is known about a failure.
-pub(super) struct Symptom<'a> {
+/// The circumstances of a failure.
+pub(super) struct Context<'a> {
     pub(super) events: &'a [Event],
     pub(super) summary: &'a Summary,
     /// When it was noticed.
@@ -34,8 +34,8 @@ pub(super) struct Symptom<'a> {
     pub(super) in_bring_up: bool,
     /// The machines that the failure is about.
     pub(super) machines: BTreeSet<&'a str>,
-    /// What was expected, and what happened instead.
-    pub(super) text: &'a str,
+    /// The names of all that the failure is about.
+    pub(super) names: BTreeSet<String>,
 }
 
 /// What a failure followed.
@@ -77,7 +77,7 @@ impl CrashedContainer<'_> {
     }
 }
 
-impl<'a> Symptom<'a> {
+impl<'a> Context<'a> {
     /// What the failure followed, if the events show that.
     pub(super) fn cause(&self) -> Option<Cause<'a>> {
         let crash = || {
@@ -121,12 +121,9 @@ impl<'a> Symptom<'a> {
     /// Whether the failure names an object. The names of pods begin with the name of their
     /// workload.
     pub(super) fn names(&self, object: &str) -> bool {
-        let mut words = self
-            .text
-            .split(|c: char| !c.is_alphanumeric() && !"-.".contains(c));
-        words.any(|word| {
+        self.names.iter().any(|name| {
             object
-                .strip_prefix(word)
+                .strip_prefix(name.as_str())
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
         })
     }
@@ -267,21 +264,6 @@ impl<'a> Symptom<'a> {
             self.summary.clock().show(since)
         )
     }
-}
-
-/// The machines of the run that a message names.
-pub(super) fn machines_in<'a>(message: &str, events: &'a [Event]) -> BTreeSet<&'a str> {
-    let all = events.iter().filter_map(|event| match &event.what {
-        EventKind::Machine { machine, .. }
-        | EventKind::Fault { machine, .. }
-        | EventKind::Node { node: machine, .. }
-        | EventKind::Crash(Crash { machine, .. }) => Some(machine.as_str()),
-        _ => None,
-    });
-    let words: BTreeSet<&str> = message
-        .split(|c: char| !c.is_alphanumeric() && c != '-')
-        .collect();
-    all.filter(|machine| words.contains(machine)).collect()
 }
 
 #[cfg(test)]

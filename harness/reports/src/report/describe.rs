@@ -147,7 +147,7 @@ impl Describer {
             EventKind::Etcd(Etcd { machine, .. })
             | EventKind::Readyz(Readyz { machine, .. })
             | EventKind::VirtualAddress { machine, .. } => (machine.clone(), text.clone()),
-            EventKind::Test(test) => (test.check.clone(), text.clone()),
+            EventKind::Test(test) => (test.id.clone(), text.clone()),
             EventKind::Unsent { client, .. } => (client.to_string(), text.clone()),
             // An error that cuts one watch usually cuts all of them, and repeats with every attempt
             // to reconnect.
@@ -270,7 +270,7 @@ impl Describer {
                 reason,
                 message,
                 ..
-            } => format!("{object}: {reason}: {message}"),
+            } => format!("{} {}: {reason}: {message}", object.kind, object.name),
             _ => return None,
         })
     }
@@ -353,7 +353,7 @@ fn describe_test(test: &Test) -> String {
     let check = &test.check;
     match &test.judgement {
         Judgement::True => check.clone(),
-        Judgement::False(reason) => format!("not {check}: {reason}"),
+        Judgement::False(mismatch) => format!("not {check}: {}", mismatch.reason),
         Judgement::Unknown(doubt) => format!("cannot test `{check}`: {}", doubt.reason),
     }
 }

@@ -6,14 +6,12 @@ use std::path::Path;
 use std::slice;
 
 use quorate_diagnosis::logs::condense;
-use quorate_diagnosis::{Diagnosis, Finding, MOST_FINDINGS, diagnose};
-use quorate_model::event::{
-    CHECK_SETTINGS, Event, EventKind, FileRole, NO_LINE, Phase, UNHEALTHY, Verdict,
-};
+use quorate_diagnosis::{Diagnosis, Finding, FindingKind, MOST_FINDINGS, diagnose};
+use quorate_model::event::{Event, EventKind, FileRole, NO_LINE, Phase, Stage, Verdict};
 use quorate_model::history::History;
-use quorate_model::{Moment, paths};
+use quorate_model::{Moment, ScenarioPart, Symptom, paths};
 
-use super::cause::{Cause, CrashedContainer, Symptom, machines_in};
+use super::cause::{Cause, Context, CrashedContainer};
 use super::describe::shorten;
 use super::span::{FaultSummary, Outcome, Span, Step};
 use super::summary::{Always, Failure, Run, Summary, Violation};
@@ -36,11 +34,20 @@ impl Failure {
         if summary.verdict == Verdict::Passed {
             return None;
         }
-        let span = decisive(summary);
+        let recorded = events.iter().rev().find_map(|event| match &event.what {
+            EventKind::RunEnded { symptom, .. } => symptom.as_ref(),
+            _ => None,
+        });
+        let symptom = recorded.cloned().unwrap_or_default();
+        let invariant = match symptom.origin {
+            Some(ScenarioPart::Invariant(index)) => Some(index),
+            _ => None,
+        };
+        let span = decisive(summary, &symptom);
         let ended = span
             .and_then(|span| span.end)
             .unwrap_or(summary.run.last_event());
-        let violated = decisive_violation(events, summary);
+        let violated = invariant.and_then(|index| violation_of(index, summary));
         let violation = violated.as_ref().map(|(_, violation)| violation);
         let at = violation.map_or(ended, |violation| violation.at);
         let begun = violation.map(|violation| violation.begun);
@@ -51,9 +58,13 @@ impl Failure {
             }
             None => unmet(summary, span),
         };
-        let mut machines = machines_in(instead, events);
+        let mut machines = BTreeSet::from_iter(symptom.machines());
         machines.extend(span.and_then(|span| span.machine.as_deref()));
-        let symptom = Symptom {
+        machines.extend(events.iter().filter_map(|event| match &event.what {
+            EventKind::Unexplained { machine, .. } if recorded.is_none() => Some(machine.as_str()),
+            _ => None,
+        }));
+        let context = Context {
             events,
             summary,
             at,
@@ -61,16 +72,14 @@ impl Failure {
             violated: violated.is_some(),
             in_bring_up: span.is_some_and(|span| span.phase == Phase::BringUp),
             machines,
-            text: &format!("{expected} {instead}"),
+            names: symptom.names(),
         };
-        let (after, crashed) = match symptom.cause() {
+        let (after, crashed) = match context.cause() {
             Some(Cause::Crash(crashed)) => (None, Some(crashed)),
             Some(Cause::Steps(steps)) => (Some(steps), None),
             None => (None, None),
         };
-        let mut diagnosis = if summary.verdict == Verdict::Failed || instead.starts_with(UNHEALTHY)
-        {
-            let symptom = format!("{expected}\n{instead}");
+        let mut diagnosis = if summary.verdict == Verdict::Failed || recorded.is_some() {
             diagnose(&history_before_revert(events, at), Some(&symptom), at)
         } else {
             Diagnosis::default()
@@ -79,18 +88,20 @@ impl Failure {
         if summary.verdict == Verdict::Broken {
             diagnosis.findings.retain(|it| it.change.is_some());
         }
-        let is_named = |crashed: &CrashedContainer<'_>| {
-            let subject = format!("{} on {}", crashed.crash.name, crashed.crash.machine);
+        let is_explained = |crashed: &CrashedContainer<'_>| {
+            let program = Some((crashed.crash.name.clone(), crashed.crash.machine.clone()));
             diagnosis
                 .findings
                 .iter()
-                .any(|it| it.because.starts_with(&subject) && it.seen.len() > 1)
+                .any(|finding| finding.program == program && finding.seen.len() > 1)
         };
-        if let Some(crashed) = crashed.filter(|it| !is_named(it)) {
+        if let Some(crashed) = crashed.filter(|it| !is_explained(it)) {
             let crash = condense(&crashed.crash.to_string());
             // Beside a remedy, it is probably a consequence.
             let position = usize::from(diagnosis.has_remedy());
-            diagnosis.findings.insert(position, Finding::new(crash));
+            diagnosis
+                .findings
+                .insert(position, Finding::new(FindingKind::CrashLoop, crash));
             diagnosis.findings.truncate(MOST_FINDINGS);
             diagnosis.new_errors.clear();
         }
@@ -102,13 +113,21 @@ impl Failure {
         Some(Self {
             at,
             step,
+            invariant,
+            stage: span.and_then(|span| span.stage),
+            symptoms: symptom.kinds.clone(),
             after,
             diagnosis,
-            crashes: symptom.other_crashes(crashed.map(|it| it.crash)),
-            warnings: warnings(&symptom, from),
-            machine: crashed
-                .map(|it| it.crash.machine.clone())
-                .or_else(|| machine(events, instead, &symptom.active(), &summary.faults)),
+            crashes: context.other_crashes(crashed.map(|it| it.crash)),
+            warnings: warnings(&context, from),
+            machine: crashed.map(|it| it.crash.machine.clone()).or_else(|| {
+                machine(
+                    events,
+                    &context.machines,
+                    &context.active(),
+                    &summary.faults,
+                )
+            }),
             logs_from: crashed
                 .map(|it| it.ended.max(Moment::START).rounded())
                 .or(since)
@@ -125,7 +144,7 @@ impl Failure {
 
     /// Whether the cluster itself explains why the scenario has not started.
     fn is_explained_before_the_steps(&self) -> bool {
-        let is_unhealthy = self.instead.starts_with(UNHEALTHY);
+        let is_unhealthy = !self.symptoms.is_empty();
         self.step.is_none() && (is_unhealthy || self.has_cause() || !self.warnings.is_empty())
     }
 }
@@ -142,18 +161,9 @@ fn history_before_revert(events: &[Event], failed: Moment) -> History {
     History::of(before.chain(warnings).chain(snapshot))
 }
 
-/// The invariant that has failed the run, if one has. The cluster may only have hidden its evidence.
-fn decisive_violation<'a>(
-    events: &[Event],
-    summary: &'a Summary,
-) -> Option<(&'a Always, Violation)> {
-    let ends_violated =
-        |event: &Event| matches!(event.what, EventKind::RunEnded { violated: true, .. });
-    if !events.iter().any(ends_violated) {
-        return None;
-    }
-    let mut violated = summary.always.iter().filter(|it| it.violation.is_some());
-    let always = summary.decisive_invariant().or(violated.next())?;
+/// The invariant with this index, and how it failed. The cluster may only have hidden its evidence.
+fn violation_of(index: usize, summary: &Summary) -> Option<(&Always, Violation)> {
+    let always = summary.always.get(index)?;
     let violation = always.violation.clone().or_else(|| {
         let at = summary.window?.steps_ended;
         Some(Violation {
@@ -264,7 +274,7 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
 
 fn meaning_of_broken(summary: &Summary) -> &'static str {
     match &summary.failure {
-        Some(failure) if failure.expected == CHECK_SETTINGS => {
+        Some(failure) if failure.stage == Some(Stage::ValidateSettings) => {
             "the cluster was not built, so the run says nothing about failover"
         }
         Some(failure) if failure.is_explained_before_the_steps() => {
@@ -323,7 +333,7 @@ fn commands(
             };
             Some(("see logs", command(words)))
         }
-        (Verdict::Broken, _) if failure.expected == CHECK_SETTINGS => None,
+        (Verdict::Broken, _) if failure.stage == Some(Stage::ValidateSettings) => None,
         (Verdict::Broken, _) => Some(("check host", command(&["quorate", "doctor"]))),
         (Verdict::Interrupted, _) if !run.ended => {
             Some(("clean up", command(&["quorate", "clean"])))
@@ -365,7 +375,16 @@ fn again(run: &Run) -> String {
 /// The work that decided the verdict: the last that ended like the run. Other work is interrupted
 /// if the run breaks, for example because somebody else stopped a machine. The cleanup only counts
 /// if nothing went wrong before. If the run was killed, the work was under way.
-fn decisive(summary: &Summary) -> Option<&Span> {
+fn decisive<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span> {
+    // In the console, other steps may fail or break too.
+    let counts = |step: usize| match symptom.origin {
+        _ if !summary.run.by_hand => true,
+        Some(origin) => origin == ScenarioPart::Step(step),
+        None => summary
+            .steps
+            .get(step)
+            .is_some_and(|step| step.line != NO_LINE),
+    };
     let rank = |span: &&Span| match (span.outcome, span.phase == Phase::CleanUp) {
         (outcome, false) if outcome == summary.verdict.into() => 4,
         (Outcome::Interrupted, false) => 3,
@@ -376,18 +395,8 @@ fn decisive(summary: &Summary) -> Option<&Span> {
     summary
         .spans
         .iter()
-        // In the console, other steps may fail too.
-        .filter(|span| {
-            rank(span) > 0
-                && (!summary.run.by_hand
-                    || span.step.is_none_or(|it| is_named(it, &summary.reason)))
-        })
+        .filter(|span| rank(span) > 0 && span.step.is_none_or(counts))
         .max_by_key(|span| (rank(span), span.step.is_some()))
-}
-
-/// Whether a reason is about the step with this index.
-fn is_named(step: usize, reason: &str) -> bool {
-    reason.starts_with(&format!("step {} (", step + 1))
 }
 
 /// What was expected of the work that ended without success, and what happened instead.
@@ -427,11 +436,11 @@ fn unmet<'a>(summary: &'a Summary, span: Option<&'a Span>) -> (String, &'a str) 
 
 /// The latest problems that Kubernetes reported: about the objects that the failure names, from
 /// this time on, and about pods that had not started.
-fn warnings(symptom: &Symptom<'_>, from: Moment) -> Vec<String> {
-    let verdict = symptom.summary.verdict;
+fn warnings(context: &Context<'_>, from: Moment) -> Vec<String> {
+    let verdict = context.summary.verdict;
     let mut found = Vec::new();
     // Earlier warnings belong to a cluster that was replaced.
-    for event in symptom.events.iter().filter(|event| event.at >= from) {
+    for event in context.events.iter().filter(|event| event.at >= from) {
         let EventKind::Warning {
             object,
             reason,
@@ -442,14 +451,12 @@ fn warnings(symptom: &Symptom<'_>, from: Moment) -> Vec<String> {
         else {
             continue;
         };
-        let is_named = symptom.names(object.split(' ').next_back().unwrap_or_default());
-        let is_current = *pending || (from..=symptom.at).contains(&event.began());
+        let is_named = context.names(&object.name);
+        let is_current = *pending || (from..=context.at).contains(&event.began());
         let is_shown = match verdict {
             Verdict::Failed => *pending || is_named && is_current,
             Verdict::Broken => {
-                is_named
-                    && object.starts_with("Pod ")
-                    && (*pending || symptom.in_bring_up && is_current)
+                is_named && object.kind == "Pod" && (*pending || context.in_bring_up && is_current)
             }
             Verdict::Passed | Verdict::Interrupted => false,
         };
@@ -458,7 +465,7 @@ fn warnings(symptom: &Symptom<'_>, from: Moment) -> Vec<String> {
             found.push((
                 (!is_named, !pending, Reverse(since)),
                 message,
-                format!("{object}: {reason}: {message}"),
+                format!("{} {}: {reason}: {message}", object.kind, object.name),
             ));
         }
     }
@@ -474,16 +481,13 @@ fn warnings(symptom: &Symptom<'_>, from: Moment) -> Vec<String> {
 }
 
 /// The machine whose logs probably explain the failure: one with an active fault, or else one that
-/// the message names, or else one that had a fault.
+/// the failure is about, or else one that had a fault.
 fn machine(
     events: &[Event],
-    message: &str,
+    named: &BTreeSet<&str>,
     active: &[&FaultSummary],
     all: &[FaultSummary],
 ) -> Option<String> {
-    let names: Vec<&str> = message
-        .split(|c: char| !c.is_alphanumeric() && c != '-')
-        .collect();
     let logged = events.iter().filter_map(|event| match &event.what {
         EventKind::File {
             machine,
@@ -494,7 +498,7 @@ fn machine(
     });
     let has_fault = |machine: &str| active.iter().any(|fault| fault.machine == machine);
     let had_fault = |machine: &str| all.iter().any(|fault| fault.machine == machine);
-    let is_named = |machine: &str| names.contains(&machine);
+    let is_named = |machine: &str| named.contains(machine);
     logged
         .min_by_key(|(it, has_pods)| {
             (
@@ -511,6 +515,7 @@ fn machine(
 #[cfg(test)]
 mod tests {
     use quorate_model::event::Crash;
+    use quorate_model::{Subject, SymptomKind};
 
     use super::*;
     use crate::report::testing;
@@ -566,10 +571,15 @@ mod tests {
             "Node worker1 has been rebooted",
         );
         log.warning(60.0, "Pod webhook", "BackOff", "something else");
-        log.end(
+        let subjects = [
+            Subject::workload("Deployment", "web"),
+            Subject::machine("worker1"),
+        ];
+        log.end_with(
             71.0,
             Verdict::Failed,
-            "web-a is on worker1, where it should not be",
+            "",
+            Some(Symptom::from_iter(subjects)),
         );
         let told = failure(&log.finish()).warnings;
         let expected = [
@@ -597,7 +607,7 @@ mod tests {
             what: EventKind::RunEnded {
                 verdict,
                 reason,
-                violated: false,
+                symptom: Some(SymptomKind::ApiUnavailable.into()),
             },
             ..last
         });
@@ -714,7 +724,7 @@ mod tests {
             None,
         );
         assert_eq!(
-            machine(&log.finish(), "", &[], &[]).as_deref(),
+            machine(&log.finish(), &BTreeSet::new(), &[], &[]).as_deref(),
             Some("master1")
         );
     }

@@ -65,15 +65,7 @@ impl Summary {
 
     /// The invariant that the reason for the verdict is about.
     pub fn decisive_invariant(&self) -> Option<&Always> {
-        self.always.iter().find(|always| {
-            let reason = always.result.reason.as_ref();
-            reason.is_some_and(|it| {
-                *it == self.reason
-                    || self
-                        .reason
-                        .ends_with(&format!("`{}`: {it}", always.invariant))
-            })
-        })
+        self.always.get(self.failure.as_ref()?.invariant?)
     }
 }
 
@@ -111,6 +103,7 @@ mod tests {
         };
         let mut judged = events.last().unwrap().clone();
         judged.what = EventKind::Judged {
+            index: 0,
             invariant: String::new(),
             result,
         };

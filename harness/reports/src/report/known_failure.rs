@@ -3,30 +3,26 @@
 //! The verdict is about the cluster, and stays what it is. A known failure changes only what the
 //! run counts as: for the exit code, for a test, and in JUnit.
 
-use quorate_model::event::{Event, EventKind, InvariantOutcome, KnownFailureScope, Phase, Verdict};
+use quorate_model::ScenarioPart;
+use quorate_model::event::{Event, EventKind, InvariantOutcome, Phase, Verdict};
 
 use super::span::{Outcome, Span};
 use super::summary::{KnownFailure, Reproduction, Summary};
 
 /// The known failure that matters most to the result, if the scenario has any.
 pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
-    let mut marks = Vec::new();
-    let mut violated = false;
-    for event in events {
-        match &event.what {
-            EventKind::KnownFailure { of, link } => marks.push((of, link)),
-            EventKind::RunEnded { violated: it, .. } => violated = *it,
-            _ => {}
-        }
-    }
-    let failures = failures(summary, violated);
+    let marks = Vec::from_iter(events.iter().filter_map(|event| match &event.what {
+        EventKind::KnownFailure { of, link } => Some((of, link)),
+        _ => None,
+    }));
+    let failures = failures(summary);
     let is_marked =
-        |failure: &Option<KnownFailureScope>| marks.iter().any(|it| Some(it.0) == failure.as_ref());
+        |failure: &Option<ScenarioPart>| marks.iter().any(|it| Some(it.0) == failure.as_ref());
     let is_all_known = failures.iter().all(is_marked);
-    let judge = |of: &KnownFailureScope| match summary.verdict {
+    let judge = |of: &ScenarioPart| match summary.verdict {
         Verdict::Passed => Reproduction::Gone,
         Verdict::Failed if has_passed(of, summary) => Reproduction::Gone,
-        Verdict::Failed if is_all_known && failures.contains(&Some(of.clone())) => {
+        Verdict::Failed if is_all_known && failures.contains(&Some(*of)) => {
             Reproduction::Reproduced
         }
         _ => Reproduction::Undecided,
@@ -40,7 +36,8 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
 }
 
 /// Everything that went wrong. `None` can never be a known failure, such as a failed cleanup.
-fn failures(summary: &Summary, violated: bool) -> Vec<Option<KnownFailureScope>> {
+fn failures(summary: &Summary) -> Vec<Option<ScenarioPart>> {
+    let violated = summary.decisive_invariant().is_some();
     // A violation also ends the work that was under way.
     let counts = |span: &&Span| match span.outcome {
         Outcome::Failed => !violated || span.phase == Phase::CleanUp,
@@ -51,15 +48,14 @@ fn failures(summary: &Summary, violated: bool) -> Vec<Option<KnownFailureScope>>
     let since_first_step = summary.spans.iter().skip_while(|span| span.step.is_none());
     let spans = since_first_step.filter(counts).map(|span| {
         let step = span.step.filter(|_| span.phase == Phase::Scenario);
-        step.map(KnownFailureScope::Step)
+        step.map(ScenarioPart::Step)
     });
     let invariants = summary
         .always
         .iter()
-        .filter_map(|it| match it.result.outcome {
-            InvariantOutcome::Violated => {
-                Some(Some(KnownFailureScope::Invariant(it.invariant.clone())))
-            }
+        .enumerate()
+        .filter_map(|(index, always)| match always.result.outcome {
+            InvariantOutcome::Violated => Some(Some(ScenarioPart::Invariant(index))),
             // Earlier versions judged nothing after a failure.
             InvariantOutcome::NotJudged if summary.window.is_some() => Some(None),
             _ => None,
@@ -67,21 +63,24 @@ fn failures(summary: &Summary, violated: bool) -> Vec<Option<KnownFailureScope>>
     spans.chain(invariants).collect()
 }
 
-fn has_passed(of: &KnownFailureScope, summary: &Summary) -> bool {
+fn has_passed(of: &ScenarioPart, summary: &Summary) -> bool {
     let mut passed = summary
         .steps
         .iter()
         .filter(|it| it.outcome == Outcome::Passed);
-    passed.any(|step| *of == KnownFailureScope::Step(step.step))
+    passed.any(|step| *of == ScenarioPart::Step(step.step))
 }
 
-fn describe(of: &KnownFailureScope, summary: &Summary) -> String {
+fn describe(of: &ScenarioPart, summary: &Summary) -> String {
     match of {
-        KnownFailureScope::Step(index) => match summary.steps.iter().find(|it| it.step == *index) {
+        ScenarioPart::Step(index) => match summary.steps.iter().find(|it| it.step == *index) {
             Some(step) => format!("step {} (line {})", index + 1, step.line),
             None => format!("step {}", index + 1),
         },
-        KnownFailureScope::Invariant(invariant) => format!("\"{invariant}\""),
+        ScenarioPart::Invariant(index) => match summary.always.get(*index) {
+            Some(always) => format!("\"{}\"", always.invariant),
+            None => format!("invariant {}", index + 1),
+        },
     }
 }
 
@@ -147,7 +146,7 @@ mod tests {
 
     fn marked(mut events: Vec<Event>, step: usize) -> Vec<Event> {
         let what = EventKind::KnownFailure {
-            of: KnownFailureScope::Step(step),
+            of: ScenarioPart::Step(step),
             link: LINK.to_owned(),
         };
         let first = events[0].clone();

@@ -37,5 +37,7 @@ mod words;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod wording_tests;
 
 pub use summary::Summary;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::event::{CHECK_INVARIANTS, Phase, Ready};
+use quorate_model::event::{Phase, Ready, Stage};
 use quorate_model::history::{History, percentile};
 use quorate_model::named::named;
 use quorate_model::seconds;
@@ -146,7 +146,7 @@ fn recovery(spans: &[Span]) -> Option<Duration> {
         .partition(|span| span.step.is_some());
     let gate = rest
         .into_iter()
-        .filter(|span| span.title != CHECK_INVARIANTS);
+        .filter(|span| span.stage != Some(Stage::EvaluateInvariants));
     let passed = latest(gate.map(|span| span.end.filter(|_| span.outcome == Outcome::Passed)))?;
     let last = steps
         .into_iter()
@@ -261,7 +261,10 @@ mod tests {
                     ..work(Phase::Scenario, "all nodes are Ready", 20.0, *to)
                 });
             }
-            log.work(&work(Phase::Scenario, CHECK_INVARIANTS, 40.0, 41.0));
+            log.work(&Work {
+                stage: Some(Stage::EvaluateInvariants),
+                ..work(Phase::Scenario, "invariants", 40.0, 41.0)
+            });
             recovery(&Summary::of(&log.finish()).spans)
         };
         assert_eq!(

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_diagnosis::is_about_data;
 use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind, PRESSURE_INTERVAL, Verdict};
 
@@ -20,7 +19,7 @@ pub(super) fn note(events: &[Event], summary: &Summary) -> Option<String> {
     let failure = summary.failure.as_ref().filter(|it| {
         summary.verdict != Verdict::Interrupted
             && !it.diagnosis.has_remedy()
-            && !(summary.verdict == Verdict::Failed && is_about_data(&it.expected))
+            && !it.symptoms.iter().any(|kind| kind.is_about_data())
     })?;
     let step = summary
         .steps
@@ -70,7 +69,7 @@ mod tests {
         };
         events.extend(std::iter::repeat_n(sample, SAMPLES));
         assert!(note(&events, &summary).is_some());
-        summary.failure.as_mut().unwrap().expected = "no acknowledged write is lost".to_owned();
+        summary.failure.as_mut().unwrap().symptoms = [quorate_model::SymptomKind::DataLost].into();
         assert_eq!(note(&events, &summary), None);
     }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_model::event::{Event, EventKind, Phase, SpanId, Verdict};
+use quorate_model::event::{Event, EventKind, Phase, SpanId, Stage, Verdict};
 use quorate_model::history::History;
 use quorate_model::named::named;
 use quorate_model::{FaultAction, Moment, Service};
@@ -59,6 +59,9 @@ pub struct Span {
     pub machine: Option<String>,
     /// The step of the scenario that it belongs to, from 0.
     pub step: Option<usize>,
+    /// The stage, if it is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stage: Option<Stage>,
     /// When it started.
     pub start: Moment,
     /// When it ended.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::event::{
-    CHECK_INVARIANTS, Event, EventKind, InvariantOutcome, InvariantResult, Phase, Verdict,
+    Event, EventKind, InvariantOutcome, InvariantResult, Phase, Stage, Verdict,
 };
 use quorate_model::history::{History, Request};
 use quorate_model::text::time;
@@ -159,7 +159,7 @@ impl Summary {
         let judged = self
             .spans
             .iter()
-            .find(|span| span.title == CHECK_INVARIANTS)
+            .find(|span| span.stage == Some(Stage::EvaluateInvariants))
             .and_then(|span| span.end);
         (from, judged.unwrap_or(stopped))
     }
@@ -225,12 +225,18 @@ impl Summary {
                 });
             }
             EventKind::Violation {
-                invariant,
+                index,
                 message,
                 since,
+                ..
             } => {
                 let begun = since.map_or(at, Moment::rounded);
-                self.add_violation(&invariant, Violation { begun, at, message });
+                // Only the first violation counts.
+                if let Some(always) = self.always.get_mut(index) {
+                    always
+                        .violation
+                        .get_or_insert(Violation { begun, at, message });
+                }
             }
             EventKind::StepPlanned {
                 step,
@@ -252,6 +258,7 @@ impl Summary {
                 title,
                 machine,
                 step,
+                stage,
             } => {
                 self.spans.push(Span {
                     id,
@@ -259,6 +266,7 @@ impl Summary {
                     title,
                     machine,
                     step,
+                    stage,
                     start: at,
                     end: None,
                     duration: Duration::ZERO,
@@ -287,13 +295,6 @@ impl Summary {
                 self.run.ended = true;
             }
             _ => {}
-        }
-    }
-
-    /// Keeps only the first violation of an invariant.
-    fn add_violation(&mut self, invariant: &str, violation: Violation) {
-        if let Some(always) = self.always.iter_mut().find(|it| it.invariant == invariant) {
-            always.violation.get_or_insert(violation);
         }
     }
 }
@@ -472,6 +473,7 @@ mod tests {
             log.add(
                 at,
                 EventKind::Violation {
+                    index: 1,
                     invariant,
                     message,
                     since: None,

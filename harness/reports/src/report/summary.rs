@@ -1,14 +1,14 @@
 //! The summary of a run: the data that all reports show. `summarize` computes it from the events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use quorate_diagnosis::{Diagnosis, Finding, LongOutage, Stop};
-use quorate_model::Moment;
 use quorate_model::comparison::Comparison;
-use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
+use quorate_model::event::{Artifact, InvariantResult, Provider, Stage, Verdict, Window};
 use quorate_model::history::StepClock;
+use quorate_model::{Moment, SymptomKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -88,6 +88,14 @@ pub struct Failure {
     pub at: Moment,
     /// The step that was under way, from 0.
     pub step: Option<usize>,
+    /// The index in `always` of the invariant that failed the run, if one did.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invariant: Option<usize>,
+    /// The stage that did not pass, if it was one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stage: Option<Stage>,
+    /// The kinds of problem that the cluster showed. Empty if Quorate or its host had the problem.
+    pub symptoms: BTreeSet<SymptomKind>,
     /// What was expected.
     pub expected: String,
     /// What happened instead.

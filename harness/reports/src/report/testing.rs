@@ -11,10 +11,10 @@ use quorate_model::comparison::{
     Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit,
 };
 use quorate_model::event::{
-    Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, StreamState, Verdict,
+    Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, Stage, StreamState, Verdict,
 };
 use quorate_model::history::log;
-use quorate_model::{FaultAction, Moment, State};
+use quorate_model::{FaultAction, Moment, Object, State, Symptom};
 
 /// Builds an event log. Events can be added in any order.
 pub(crate) struct LogBuilder {
@@ -30,6 +30,7 @@ pub(crate) struct Work<'a> {
     pub(crate) to: f64,
     pub(crate) machine: Option<&'a str>,
     pub(crate) step: Option<usize>,
+    pub(crate) stage: Option<Stage>,
     pub(crate) verdict: Verdict,
     pub(crate) message: Option<&'a str>,
 }
@@ -43,6 +44,7 @@ pub(crate) fn work(phase: Phase, title: &str, from: f64, to: f64) -> Work<'_> {
         to,
         machine: None,
         step: None,
+        stage: None,
         verdict: Verdict::Passed,
         message: None,
     }
@@ -97,6 +99,7 @@ impl LogBuilder {
             to,
             machine,
             step,
+            stage,
             verdict,
             message,
         }: &Work<'_>,
@@ -117,6 +120,7 @@ impl LogBuilder {
                 title,
                 machine,
                 step,
+                stage: *stage,
             },
         );
         self.add(
@@ -297,7 +301,9 @@ impl LogBuilder {
     }
 
     pub(crate) fn warning(&mut self, at: f64, object: &str, reason: &str, message: &str) {
-        let [object, reason, message] = [object, reason, message].map(str::to_owned);
+        let (kind, name) = object.split_once(' ').expect("a kind and a name");
+        let object = Object::core(kind, "default", name);
+        let [reason, message] = [reason, message].map(str::to_owned);
         self.add(
             at,
             EventKind::Warning {
@@ -311,12 +317,22 @@ impl LogBuilder {
     }
 
     pub(crate) fn end(&mut self, at: f64, verdict: Verdict, reason: &str) {
+        self.end_with(at, verdict, reason, None);
+    }
+
+    pub(crate) fn end_with(
+        &mut self,
+        at: f64,
+        verdict: Verdict,
+        reason: &str,
+        symptom: Option<Symptom>,
+    ) {
         self.add(
             at,
             EventKind::RunEnded {
                 verdict,
                 reason: reason.to_owned(),
-                violated: false,
+                symptom,
             },
         );
     }
@@ -394,9 +410,13 @@ impl LogBuilder {
 /// The events of a recorded run.
 pub(crate) fn recorded(name: &str) -> Vec<Event> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/recorded");
-    let path = folder.join(format!("{name}.jsonl.gz"));
-    let file = File::open(&path).expect("a recorded run");
-    log::parse(BufReader::new(GzDecoder::new(file)), &path)
+    read(&folder.join(format!("{name}.jsonl.gz")))
+}
+
+/// The events of a compressed log.
+pub(crate) fn read(path: &Path) -> Vec<Event> {
+    let file = File::open(path).expect("a recorded run");
+    log::parse(BufReader::new(GzDecoder::new(file)), path)
         .expect("a recorded run")
         .events
 }

@@ -124,7 +124,7 @@ fn show(log: &Log) {
 #[test]
 fn an_invalid_log_is_rejected_with_the_line_number() {
     let first = String::from_utf8(testing::jsonl(&testing::passed()[..1])).unwrap();
-    let newer = first.replace("\"format\":2", "\"format\":99");
+    let newer = first.replace("\"format\":3", "\"format\":99");
     for (text, message) in [
         (String::new(), "has no complete event"),
         ("{\"at\":0".to_owned(), "has no complete event"),
@@ -133,7 +133,7 @@ fn an_invalid_log_is_rejected_with_the_line_number() {
             "events.jsonl:2: not an event: expected",
         ),
         (format!("{first}\n"), "events.jsonl:2: not an event"),
-        (newer, "has format 99, but this version reads only format 2"),
+        (newer, "has format 99, but this version reads only format 3"),
         (
             r#"{"at":1,"wall":"2026-01-01T00:00:00Z","kind":"notice","message":""}"#.to_owned(),
             "run-started",

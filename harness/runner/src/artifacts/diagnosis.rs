@@ -10,10 +10,9 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result};
-use quorate_model::Moment;
-use quorate_model::event::{Crash, EventKind, Phase, UNHEALTHY, Verdict};
+use quorate_model::event::{Crash, EventKind, Phase, Verdict};
 use quorate_model::problem::Error;
-use quorate_model::{MachineName, State};
+use quorate_model::{MachineName, Object, State};
 use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 
@@ -47,7 +46,7 @@ pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
             Some(format!("cannot look for crashes on {name}: {error}"))
         });
     let state = async {
-        if !matches!(ended, Err(Failure::Broken(reason)) if !reason.contains(UNHEALTHY)) {
+        if !matches!(ended, Err(Failure::Broken(_))) {
             Box::pin(snapshot::record(testbed, deadline)).await;
         }
     };
@@ -171,11 +170,12 @@ fn warning(event: Event, pending: &[Pod], started: Timestamp) -> Option<EventKin
             .is_some_and(|spec| spec.node_name.is_some())
     };
     let pending = pod.is_some_and(|pod| reason != "FailedScheduling" || !is_scheduled(pod));
-    let object = format!(
-        "{} {}",
-        object.kind.unwrap_or_default(),
-        object.name.unwrap_or_default()
-    );
+    let object = Object {
+        api_version: object.api_version.unwrap_or_default(),
+        kind: object.kind.unwrap_or_default(),
+        namespace: object.namespace.unwrap_or_default(),
+        name: object.name.unwrap_or_default(),
+    };
     let message = message.unwrap_or_default();
     (pending || since >= started).then_some(EventKind::Warning {
         object,

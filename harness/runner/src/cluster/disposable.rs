@@ -121,10 +121,10 @@ impl<'a> DisposableCluster<'a> {
     /// unless the run was interrupted.
     pub(super) fn startup_failure(&self, ended: &Result<()>) -> Option<String> {
         match ended {
-            Err(Failure::Failed(reason) | Failure::Broken(reason))
+            Err(failure @ (Failure::Failed(_) | Failure::Unhealthy(_) | Failure::Broken(_)))
                 if !self.testbed.was_healthy() =>
             {
-                Some(reason.clone())
+                Some(failure.reason())
             }
             _ => None,
         }
@@ -134,9 +134,10 @@ impl<'a> DisposableCluster<'a> {
     fn is_kept(&self, ended: &Result<()>) -> bool {
         let is_unchanged = match self.testbed.condition.get() {
             ClusterCondition::Blameless => true,
-            ClusterCondition::Healthy => {
-                !matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted))
-            }
+            ClusterCondition::Healthy => !matches!(
+                ended,
+                Err(Failure::Unhealthy(_) | Failure::Broken(_) | Failure::Interrupted)
+            ),
             ClusterCondition::Unchecked | ClusterCondition::Changed => ended.is_ok(),
         };
         self.testbed.standing.is_some()

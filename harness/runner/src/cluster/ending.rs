@@ -2,7 +2,7 @@
 
 use futures::FutureExt;
 use quorate_engine::failure::{Result, broken, end};
-use quorate_model::event::{FileRole, Phase, REMOVAL_LOG, REMOVE_MACHINES, Verdict};
+use quorate_model::event::{FileRole, Phase, REMOVAL_LOG, Verdict};
 
 use super::{BorrowedCluster, Context, images};
 use crate::Ending;
@@ -42,7 +42,7 @@ async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
     let folder = &context.left.as_ref().unwrap_or(&context.own).folder;
     match ending {
         Ending::Leave => images::save(&context.images, folder).map_err(broken),
-        Ending::Remove => remove(context, folder, Phase::CleanUp, REMOVE_MACHINES).await,
+        Ending::Remove => remove(context, folder, Phase::CleanUp, "remove the machines").await,
         // The cluster may be in use by another run.
         Ending::Restore if !folder.has_changed_cluster() => {
             folder.remove().await.map(drop).map_err(broken)

@@ -31,10 +31,10 @@ pub(super) fn serve(images: &Images, testbed: &Testbed, folder: &RunFolder) -> R
 /// The cluster is not at fault if Quorate has not given it an image or a volume that it asked for.
 pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
     match (ended, problem) {
-        (
-            Err(Failure::Failed(reason) | Failure::Violated(reason) | Failure::Broken(reason)),
-            Some(problem),
-        ) => Err(Failure::Broken(format!("{reason}\n{problem}"))),
+        (Err(failure @ (Failure::Failed(_) | Failure::Violated(_))), Some(problem)) => {
+            Err(Failure::Broken(format!("{}\n{problem}", failure.reason())))
+        }
+        (Err(failure), Some(problem)) => Err(failure.map(|reason| format!("{reason}\n{problem}"))),
         (ended, _) => ended,
     }
 }
@@ -100,11 +100,16 @@ mod tests {
     #[test]
     fn a_run_that_lacks_an_image_is_broken_and_never_failed() {
         let problem = || Some("no image".to_owned());
-        for failure in [Failure::Failed, Failure::Violated, Failure::Broken] {
-            let blamed = blame(Err(failure("no pod".into())), problem());
+        let no_pod = || quorate_model::Mismatch::new("no pod");
+        for failure in [
+            Failure::Failed(no_pod()),
+            Failure::Violated(no_pod()),
+            Failure::Broken("no pod".into()),
+        ] {
+            let blamed = blame(Err(failure), problem());
             assert!(matches!(blamed, Err(Failure::Broken(it)) if it == "no pod\nno image"));
         }
-        let failed = blame(Err(Failure::Failed("no pod".into())), None);
+        let failed = blame(Err(Failure::Failed(no_pod())), None);
         assert!(matches!(failed, Err(Failure::Failed(_))));
         assert!(blame(Ok(()), problem()).is_ok());
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use ipnet::Ipv4Net;
 use quorate_engine::failure::{Result, broken};
-use quorate_model::event::{Phase, REMOVE_MACHINES};
+use quorate_model::event::Phase;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::provider::Provider;
 use quorate_providers::machine::site::VmBox;
@@ -55,7 +55,7 @@ pub(super) async fn run(
         }
         context.scenario.cluster = as_written;
     }
-    ending::remove(context, &owner, Phase::Prepare, REMOVE_MACHINES).await?;
+    ending::remove(context, &owner, Phase::Prepare, "remove the machines").await?;
     context.left = None;
     Ok(None)
 }

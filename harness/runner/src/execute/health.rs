@@ -8,10 +8,10 @@ use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::failure::{Failure, Result, broken, failed};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
-use quorate_model::{Cluster, Machine, MachineName, Service, Supervisor};
+use quorate_model::{Cluster, Machine, MachineName, Service, Subject, Supervisor, SymptomKind};
 use quorate_remote::clock::Clock;
 use quorate_remote::fleet::Fleet;
 use quorate_remote::process::ProcessError;
@@ -107,8 +107,12 @@ pub(super) async fn peers(Testbed { fleet, .. }: &Testbed) -> Result<()> {
 pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
     let deployments: Api<Deployment> = Api::namespaced(api.clone(), "kube-system");
     let dns = deployments.get_opt("coredns").await;
-    let dns = dns
-        .map_err(|error| Failure::Failed(format!("cannot get the Deployment coredns: {error}")))?;
+    let dns = dns.map_err(|error| {
+        failed(
+            SymptomKind::ApiUnavailable,
+            format!("cannot get the Deployment coredns: {error}"),
+        )
+    })?;
     let Some(dns) = dns else { return Ok(()) };
     // The user chooses the version of k8s-openapi's types. Before 1.37, `spec` is optional.
     let spec: Option<DeploymentSpec> = Option::from(dns.spec);
@@ -124,9 +128,11 @@ pub(super) async fn dns(testbed: &Testbed, api: &Client) -> Result<()> {
         {
             tracing::debug!(%error, "the DNS will take longer to become ready");
         }
-        return Err(Failure::Failed(format!(
-            "{ready} of {wanted} pods of coredns are ready"
-        )));
+        return Err(failed(
+            SymptomKind::PodsMissing,
+            format!("{ready} of {wanted} pods of coredns are ready"),
+        )
+        .with(Subject::workload("Deployment", "kube-system/coredns")));
     }
     Ok(())
 }
@@ -164,7 +170,7 @@ async fn run(
         let reason = format!("{}: {error}", machine.name);
         match error {
             ProcessError::Status { status, .. } if status.code() == Some(1) => {
-                Failure::Failed(reason)
+                failed(Subject::machine(&machine.name), reason)
             }
             _ => Failure::Broken(reason),
         }

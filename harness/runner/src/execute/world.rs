@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::failure::{Failure, Result, broken, failed};
 use quorate_engine::scenario::{Step, StepSource};
 use quorate_engine::{Inspection, World};
 use quorate_model::event::Phase;
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
-use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector};
+use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector, SymptomKind};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
@@ -58,7 +58,7 @@ pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<(
 /// The cluster is to blame only if it has not let a fault finish.
 fn failure_of(error: FaultError) -> Failure {
     match error {
-        FaultError::Blocked { reason, .. } => Failure::Failed(reason),
+        FaultError::Blocked { reason, .. } => failed(SymptomKind::DrainBlocked, reason),
         error => broken(error),
     }
 }

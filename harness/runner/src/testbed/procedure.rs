@@ -5,10 +5,10 @@ use std::path::Path;
 
 use futures::future::join_all;
 use jiff::Timestamp;
-use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::failure::{Failure, Result, broken, failed};
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::Problem;
-use quorate_model::{MachineName, output};
+use quorate_model::{MachineName, Subject, Symptom, SymptomKind, output};
 use quorate_remote::access::Recipient;
 use quorate_remote::process::{Command, ProcessError};
 use quorate_steps::procedure::Procedure;
@@ -177,17 +177,21 @@ fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
 
 /// What the end of a command says about the cluster. One that could not do its work says nothing.
 fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
+    let mut symptom = Symptom::from(SymptomKind::CommandFailed);
+    if procedure.upgrade.is_none() {
+        symptom = symptom.with(Subject::Mention(procedure.command.clone()));
+    }
     let error = match ended {
         Ok(()) if procedure.fails_with.is_some() => {
-            return Err(Failure::Failed(format!(
-                "{} succeeded, but it must fail",
-                procedure.title()
-            )));
+            return Err(failed(
+                symptom,
+                format!("{} succeeded, but it must fail", procedure.title()),
+            ));
         }
         Ok(()) => return Ok(()),
         Err(ProcessError::Cancelled { .. }) => return Err(Failure::Interrupted),
         Err(error @ ProcessError::Deadline { .. }) => {
-            return Err(Failure::Failed(error.to_string()));
+            return Err(failed(symptom, error));
         }
         Err(error) => error,
     };
@@ -199,7 +203,7 @@ fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
     }
     match &procedure.fails_with {
         Some(text) if error.mentions(text) => Ok(()),
-        _ => Err(Failure::Failed(error.to_string())),
+        _ => Err(failed(symptom, error)),
     }
 }
 

@@ -11,7 +11,9 @@ use quorate_engine::failure::{Failure, Result, broken, end, stopped, within};
 use quorate_engine::scenario::StepSource;
 use quorate_model::event::{FileRole, Phase};
 use quorate_model::record::Span;
-use quorate_model::{Chart, Machine, Manifest, WorkloadPart, WorkloadSource};
+use quorate_model::{
+    Chart, Machine, Manifest, Mismatch, SymptomKind, WorkloadPart, WorkloadSource,
+};
 use quorate_remote::process::{Command, ProcessError};
 use quorate_remote::proxy;
 use quorate_syntax::workload::manifest;
@@ -108,7 +110,7 @@ impl<'a> Installer<'a> {
             .access
             .write_direct(self.master.ip)
             .map_err(broken)?;
-        if let Err(Failure::Broken(reason)) = &mut installed {
+        if let Err(Failure::Broken(reason)) = &installed {
             secrets::learn(self.testbed).await;
             let pods = Pods::of(self.testbed, rendered);
             let details = timeout(
@@ -116,7 +118,13 @@ impl<'a> Installer<'a> {
                 ready::details(&self.client, rendered, pods),
             )
             .await;
-            reason.push_str(&details.unwrap_or_default());
+            let (details, symptom) = details.unwrap_or_default();
+            let reason = format!("{reason}{details}");
+            installed = Err(if symptom.subjects.is_empty() {
+                Failure::Broken(reason)
+            } else {
+                Failure::Unhealthy(Mismatch { reason, symptom }.with(SymptomKind::PodsNotReady))
+            });
         }
         end(&span, installed).map_err(|it| it.map(|reason| format!("cannot {title}: {reason}")))
     }
@@ -323,10 +331,10 @@ impl<'a> Installer<'a> {
                     return Ok(());
                 }
                 Ok(None) => {}
-                Ok(Some(lack)) if lack.is_final => return Err(broken(lack)),
+                Ok(Some(lack)) if lack.is_final => return Err(broken(lack.mismatch.reason)),
                 Ok(Some(lack)) => {
                     ready_since = None;
-                    span.progress(lack.to_string());
+                    span.progress(lack.mismatch.reason);
                 }
                 Err(error) => span.progress(error.to_string()),
             }

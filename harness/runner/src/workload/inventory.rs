@@ -4,7 +4,7 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client};
-use quorate_model::Object;
+use quorate_model::{Mismatch, Object};
 use quorate_observers::probe::watch;
 
 use super::ready::Pods;
@@ -66,10 +66,13 @@ impl Inventory {
     }
 
     /// What is missing now, if anything.
-    pub(super) async fn lack(&self, client: &Client) -> kube::Result<Option<String>> {
+    pub(super) async fn lack(&self, client: &Client) -> kube::Result<Option<Mismatch>> {
         for object in &self.objects {
             if objects::get(client, object).await?.is_none() {
-                return Ok(Some(format!("{object} no longer exists")));
+                return Ok(Some(
+                    Mismatch::new(format!("{object} no longer exists"))
+                        .with(ready::subject(object)),
+                ));
             }
         }
         if self.controllers.is_empty() {
@@ -80,7 +83,9 @@ impl Inventory {
             if let Some(found) = objects::get(client, &controller.object).await?
                 && let Some(lack) = controller.lack(found.metadata.generation, &pods)
             {
-                return Ok(Some(lack));
+                return Ok(Some(
+                    Mismatch::new(lack).with(ready::subject(&controller.object)),
+                ));
             }
         }
         Ok(None)

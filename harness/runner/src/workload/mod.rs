@@ -24,9 +24,9 @@ pub(crate) use inventory::Inventory;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, broken, within};
+use quorate_engine::failure::{Failure, Result, broken, failed, within};
 use quorate_model::event::{Phase, Verdict};
-use quorate_model::{NetworkPlugin, WorkloadSource};
+use quorate_model::{Mismatch, NetworkPlugin, SymptomKind, WorkloadSource};
 use ready::Pods;
 
 use crate::testbed::Testbed;
@@ -135,7 +135,10 @@ pub(crate) async fn inspect(
     match lack(testbed, client, inventory).await {
         Ok(None) => Ok(()),
         Ok(Some(lack)) => Err(Failure::Failed(lack)),
-        Err(error) => Err(Failure::Failed(format!("cannot get the workload: {error}"))),
+        Err(error) => Err(failed(
+            SymptomKind::ApiUnavailable,
+            format!("cannot get the workload: {error}"),
+        )),
     }
 }
 
@@ -143,7 +146,7 @@ async fn lack(
     testbed: &Testbed,
     client: &Client,
     inventory: Option<&Inventory>,
-) -> kube::Result<Option<String>> {
+) -> kube::Result<Option<Mismatch>> {
     // First, so that a pod which appears meanwhile must be ready too.
     if let Some(inventory) = inventory
         && let Some(lack) = inventory.lack(client).await?
@@ -155,7 +158,7 @@ async fn lack(
     for rendered in testbed.workloads.shared.iter().chain(own) {
         let pods = Pods::of(testbed, rendered);
         if let Some(lack) = ready::lack(client, rendered, pods, has_begun).await? {
-            return Ok(Some(lack.to_string()));
+            return Ok(Some(lack.mismatch));
         }
     }
     Ok(None)

@@ -1,13 +1,12 @@
 //! Says what a part of a workload lacks, and why.
 
-use std::fmt;
 use std::fmt::Write;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, Pod};
 use kube::api::{ListParams, LogParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_model::{Object, WorkloadSource};
+use quorate_model::{Mismatch, Object, Subject, Symptom, WorkloadSource};
 use serde_json::Value as Json;
 
 use super::objects;
@@ -71,15 +70,14 @@ impl Pods {
 /// Why a part is not ready.
 #[derive(Debug)]
 pub(super) struct NotReadyReason {
-    reason: String,
+    pub(super) mismatch: Mismatch,
     /// Whether waiting cannot help.
     pub(super) is_final: bool,
 }
 
-impl fmt::Display for NotReadyReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.reason)
-    }
+/// An object with pods, as the subject of a failure.
+pub(super) fn subject(object: &Object) -> Subject {
+    Subject::workload(&object.kind, &object.qualified_name())
 }
 
 /// What a part lacks, if anything. With `may_be_gone`, the caller looks for missing objects itself.
@@ -107,7 +105,7 @@ pub(super) async fn lack(
         let troubles: String = troubled.iter().map(|(_, why)| format!("; {why}")).collect();
         let has_failed = found.is_none_or(|it| has_condition(&it.data["status"], "Failed"));
         return Ok(Some(NotReadyReason {
-            reason: format!("{object} {lacking}{troubles}"),
+            mismatch: Mismatch::new(format!("{object} {lacking}{troubles}")).with(subject(object)),
             is_final: object.kind == "Job" && has_failed,
         }));
     }
@@ -116,21 +114,31 @@ pub(super) async fn lack(
     }
     let is_meant = |pod: &Pod| pods.include(pod, rendered) && !has_ended(pod);
     let troubled = troubled_pods(client, is_meant).await?;
-    Ok(troubled.into_iter().next().map(|(_, why)| NotReadyReason {
-        reason: format!("the pod {why}"),
-        is_final: false,
-    }))
+    Ok(troubled
+        .into_iter()
+        .next()
+        .map(|(pod, why)| NotReadyReason {
+            mismatch: Mismatch::new(format!("the pod {why}")).with(subject(&objects::of_pod(&pod))),
+            is_final: false,
+        }))
 }
 
 /// The warnings and the last words of the pods of a part that are not ready, each on a new line.
-pub(super) async fn details(client: &Client, rendered: &RenderedPart, pods: Pods) -> String {
+/// The symptom lists those pods.
+pub(super) async fn details(
+    client: &Client,
+    rendered: &RenderedPart,
+    pods: Pods,
+) -> (String, Symptom) {
     let manifest = &rendered.manifest;
     let is_meant = |pod: &Pod| {
         let mut objects = manifest.objects.iter().chain(&manifest.companions);
         pods.include(pod, rendered) || objects.any(|it| it.has_pods() && belongs_to(pod, it))
     };
     let mut details = String::new();
+    let mut symptom = Symptom::default();
     for (pod, _) in troubled_pods(client, is_meant).await.unwrap_or_default() {
+        symptom = symptom.with(Subject::Pod(objects::of_pod(&pod).qualified_name()));
         let name = pod.name_any();
         for warning in warnings(client, &pod).await.unwrap_or_default() {
             let _ = write!(details, "\n  event of {name}: {warning}");
@@ -140,7 +148,7 @@ pub(super) async fn details(client: &Client, rendered: &RenderedPart, pods: Pods
             details.extend(log.lines().map(|line| format!("\n    {line:.300}")));
         }
     }
-    details
+    (details, symptom)
 }
 
 /// The first of these pods that are not ready, each with the reason.

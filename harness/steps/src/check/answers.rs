@@ -1,7 +1,9 @@
 //! Whether the requests of clients get answers. They are the same clients that limits use.
 
 use quorate_model::history::{History, Request};
-use quorate_model::{App, Cluster, Doubt, Except, Judgement, Moment, Obstacle, Probe, Target};
+use quorate_model::{
+    App, Cluster, Doubt, Except, Judgement, Moment, Obstacle, Probe, SymptomKind, Target,
+};
 use quorate_syntax::Problems;
 use quorate_syntax::table::Field;
 
@@ -92,12 +94,16 @@ struct Answers {
 
 impl Definition for Answers {
     fn spec(&self) -> CheckSpec<'_> {
-        let how_many = if self.is_reachable { "an" } else { "no" };
+        let (how_many, symptom) = match self.is_reachable {
+            true if self.clients.iter().any(App::is_api) => ("an", SymptomKind::ApiUnavailable),
+            true => ("an", SymptomKind::RequestsFailed),
+            false => ("no", SymptomKind::NotDisrupted),
+        };
         CheckSpec {
             apps: &self.clients,
             on: self.from.as_ref(),
             roles: NODES,
-            ..CheckSpec::new(format!("{how_many} answer from {}", self.name))
+            ..CheckSpec::new(symptom, format!("{how_many} answer from {}", self.name))
         }
     }
 
@@ -117,7 +123,8 @@ impl Definition for Answers {
             let since = evidence::running_since(client, history, since)?;
             Some(
                 self.judge_one(client, history, since)
-                    .unwrap_or_else(Judgement::Unknown),
+                    .unwrap_or_else(Judgement::Unknown)
+                    .with(app::symptom_of(client)),
             )
         });
         let each: Vec<Judgement> = each.collect();
@@ -156,9 +163,9 @@ pub(super) fn unreachable<'a>(
     );
     match failed {
         UNREACHABLE => Judgement::True,
-        0 => Judgement::False(format!("{server} answers{way}: the last request succeeded")),
+        0 => Judgement::fails(format!("{server} answers{way}: the last request succeeded")),
         _ if failed == latest.len() => Judgement::unknown(Obstacle::TooEarly, too_few),
-        _ => Judgement::False(too_few),
+        _ => Judgement::fails(too_few),
     }
 }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
-    App, Cluster, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Target,
+    App, Cluster, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Subject,
+    SymptomKind, Target,
 };
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::{Problems, Scope};
@@ -99,28 +100,40 @@ pub enum ApiIs {
 impl Definition for ApiIs {
     fn spec(&self) -> CheckSpec<'_> {
         const REACHABLE: &str = "the API reachable through the balancer";
-        let direct = |on, words: String| CheckSpec {
+        let direct = |on, symptom: SymptomKind, words: String| CheckSpec {
             on: Some(on),
             roles: key::MASTERS,
-            ..CheckSpec::new(words)
+            ..CheckSpec::new(symptom, words)
         };
         match self {
             Self::Reachable => CheckSpec {
                 uses_api: true,
-                ..CheckSpec::new(REACHABLE)
+                ..CheckSpec::new(SymptomKind::ApiUnavailable, REACHABLE)
             },
             Self::Unreachable => CheckSpec {
                 negated: Some(REACHABLE),
-                ..CheckSpec::new("the API unreachable through the balancer")
+                ..CheckSpec::new(
+                    SymptomKind::NotDisrupted,
+                    "the API unreachable through the balancer",
+                )
             },
             Self::Balanced { on } => CheckSpec {
                 instead_of_always: Some(IN_A_STEP),
                 requires: Some(Requirement::Balancing),
-                ..direct(on, format!("the API balanced over {on}"))
+                ..direct(
+                    on,
+                    SymptomKind::ApiUnavailable,
+                    format!("the API balanced over {on}"),
+                )
             },
-            Self::Ready { on, ready: true } => direct(on, format!("the API server on {on} ready")),
+            Self::Ready { on, ready: true } => direct(
+                on,
+                SymptomKind::ApiUnavailable,
+                format!("the API server on {on} ready"),
+            ),
             Self::Ready { on, ready: false } => direct(
                 on,
+                SymptomKind::NotDisrupted,
                 format!("the API server on {on} unreachable or not ready"),
             ),
         }
@@ -321,7 +334,7 @@ fn balanced(
             format!("{silent} of {all} since the step began"),
         ));
     }
-    Ok(Judgement::False(silent))
+    Ok(Judgement::fails(silent))
 }
 
 /// Whether Quorate has ever seen that a request reached the API server of this master.
@@ -356,7 +369,8 @@ fn server(name: &str, ready: bool, history: &History, since: Moment) -> Result<J
         unready(name, history)
     } else {
         server.ready.then(|| format!("{what} is ready"))
-    }))
+    })
+    .with(Subject::machine(name)))
 }
 
 /// Since when and why the API server of a master has not been ready, if it is not.

@@ -7,7 +7,7 @@ use http::{HeaderName, HeaderValue, Uri};
 use quorate_model::event::Pod;
 use quorate_model::history::{History, Request};
 use quorate_model::text::quoted;
-use quorate_model::{Destination, MachineName, Probe, Replicated, Target};
+use quorate_model::{App, Destination, MachineName, Probe, Replicated, Subject, Symptom, Target};
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table, at_most, number, text};
 use quorate_syntax::{Node, Problems, Scope};
@@ -151,6 +151,16 @@ fn decode_address(
             ));
     }
     Some(destination)
+}
+
+/// The subjects of a failure of this client: the client, and the machines at its two ends.
+pub(super) fn symptom_of(client: &App) -> Symptom {
+    let server = match client {
+        App::ReusedApi(_, master) => Some(master),
+        _ => None,
+    };
+    let machines = client.machine().into_iter().chain(server);
+    Symptom::from_iter(machines.map(Subject::machine)).with(Subject::Client(client.clone()))
 }
 
 /// The last error of these attempts, and how many failed during each fault.

@@ -7,7 +7,7 @@ use quorate_model::{Doubt, Effect, Judgement, Moment, Obstacle};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::definition::{Tested, latest_test};
+use super::definition::{CheckSpec, Tested, latest_test};
 
 /// Requests from one pod.
 #[derive(Debug, Serialize, Deserialize)]
@@ -45,9 +45,15 @@ pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> Tested {
 }
 
 /// Judges the latest test by the attempts whose machines and pods have kept running.
-pub(super) fn judge(check: &str, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+pub(super) fn judge(
+    check: &CheckSpec<'_>,
+    history: &History,
+    since: Moment,
+) -> Result<Judgement, Doubt> {
     let tested = latest_test(check, history, since)?;
-    let test = &history.tests[check];
+    let Some(test) = check.last_test(history) else {
+        return Ok(tested);
+    };
     let mut failed = Vec::<Attempt>::deserialize(&test.found["failed"]).unwrap_or_default();
     let all = failed.len();
     failed.retain(|it| !it.was_stopped(&(test.began..test.at), history));
@@ -77,18 +83,23 @@ mod tests {
         let attempt = Attempt {
             machines: vec!["master1".to_owned(), "master2".to_owned()],
             pods: Vec::new(),
-            judgement: Judgement::False("no answer".to_owned()),
+            judgement: Judgement::fails("no answer"),
         };
         let (judgement, found) = record(&[], vec![attempt]);
         let test = Test {
+            id: "pods".to_owned(),
             check: "connected".to_owned(),
             began: Moment::from_secs(20.0),
             judgement,
             found,
         };
         let history = story.add(24.0, EventKind::Test(test)).0;
+        let spec = CheckSpec {
+            test: Some("pods".to_owned()),
+            ..CheckSpec::default()
+        };
         matches!(
-            judge("connected", &history, Moment::START),
+            judge(&spec, &history, Moment::START),
             Ok(Judgement::False(_))
         )
     }

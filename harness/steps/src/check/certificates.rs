@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::Silence;
-use quorate_model::{Doubt, Judgement, Machine, Obstacle, Service};
+use quorate_model::{Doubt, Judgement, Machine, Obstacle, Service, SymptomKind};
 use quorate_observers::probe::{Route, chain};
 use quorate_syntax::duration;
 use quorate_syntax::table::{Field, Words};
@@ -67,8 +67,11 @@ impl Definition for CertificatesValid {
             format!(" for {}d", self.days)
         };
         CheckSpec {
-            is_tested: true,
-            ..CheckSpec::new(format!("all certificates valid{time}"))
+            test: Some(format!("certificates {}", self.days)),
+            ..CheckSpec::new(
+                SymptomKind::CertificateExpiring,
+                format!("all certificates valid{time}"),
+            )
         }
     }
 
@@ -105,7 +108,7 @@ fn valid(days: u32, now: Timestamp, servers: &[(String, Result<Timestamp, Doubt>
         Ok(expires) if expires.duration_since(now) < needed => {
             let verb = if *expires < now { "expired" } else { "expires" };
             let date = expires.strftime("%Y-%m-%d %H:%M UTC");
-            Judgement::False(format!(
+            Judgement::fails(format!(
                 "the {server} serves a certificate that {verb} on {date}"
             ))
         }
@@ -208,15 +211,15 @@ mod tests {
         };
         assert_eq!(judged(300, Ok(300)), Judgement::True);
         assert!(
-            matches!(judged(1, Ok(0)), Judgement::False(reason) if reason.contains("that expires on"))
+            matches!(judged(1, Ok(0)), Judgement::False(mismatch) if mismatch.reason.contains("that expires on"))
         );
         assert_eq!(judged(0, Ok(299)), Judgement::True);
         let old =
             "the API server on master2 serves a certificate that expires on 2027-09-18 06:00 UTC";
-        assert_eq!(judged(300, Ok(299)), Judgement::False(old.to_owned()));
+        assert_eq!(judged(300, Ok(299)), Judgement::fails(old));
         let expired =
             "the API server on master2 serves a certificate that expired on 2026-11-22 06:00 UTC";
-        assert_eq!(judged(0, Ok(-1)), Judgement::False(expired.to_owned()));
+        assert_eq!(judged(0, Ok(-1)), Judgement::fails(expired));
         let unreached =
             "the certificate of the API server on master2 is unknown: connection refused";
         assert_eq!(

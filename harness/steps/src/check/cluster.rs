@@ -13,7 +13,9 @@ use quorate_model::event::names::{
     DAEMON_SETS, DEPLOYMENTS, LEASES, NODES, PODS, REPLICA_SETS, STATEFUL_SETS,
 };
 use quorate_model::history::{History, between, kubelet};
-use quorate_model::{Cluster, Doubt, Judgement, Machine, Moment, Obstacle, Role};
+use quorate_model::{
+    Cluster, Doubt, Judgement, Machine, Moment, Obstacle, Role, Subject, SymptomKind,
+};
 use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
@@ -27,7 +29,6 @@ use super::nodes::{NodeState, has_state};
 use super::statement::Check;
 use crate::constructors;
 
-const WORDS: &str = "the cluster working";
 /// A report of a kubelet that is dated this long after a fault was certainly sent after it.
 const LATE_REPORT: Duration = Duration::from_secs(20);
 
@@ -55,7 +56,7 @@ impl Definition for ClusterWorking {
     fn spec(&self) -> CheckSpec<'_> {
         CheckSpec {
             uses_api: true,
-            is_tested: true,
+            test: Some("cluster".to_owned()),
             is_outdated_by_faults: true,
             watches: &[
                 NODES,
@@ -66,7 +67,7 @@ impl Definition for ClusterWorking {
                 REPLICA_SETS,
                 DAEMON_SETS,
             ],
-            ..CheckSpec::new(WORDS)
+            ..CheckSpec::new(SymptomKind::ClusterNotWorking, "the cluster working")
         }
     }
 
@@ -76,11 +77,11 @@ impl Definition for ClusterWorking {
         history: &History,
         since: Moment,
     ) -> Result<Judgement, Doubt> {
-        let tried = latest_test(WORDS, history, since).unwrap_or_else(Judgement::Unknown);
+        let spec = self.spec();
+        let tried = latest_test(&spec, history, since).unwrap_or_else(Judgement::Unknown);
         // A trial says nothing about a fault that came after it began.
-        let began = history
-            .tests
-            .get(WORDS)
+        let began = spec
+            .last_test(history)
             .map_or(since, |it| it.began.max(since));
         let tried = match tried {
             Judgement::True | Judgement::False(_) if began < history.last_change() => {
@@ -94,7 +95,8 @@ impl Definition for ClusterWorking {
         let failed = between(&history.requests, began, Moment::NEVER).rfind(|it| !it.ok);
         let api = Judgement::unless(
             failed.map(|it| format!("a request to the API failed: {}", it.why())),
-        );
+        )
+        .with(SymptomKind::ApiUnavailable);
         let requests = first_false([api, tried]);
         let pods = applications::judge(cluster, history);
         // A trial may fail for a moment, and that must not hide a pod that has been failing all along.
@@ -186,12 +188,13 @@ fn nodes_work(cluster: &Cluster, history: &History) -> Judgement {
         return match history.new_fault() {
             // It may be over as soon as it is verified.
             Some(_) => Judgement::unknown(Obstacle::TooEarly, "every node is getting a fault"),
-            None => Judgement::False("every node has a fault".to_owned()),
+            None => Judgement::fails("every node has a fault"),
         };
     }
-    let ready = survivors
-        .iter()
-        .map(|node| has_state(node.name.as_str(), NodeState::Ready, cluster, history));
+    let ready = survivors.iter().map(|node| {
+        has_state(node.name.as_str(), NodeState::Ready, cluster, history)
+            .with(SymptomKind::NodeNotReady)
+    });
     let noticed = cluster
         .nodes()
         .filter(|it| is_lost(it, cluster, history))
@@ -203,6 +206,8 @@ fn nodes_work(cluster: &Cluster, history: &History) -> Judgement {
             Judgement::unless(
                 is_ready.then(|| format!("the cluster has not noticed the loss of {name}")),
             )
+            .with(SymptomKind::LossUnnoticed)
+            .with(Subject::machine(name))
         });
     Judgement::all(ready.chain(noticed))
 }
@@ -224,7 +229,9 @@ fn api_servers_work(cluster: &Cluster, history: &History) -> Judgement {
             let asked = history.servers[name].at - ANSWER_TIMEOUT;
             Some(match restored.is_some_and(|it| asked < it) {
                 true => Judgement::unknown(Obstacle::TooEarly, reason),
-                false => Judgement::False(reason),
+                false => Judgement::fails(reason)
+                    .with(SymptomKind::ApiUnavailable)
+                    .with(Subject::machine(name)),
             })
         });
     Judgement::all(each)
@@ -262,7 +269,8 @@ mod tests {
 
     fn tried(story: Story, began: f64, judgement: Judgement) -> Story {
         let test = Test {
-            check: WORDS.to_owned(),
+            id: "cluster".to_owned(),
+            check: String::new(),
             began: Moment::from_secs(began),
             judgement,
             found: json!({}),
@@ -288,11 +296,7 @@ mod tests {
                 "a request to the API failed",
             ),
             (
-                tried(
-                    survived(),
-                    73.0,
-                    Judgement::False("not scheduled".to_owned()),
-                ),
+                tried(survived(), 73.0, Judgement::fails("not scheduled")),
                 "not scheduled",
             ),
         ] {

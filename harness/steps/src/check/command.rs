@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use quorate_model::{Judgement, MachineName, Obstacle, Role, Target};
+use quorate_model::{
+    Judgement, MachineName, Obstacle, Role, Subject, Symptom, SymptomKind, Target,
+};
 use quorate_remote::process::ProcessError;
 use quorate_syntax::command::{CommandLocation, HOST};
 use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, command, target};
 use serde_json::{Value as Json, json};
-use sha2::{Digest, Sha256};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
 use super::key::{CheckYaml, Key};
@@ -69,11 +70,14 @@ impl Definition for Succeeds {
             .on
             .as_ref()
             .map_or(String::new(), |on| format!(" on {on}"));
+        let symptom =
+            Symptom::from(SymptomKind::ConditionUnmet).with(Subject::Mention(self.command.clone()));
+        let title = command::title(&self.command);
         CheckSpec {
             on: self.on.as_ref(),
             roles: &Role::ALL,
-            is_tested: true,
-            ..CheckSpec::new(format!("{} succeeding{place}", name(&self.command)))
+            test: Some(format!("command {:?} {}", self.on, self.command)),
+            ..CheckSpec::new(symptom, format!("`{title}` succeeding{place}"))
         }
     }
 
@@ -107,19 +111,9 @@ impl Succeeds {
         };
         let ended = command.on_line(|_| {}).run_async(context.cancel).await;
         let place = on.map_or(String::new(), |on| format!(" on {on}"));
-        judge(&format!("the command{place}"), ended.map(drop))
+        let machine = Symptom::from_iter(on.map(Subject::machine));
+        judge(&format!("the command{place}"), ended.map(drop)).with(machine)
     }
-}
-
-/// How messages name a command. Results are stored under this name, so two commands with the same
-/// first line get a part of their hash.
-fn name(command: &str) -> String {
-    let title = command::title(command);
-    if title == command.trim() {
-        return format!("`{title}`");
-    }
-    let hash = Sha256::digest(command);
-    format!("`{title}` ({:02x}{:02x}{:02x})", hash[0], hash[1], hash[2])
 }
 
 fn judge(what: &str, ended: Result<(), ProcessError>) -> Judgement {
@@ -136,7 +130,7 @@ fn judge(what: &str, ended: Result<(), ProcessError>) -> Judgement {
             format!("{what} uses an unset variable{last}"),
         ),
         ProcessError::Status { status, .. } if status.code() == Some(1) => {
-            Judgement::False(format!("{what} failed{last}"))
+            Judgement::fails(format!("{what} failed{last}"))
         }
         ProcessError::Status { status, .. } => Judgement::unknown(
             Obstacle::Quorate,
@@ -186,7 +180,7 @@ mod tests {
             judge("it", shell.run(&CancellationToken::new()).map(drop))
         };
         assert_eq!(judged("true"), Judgement::True);
-        let failed = Judgement::False("it failed: 2 replicas".to_owned());
+        let failed = Judgement::fails("it failed: 2 replicas");
         assert_eq!(judged("echo 2 replicas; false"), failed);
         for text in [
             "exit 2",
@@ -203,9 +197,12 @@ mod tests {
     }
 
     #[test]
-    fn commands_with_the_same_first_line_are_different_checks() {
-        assert_eq!(name("true\n"), "`true`");
-        assert_ne!(name("# healthy\ntrue"), name("# healthy\nfalse"));
+    fn commands_with_the_same_title_have_separate_tests() {
+        let [first, second] = ["# healthy\ntrue", "# healthy\nfalse"].map(|command| Succeeds {
+            command: command.to_owned(),
+            on: None,
+        });
+        assert_ne!(first.spec().test, second.spec().test);
     }
 
     #[test]

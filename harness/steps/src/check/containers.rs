@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::event::{Window, names};
 use quorate_model::history::{ContainerExit, History, Periods, kubelet};
-use quorate_model::{Cluster, Doubt, Moment, Obstacle};
+use quorate_model::{Cluster, Doubt, Moment, Obstacle, Subject, Symptom};
 
 use super::cluster::has_fault;
 use super::evidence;
@@ -109,6 +109,10 @@ pub(super) fn crashes(
         .map(|it| Violation {
             message: it.exit.to_string(),
             began: Some(it.ended),
+            symptom: Symptom::from_iter([
+                Subject::Pod(it.exit.pod.clone()),
+                Subject::machine(&it.exit.node),
+            ]),
         })
         .collect()
 }

@@ -9,7 +9,7 @@ use kube::api::{DeleteParams, GetParams, PostParams};
 use kube::{Api, ResourceExt};
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
-use quorate_model::{Judgement, Machine, Service};
+use quorate_model::{Judgement, Machine, Service, SymptomKind};
 use quorate_observers::probe::{NAMESPACE, NoAnswer, within};
 use quorate_syntax::table::{Field, Words};
 use serde_json::{Value as Json, json};
@@ -56,8 +56,8 @@ impl Definition for ControllersWorking {
     fn spec(&self) -> CheckSpec<'_> {
         CheckSpec {
             uses_api: true,
-            is_tested: true,
-            ..CheckSpec::new("controllers working")
+            test: Some("controllers".to_owned()),
+            ..CheckSpec::new(SymptomKind::ControllersStalled, "controllers working")
         }
     }
 
@@ -65,7 +65,7 @@ impl Definition for ControllersWorking {
         match react(context).await {
             Ok(None) => (Judgement::True, Json::Null),
             Ok(Some(stale)) => (
-                Judgement::False(ignored(&context.history, &stale)),
+                Judgement::fails(ignored(&context.history, &stale)),
                 json!({ "stale": stale }),
             ),
             Err(error) => {

@@ -6,8 +6,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use quorate_model::history::History;
-use quorate_model::{App, Cluster, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Target};
+use quorate_model::event::Test;
+use quorate_model::history::{History, LastSeen};
+use quorate_model::{
+    App, Cluster, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Symptom, Target,
+};
 use quorate_observers::client::Application;
 use quorate_observers::probe::Observers;
 use quorate_remote::access::Access;
@@ -30,10 +33,10 @@ pub trait Definition: Any + Debug + Send + Sync {
     ///
     /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
     fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
-        latest_test(&self.spec().words, history, since)
+        latest_test(&self.spec(), history, since)
     }
 
-    /// Tests the cluster, if its spec says `is_tested`. This is repeated as long as a step or an
+    /// Tests the cluster, if its spec has a `test`. This is repeated as long as a step or an
     /// invariant needs it. An error of the test itself is never [`Judgement::False`].
     async fn test(&self, _: &TestContext<'_>) -> Tested {
         (
@@ -55,9 +58,10 @@ pub type Tested = (Judgement, Json);
 /// What is known about a check without a cluster.
 #[derive(Default)]
 pub struct CheckSpec<'a> {
-    /// What it says, for example `all nodes Ready`. Results of tests are stored under these words,
-    /// so they contain all parameters.
+    /// What it says, for example `all nodes Ready`.
     pub words: String,
+    /// The problem that exists if the check is false. `workload` and `apps` need not be repeated here.
+    pub(crate) symptom: Symptom,
     /// Its opposite, where `not` before these words would be a double negative.
     pub(crate) negated: Option<&'static str>,
     /// The machines that it names. Without them, it is about all machines that matter.
@@ -76,8 +80,9 @@ pub struct CheckSpec<'a> {
     pub watches: &'static [&'static str],
     /// What to write instead in `always`, if it makes sense only in a step.
     pub(crate) instead_of_always: Option<&'static str>,
-    /// Whether it needs a test of its own, because the observers do not see enough.
-    pub is_tested: bool,
+    /// The ID of its own test, if the observers do not see enough: its key in scenarios, then a space
+    /// and all its parameters. Checks with the same ID share their results.
+    pub test: Option<String>,
     /// Whether that test must begin again after each fault.
     pub is_outdated_by_faults: bool,
     /// Whether its evidence is writes to an application, which may hang until their timeout.
@@ -102,12 +107,18 @@ pub enum Requirement<'a> {
 }
 
 impl CheckSpec<'_> {
-    /// A check that says this.
-    pub(super) fn new(words: impl Into<String>) -> Self {
+    /// A check with this description, whose failure has this symptom.
+    pub(super) fn new(symptom: impl Into<Symptom>, words: impl Into<String>) -> Self {
         Self {
             words: words.into(),
+            symptom: symptom.into(),
             ..Self::default()
         }
+    }
+
+    /// The most recent test of this check, however old it is.
+    pub(super) fn last_test<'h>(&self, history: &'h History) -> Option<&'h LastSeen<Test>> {
+        history.tests.get(self.test.as_ref()?)
     }
 }
 
@@ -136,13 +147,13 @@ pub struct TestContext<'a> {
 
 /// The result of the latest test of a check, if the test began after `since`.
 pub(super) fn latest_test(
-    check: &str,
+    check: &CheckSpec<'_>,
     history: &History,
     since: Moment,
 ) -> Result<Judgement, Doubt> {
-    let test = history.tests.get(check).filter(|test| test.began >= since);
+    let test = check.last_test(history).filter(|test| test.began >= since);
     evidence::latest(
-        &format!("`{check}`"),
+        &format!("`{}`", check.words),
         test,
         evidence::SURVEY,
         history,

@@ -3,7 +3,10 @@
 use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::history::History;
-use quorate_model::{Cluster, Destination, Doubt, Judgement, MachineName, Moment, Obstacle};
+use quorate_model::{
+    App, Cluster, Destination, Doubt, Judgement, MachineName, Moment, Obstacle, Probe, Subject,
+    Symptom, SymptomKind,
+};
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, failures};
 use quorate_syntax::table::{Field, Words};
@@ -46,15 +49,17 @@ pub struct DnsResolves;
 #[async_trait(?Send)]
 impl Definition for DnsResolves {
     fn spec(&self) -> CheckSpec<'_> {
+        let client = App::Probe(Probe::to(Destination::Lookup(SERVICE.to_owned())));
+        let symptom = Symptom::from(SymptomKind::RequestsFailed).with(Subject::Client(client));
         CheckSpec {
-            is_tested: true,
+            test: Some("dns".to_owned()),
             requires: Some(Requirement::Dns),
-            ..CheckSpec::new(WORDS)
+            ..CheckSpec::new(symptom, WORDS)
         }
     }
 
     fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
-        attempts::judge(WORDS, history, since)
+        attempts::judge(&self.spec(), history, since)
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
@@ -90,7 +95,8 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Attempt {
             errors
                 .first()
                 .map(|error| format!("a pod on {machine} cannot look up {SERVICE}: {error}")),
-        ),
+        )
+        .with(Subject::machine(machine)),
         Err(doubt) => doubt.into(),
     };
     Attempt {

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use quorate_model::event::{Etcd, Silence};
 use quorate_model::history::History;
 use quorate_model::text::member::named;
-use quorate_model::{Cluster, Doubt, Judgement, Moment, Obstacle};
+use quorate_model::{
+    Cluster, Doubt, Judgement, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
+};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words, number, number_schema};
 use serde_json::json;
@@ -92,15 +94,17 @@ impl Definition for EtcdIs {
         match self {
             Self::Healthy { members } => {
                 let s = if *members == 1 { "" } else { "s" };
-                CheckSpec::new(format!("etcd healthy with {members} member{s}"))
+                let symptom = Symptom::from(SymptomKind::EtcdUnhealthy)
+                    .with(Subject::Component(Service::Etcd));
+                CheckSpec::new(symptom, format!("etcd healthy with {members} member{s}"))
             }
             Self::Leaderless => CheckSpec {
                 negated: Some("etcd with a leader"),
-                ..CheckSpec::new("etcd without a leader")
+                ..CheckSpec::new(SymptomKind::NotDisrupted, "etcd without a leader")
             },
             Self::Alarmed => CheckSpec {
                 negated: Some("no etcd alarm"),
-                ..CheckSpec::new("an etcd alarm")
+                ..CheckSpec::new(SymptomKind::NotDisrupted, "an etcd alarm")
             },
         }
     }
@@ -176,7 +180,8 @@ fn healthy(
     let mut wrong = Vec::new();
     for (name, member) in all {
         let unhealthy = |error: &str| {
-            Judgement::False(format!("the etcd member on {name} is unhealthy: {error}"))
+            Judgement::fails(format!("the etcd member on {name} is unhealthy: {error}"))
+                .with(Subject::machine(name))
         };
         match member {
             MemberState::Unknown(doubt) => others.push(doubt.clone().into()),
@@ -190,9 +195,12 @@ fn healthy(
             }
             MemberState::Answers(status) if status.members != Some(members) => {
                 let knows = status.members.unwrap_or_default();
-                wrong.push(Judgement::False(format!(
-                    "the etcd member on {name} knows {knows} members, not {members}"
-                )));
+                wrong.push(
+                    Judgement::fails(format!(
+                        "the etcd member on {name} knows {knows} members, not {members}"
+                    ))
+                    .with(Subject::machine(name)),
+                );
             }
             MemberState::Answers(status) => {
                 serving.push(*name);
@@ -212,7 +220,7 @@ fn healthy(
     }
     if leaders.len() > 1 {
         let leaders = Vec::from_iter(leaders);
-        wrong.push(Judgement::False(format!(
+        wrong.push(Judgement::fails(format!(
             "the etcd members follow {} leaders: {}",
             leaders.len(),
             leaders.join(", ")
@@ -258,7 +266,7 @@ fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Judgement,
             .map(|(name, hash)| format!("{name} {hash:08x}"))
             .collect();
         let each = each.join(", ");
-        return Ok(Judgement::False(format!(
+        return Ok(Judgement::fails(format!(
             "the data of the etcd members differs at revision {revision}: hashes {each}"
         )));
     }
@@ -267,9 +275,10 @@ fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Judgement,
         .filter(|name| !hash.hashes.contains_key(**name));
     Ok(Judgement::all(without_hash.map(|name| {
         if hash.behind.contains(*name) {
-            Judgement::False(format!(
+            Judgement::fails(format!(
                 "the etcd member on {name} lags behind: it has not reached revision {revision}"
             ))
+            .with(Subject::machine(name))
         } else {
             let reason =
                 format!("the etcd member on {name} has not sent its hash for revision {revision}");
@@ -290,15 +299,17 @@ fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Judgem
     match member {
         MemberState::Answers(Etcd { leader: None, .. }) | MemberState::Down(_) => Judgement::True,
         MemberState::Answers(Etcd { leader, member, .. }) if leader == member => {
-            Judgement::False(format!("the etcd member on {name} leads"))
+            Judgement::fails(format!("the etcd member on {name} leads"))
+                .with(Subject::machine(name))
         }
         MemberState::Answers(Etcd {
             leader: Some(leader),
             ..
-        }) => Judgement::False(format!(
+        }) => Judgement::fails(format!(
             "the etcd member on {name} follows {}",
             called(history, leader)
-        )),
+        ))
+        .with(Subject::machine(name)),
         MemberState::Mute(error) => {
             let reason =
                 format!("the etcd member on {name} does not say whether it has a leader: {error}");
@@ -323,9 +334,7 @@ fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Judgement, Doubt> {
         }
     }
     if is_known {
-        return Ok(Judgement::False(
-            "no etcd member has raised an alarm".into(),
-        ));
+        return Ok(Judgement::fails("no etcd member has raised an alarm"));
     }
     let silent = || {
         Doubt::new(

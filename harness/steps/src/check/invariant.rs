@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, SHORTEST_OUTAGE};
 use quorate_model::text::format_duration;
-use quorate_model::{App, Destination, MachineName, Moment, Probe, Role, Target};
+use quorate_model::{
+    App, Destination, MachineName, Moment, Probe, Role, Subject, Symptom, SymptomKind, Target,
+};
 use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
@@ -84,20 +86,22 @@ pub enum Invariant {
 }
 
 /// How an invariant is violated.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Violation {
     /// What is wrong.
     pub message: String,
     /// When this began, if that is known: the time of the first bad
     /// request, or the start of the gap.
     pub began: Option<Moment>,
+    /// The details to add to [`Invariant::symptom`], such as the client that was worst off.
+    pub symptom: Symptom,
 }
 
 impl From<String> for Violation {
     fn from(message: String) -> Self {
         Self {
             message,
-            began: None,
+            ..Self::default()
         }
     }
 }
@@ -573,6 +577,36 @@ impl Invariant {
         } else {
             None
         }
+    }
+
+    /// The problem that exists if the invariant is violated.
+    pub fn symptom(&self) -> Symptom {
+        let kind = match self {
+            Self::Stays(check) => return check.symptom(),
+            Self::OutageBelow(on, _) | Self::ErrorShareBelow(on, _) | Self::LatencyBelow(on, _) => {
+                match on
+                    .clients()
+                    .iter()
+                    .filter_map(Traffic::client)
+                    .all(|client| client.is_api())
+                {
+                    true => SymptomKind::ApiUnavailable,
+                    false => SymptomKind::RequestsFailed,
+                }
+            }
+            Self::WritesNoneLost(_) | Self::WatchNoneMissed => SymptomKind::DataLost,
+            Self::RefusedAbsent(_)
+            | Self::WritesNoneRepeated(_)
+            | Self::OnePrimary(_)
+            | Self::StalenessBelow(..)
+            | Self::WatchNoneRepeated => SymptomKind::DataInconsistent,
+            Self::NoneCrashed => SymptomKind::ContainerCrashed,
+        };
+        let writers = match self.traffic() {
+            Some(Traffic::Clients(_, writers)) => writers.as_slice(),
+            _ => &[],
+        };
+        Symptom::from_iter(writers.iter().cloned().map(Subject::Client)).with(kind)
     }
 
     /// The client that it is about, if it is about one.

@@ -5,7 +5,9 @@ use jiff::Timestamp;
 use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
 use quorate_model::history::{History, LastFault, LeaseHolder};
 use quorate_model::text::quoted;
-use quorate_model::{Cluster, Doubt, Judgement, Moment, Obstacle, Service};
+use quorate_model::{
+    Cluster, Doubt, Judgement, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
+};
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::{Node, Problems, name};
@@ -107,11 +109,13 @@ pub struct HolderChanged {
 
 impl Definition for HolderChanged {
     fn spec(&self) -> CheckSpec<'_> {
+        let symptom =
+            Symptom::from(SymptomKind::ConditionUnmet).with(Subject::Mention(self.lease.clone()));
         CheckSpec {
             instead_of_always: Some(IN_A_STEP),
             watches: &[OTHER_LEASES],
             requires: Some(Requirement::EarlierFault(&self.lease)),
-            ..CheckSpec::new(format!("the Lease {} moved", self.lease))
+            ..CheckSpec::new(symptom, format!("the Lease {} moved", self.lease))
         }
     }
 
@@ -125,8 +129,8 @@ impl Definition for HolderChanged {
             return Err(Doubt::new(Obstacle::Quorate, reason));
         };
         Ok(match history.holder(lease, Timestamp::MAX) {
-            None => Judgement::False(format!("nobody holds the Lease {lease}")),
-            Some(now) if is_same_holder(lease, before, now, history) => Judgement::False(format!(
+            None => Judgement::fails(format!("nobody holds the Lease {lease}")),
+            Some(now) if is_same_holder(lease, before, now, history) => Judgement::fails(format!(
                 "{} still holds the Lease {lease}, as before `{verb}`",
                 without_uuid(&now.identity)
             )),
@@ -177,12 +181,19 @@ pub struct LeaseMoved {
 
 impl Definition for LeaseMoved {
     fn spec(&self) -> CheckSpec<'_> {
+        let kind = match self.component {
+            Service::KubeScheduler => SymptomKind::NotScheduled,
+            _ => SymptomKind::ControllersStalled,
+        };
         let words = format!("the lease of {} moved", self.component);
         CheckSpec {
             instead_of_always: Some(IN_A_STEP),
             watches: &[COMPONENT_LEASES],
             requires: Some(Requirement::EarlierFault(self.component.as_str())),
-            ..CheckSpec::new(words)
+            ..CheckSpec::new(
+                Symptom::from(kind).with(Subject::Component(self.component)),
+                words,
+            )
         }
     }
 
@@ -195,10 +206,11 @@ impl Definition for LeaseMoved {
             return Err(Doubt::new(Obstacle::Quorate, reason));
         };
         Ok(match history.leaders.get(name) {
-            None => Judgement::False(format!("nobody holds the lease of {name}")),
-            Some(now) if now == before => Judgement::False(format!(
+            None => Judgement::fails(format!("nobody holds the lease of {name}")),
+            Some(now) if now == before => Judgement::fails(format!(
                 "{now} still holds the lease of {name}, as before `{verb}`"
-            )),
+            ))
+            .with(Subject::machine(now)),
             Some(_) => Judgement::True,
         })
     }

@@ -4,7 +4,7 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
 use quorate_model::history::{History, kubelet};
 use quorate_model::named::named;
-use quorate_model::{Cluster, Doubt, Judgement, Moment, Target};
+use quorate_model::{Cluster, Doubt, Judgement, Moment, Subject, SymptomKind, Target};
 use quorate_syntax::table::{Field, Words};
 use quorate_syntax::target;
 use serde_json::json;
@@ -87,9 +87,9 @@ impl NodesAre {
 
 impl Definition for NodesAre {
     fn spec(&self) -> CheckSpec<'_> {
-        let state = match self.is {
-            NodeState::Ready => "Ready",
-            NodeState::NotReady => "NotReady",
+        let (state, symptom) = match self.is {
+            NodeState::Ready => ("Ready", SymptomKind::NodeNotReady),
+            NodeState::NotReady => ("NotReady", SymptomKind::LossUnnoticed),
         };
         let words = match &self.node {
             Some(node) => format!("{node} {state}"),
@@ -99,7 +99,7 @@ impl Definition for NodesAre {
             on: self.node.as_ref(),
             roles: key::NODES,
             watches: &[NODES, LEASES],
-            ..CheckSpec::new(words)
+            ..CheckSpec::new(symptom, words)
         }
     }
 
@@ -119,12 +119,13 @@ pub(super) fn has_state(
     cluster: &Cluster,
     history: &History,
 ) -> Judgement {
+    let fails_if = |problem| Judgement::unless(problem).with(Subject::machine(name));
     let Some(node) = history
         .nodes
         .get(name)
         .filter(|node| node.ready != Ready::Absent)
     else {
-        return Judgement::False(format!("{name} is not a node of the cluster"));
+        return fails_if(Some(format!("{name} is not a node of the cluster")));
     };
     if node.ready != Ready::True {
         let since = node.turns.last().map_or(Moment::START, |(since, _)| *since);
@@ -135,12 +136,12 @@ pub(super) fn has_state(
                 node.reason
             )
         };
-        return Judgement::unless((state == NodeState::Ready).then(reason));
+        return fails_if((state == NodeState::Ready).then(reason));
     }
     match kubelet::confirms_node(name, cluster, history) {
-        Ok(()) => Judgement::unless(
-            (state == NodeState::NotReady).then(|| format!("{name} is still Ready")),
-        ),
+        Ok(()) => {
+            fails_if((state == NodeState::NotReady).then(|| format!("{name} is still Ready")))
+        }
         Err(unconfirmed) => unconfirmed.judgement(format!(
             "nobody has heard from {name} since {}, but the API still reports it as Ready",
             history.clock.show(unconfirmed.since)

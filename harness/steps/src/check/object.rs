@@ -8,7 +8,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::core::DynamicObject;
 use kube::{Client, ResourceExt};
 use quorate_model::history::{History, Liveness, kubelet};
-use quorate_model::{Cluster, DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle};
+use quorate_model::{
+    Cluster, DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, Subject, Symptom, SymptomKind,
+};
 use quorate_observers::probe;
 use quorate_observers::probe::object::{Kind, ObjectSelector};
 use quorate_syntax::table::{Field, text_schema};
@@ -112,9 +114,19 @@ struct ObjectHas {
 #[async_trait(?Send)]
 impl Definition for ObjectHas {
     fn spec(&self) -> CheckSpec<'_> {
+        let Self {
+            kind,
+            which,
+            namespace,
+            wanted,
+            ..
+        } = self;
+        let (ObjectSelector::Named(names) | ObjectSelector::Labeled(names)) = which;
+        let symptom =
+            Symptom::from(SymptomKind::ConditionUnmet).with(Subject::Mention(names.clone()));
         CheckSpec {
-            is_tested: true,
-            ..CheckSpec::new(format!("{} {}", self.subject(), self.wanted))
+            test: Some(format!("object {kind} {namespace} {which:?} {wanted:?}")),
+            ..CheckSpec::new(symptom, format!("{} {wanted}", self.subject()))
         }
     }
 
@@ -192,7 +204,7 @@ impl ObjectHas {
         let mut found = Vec::new();
         if objects.is_empty() && self.wanted != WaitCondition::Delete {
             let reason = format!("the API has no {}", self.subject());
-            results.push(Judgement::False(reason));
+            results.push(Judgement::fails(reason));
         }
         for object in objects {
             let name = format!("{}/{}", self.kind, object.name_any());
@@ -202,7 +214,10 @@ impl ObjectHas {
             let machine = pod.as_ref().and_then(machine_of);
             found.push(json!({ "name": name, "machine": machine, "has": reported }));
             results.push(match pod {
-                Some(pod) => self.verify_pod(&name, &pod, reported, cluster, history),
+                Some(pod) => self
+                    .verify_pod(&name, &pod, reported, cluster, history)
+                    .with(Subject::Pod(probe::watch::key(&pod)))
+                    .with(Symptom::from_iter(machine.map(Subject::Machine))),
                 None => reported,
             });
         }
@@ -226,10 +241,10 @@ impl ObjectHas {
         // Only a report that the pod is alive, or about its containers, can outlive the truth.
         let needs_confirmation = match (self.wanted.claims_life(), liveness) {
             (Some(true), Liveness::Dead) => {
-                return Judgement::False(format!("{name} has died on {machine}"));
+                return Judgement::fails(format!("{name} has died on {machine}"));
             }
             (Some(true), Liveness::Frozen) => {
-                return Judgement::False(format!("{name} is frozen on {machine}"));
+                return Judgement::fails(format!("{name} is frozen on {machine}"));
             }
             (Some(false), Liveness::Dead | Liveness::Frozen) => return Judgement::True,
             (Some(wants_alive), _) => wants_alive == (reported == Judgement::True),
@@ -328,7 +343,7 @@ pub(super) mod tests {
 
     #[test]
     fn only_delete_is_true_without_matching_objects() {
-        let none = Judgement::False("the API has no pods app=db in shop".to_owned());
+        let none = Judgement::fails("the API has no pods app=db in shop");
         for (wanted, expected) in [
             ("delete", &Judgement::True),
             ("create", &none),

@@ -5,26 +5,28 @@ use std::collections::BTreeMap;
 use quorate_model::event::Pod;
 use quorate_model::history::kubelet::KubeletSilence;
 use quorate_model::history::{History, Liveness, kubelet};
-use quorate_model::{Cluster, Judgement};
+use quorate_model::{Cluster, Judgement, Subject, Symptom, SymptomKind};
 
 /// Judges pods that should run on some machines. `missing` is what is wrong besides.
 pub(super) fn run_on(
     machines: &[&str],
     pods: &[(&String, &Pod)],
-    mut missing: Vec<String>,
+    missing: Vec<String>,
     cluster: &Cluster,
     history: &History,
 ) -> Judgement {
     let mut silent: BTreeMap<&str, (KubeletSilence, Vec<&str>)> = BTreeMap::new();
+    let mut wrong = Vec::from_iter(missing.into_iter().map(Judgement::fails));
     for (name, pod) in pods {
+        let mut add = |reason: String| wrong.push(Judgement::fails(reason).with(symptom_of(pod)));
         let Some(machine) = pod.node.as_deref() else {
-            missing.push(format!("{name} is not scheduled to a node"));
+            add(format!("{name} is not scheduled to a node"));
             continue;
         };
         if !machines.contains(&machine) {
-            missing.push(format!("{name} is on {machine}, where it should not be"));
+            add(format!("{name} is on {machine}, where it should not be"));
         } else if let Some(reason) = unwell(name, pod, machine, history) {
-            missing.push(reason);
+            add(reason);
         } else if let Err(unconfirmed) =
             kubelet::confirms_pod(pod.started, machine, cluster, history)
         {
@@ -43,11 +45,16 @@ pub(super) fn run_on(
             "nobody has heard from {pods} on {machine} since {since}, but the API still reports {them} as running"
         );
         match history.liveness(machine, None) {
-            Liveness::Dead | Liveness::Frozen => Judgement::False(reason),
+            Liveness::Dead | Liveness::Frozen => Judgement::fails(reason).with(SymptomKind::LossUnnoticed).with(Subject::machine(machine)),
             Liveness::Running | Liveness::Unconfirmed => unconfirmed.judgement(reason),
         }
     });
-    Judgement::all(missing.into_iter().map(Judgement::False).chain(silent))
+    Judgement::all(wrong.into_iter().chain(silent))
+}
+
+/// The subjects of a problem with this pod: the pod and its machine.
+pub(super) fn symptom_of(pod: &Pod) -> Symptom {
+    Symptom::from_iter(pod.node.iter().map(Subject::machine)).with(Subject::Pod(pod.pod.clone()))
 }
 
 /// Why a pod is certain not to run on its machine.

@@ -5,7 +5,8 @@ use futures::future::join_all;
 use quorate_model::event::names::PODS;
 use quorate_model::history::{History, Liveness};
 use quorate_model::{
-    Cluster, Destination, Doubt, Judgement, MachineName, Moment, NetworkPlugin, Obstacle, Placement,
+    Cluster, Destination, Doubt, Judgement, MachineName, Moment, NetworkPlugin, Obstacle,
+    Placement, Subject, SymptomKind,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
@@ -113,14 +114,14 @@ impl Definition for PodsConnected {
         let words = format!("the pods of {} connected{port}", self.of);
         CheckSpec {
             workload: Some(("DaemonSet", self.of.as_str())),
-            is_tested: true,
+            test: Some(format!("pods {} {}", self.of, self.port)),
             requires: Some(Requirement::TwoNodes),
-            ..CheckSpec::new(words)
+            ..CheckSpec::new(SymptomKind::RequestsFailed, words)
         }
     }
 
     fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
-        attempts::judge(&self.spec().words, history, since)
+        attempts::judge(&self.spec(), history, since)
     }
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
@@ -174,7 +175,7 @@ impl PodsConnected {
                 continue;
             }
             let Some(address) = pod.address.clone() else {
-                return Err(Judgement::False(format!(
+                return Err(Judgement::fails(format!(
                     "the pod on {machine} has no address yet"
                 )));
             };
@@ -206,10 +207,12 @@ async fn reach_from(
         pods: vec![from.name.clone(), to.name.clone()],
         judgement: match request(&relay, &to.address, port).await {
             Ok(None) => Judgement::True,
-            Ok(Some(error)) => Judgement::False(format!(
+            Ok(Some(error)) => Judgement::fails(format!(
                 "the pod on {} does not reach the pod on {} ({}): {error}",
                 from.machine, to.machine, to.address
-            )),
+            ))
+            .with(Subject::machine(&from.machine))
+            .with(Subject::machine(&to.machine)),
             Err(doubt) => doubt.into(),
         },
     });
@@ -256,7 +259,7 @@ mod tests {
             .pods(&cluster(), &story.0)
         };
         let wrong = |story| match pods(story) {
-            Err(Judgement::False(reason)) => reason,
+            Err(Judgement::False(mismatch)) => mismatch.reason,
             other => panic!("{other:?}"),
         };
         let addressed = |mut story: Story| {

@@ -4,7 +4,7 @@
 use quorate_model::event::Pod;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::history::History;
-use quorate_model::{Cluster, Doubt, Judgement, Moment, Replicated, Target};
+use quorate_model::{Cluster, Doubt, Judgement, Moment, Replicated, SymptomKind, Target};
 use quorate_syntax::table::{Field, number, number_schema};
 use quorate_syntax::{Problems, name, target};
 use serde_json::json;
@@ -94,7 +94,7 @@ impl Definition for Replicas {
             roles: key::NODES,
             workload,
             watches: &[PODS, NODES, LEASES],
-            ..CheckSpec::new(words)
+            ..CheckSpec::new(SymptomKind::PodsMissing, words)
         }
     }
 

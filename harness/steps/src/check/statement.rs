@@ -6,7 +6,7 @@ use std::ops::Not;
 use std::sync::Arc;
 
 use quorate_model::history::History;
-use quorate_model::{Cluster, Judgement, Moment, Obstacle};
+use quorate_model::{Cluster, Judgement, Moment, Obstacle, Subject, Symptom, SymptomKind};
 
 use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
 use super::evidence;
@@ -46,10 +46,27 @@ impl Check {
         self.definition.spec()
     }
 
-    /// Tests the cluster for this check, without `not`. Only for checks whose spec says
-    /// `is_tested`.
+    /// Tests the cluster for this check, without `not`. Only for checks whose spec has a `test`.
     pub async fn test(&self, context: &TestContext<'_>) -> Tested {
         self.definition.test(context).await
+    }
+
+    /// The problem that exists if the check is false. Its result may add more specific details.
+    pub fn symptom(&self) -> Symptom {
+        let spec = self.spec();
+        let mut symptom = spec.symptom;
+        if self.is_negated {
+            let kind = match symptom.kinds.contains(&SymptomKind::NotDisrupted) {
+                true => SymptomKind::ConditionUnmet,
+                false => SymptomKind::NotDisrupted,
+            };
+            symptom.kinds = [kind].into();
+        }
+        let workload = spec
+            .workload
+            .map(|(kind, name)| Subject::workload(kind, name));
+        let clients = spec.apps.iter().cloned().map(Subject::Client);
+        symptom.with(Symptom::from_iter(clients.chain(workload)))
     }
 
     /// Whether it is about machines that no step has chosen yet.
@@ -69,8 +86,7 @@ impl Not for Check {
     }
 }
 
-/// Checks are equal if they say the same. Their words contain all parameters, except for the kind
-/// of a workload.
+/// Checks are equal if they say the same.
 impl PartialEq for Check {
     fn eq(&self, other: &Self) -> bool {
         let this = self.spec();
@@ -78,6 +94,7 @@ impl PartialEq for Check {
         self.is_negated == other.is_negated
             && this.words == that.words
             && this.workload == that.workload
+            && this.test == that.test
     }
 }
 

@@ -496,7 +496,7 @@ fn the_negation_of_an_unknown_check_is_unknown() {
         )
     };
     assert!(
-        matches!(judged(all_ready(), 10.0), Judgement::False(reason) if reason.contains("all nodes Ready"))
+        matches!(judged(all_ready(), 10.0), Judgement::False(mismatch) if mismatch.reason.contains("all nodes Ready"))
     );
     assert!(matches!(judged(all_ready(), 10.5), Judgement::Unknown(_)));
     assert!(matches!(
@@ -642,11 +642,11 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
     let both = "balancer1 and balancer2 have the virtual address at the same time";
     assert_eq!(
         judged(said(one(true), "balancer2", true)),
-        Judgement::False(both.into())
+        Judgement::fails(both)
     );
     assert_eq!(
         judged(said(one(false), "balancer2", false)),
-        Judgement::False("no machine has the virtual address".into())
+        Judgement::fails("no machine has the virtual address")
     );
 }
 

@@ -1,7 +1,7 @@
 //! Whether exactly one machine has the virtual address of the API.
 
 use quorate_model::history::History;
-use quorate_model::{Cluster, Doubt, Judgement, Moment};
+use quorate_model::{Cluster, Doubt, Judgement, Moment, SymptomKind};
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
@@ -41,7 +41,10 @@ impl Definition for VirtualAddressHeld {
         CheckSpec {
             instead_of_always: Some(instead),
             requires: Some(Requirement::VirtualAddress),
-            ..CheckSpec::new("the virtual address on exactly one machine")
+            ..CheckSpec::new(
+                SymptomKind::ApiUnavailable,
+                "the virtual address on exactly one machine",
+            )
         }
     }
 
@@ -71,7 +74,7 @@ impl Definition for VirtualAddressHeld {
             }
         }
         if holders.len() > 1 {
-            return Ok(Judgement::False(format!(
+            return Ok(Judgement::fails(format!(
                 "{} have the virtual address at the same time",
                 holders.join(" and ")
             )));

@@ -103,7 +103,7 @@ impl WaitCondition {
         let observed = &object["status"]["observedGeneration"];
         let (observed, problem) = match self {
             Self::Create => return Judgement::True,
-            Self::Delete => return Judgement::False(format!("{name} {}", remains(object))),
+            Self::Delete => return Judgement::fails(format!("{name} {}", remains(object))),
             Self::Condition { name, status } => {
                 let mut all = object["status"]["conditions"]
                     .as_array()
@@ -321,7 +321,7 @@ mod tests {
         let wanted = WaitCondition::parse("jsonpath={.data.key}=a").unwrap();
         assert_eq!(
             wanted.judge("tls", &json!({ "data": { "key": "b" } }), true),
-            Judgement::False("tls has another value in .data.key".to_owned())
+            Judgement::fails("tls has another value in .data.key")
         );
     }
 

@@ -7,7 +7,9 @@ use async_trait::async_trait;
 use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
 use quorate_model::text::{time, whole_seconds};
-use quorate_model::{App, Cluster, Doubt, Judgement, Moment, Obstacle, Target};
+use quorate_model::{
+    App, Cluster, Doubt, Judgement, Moment, Obstacle, Subject, SymptomKind, Target,
+};
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Words};
 use serde_json::Value as Json;
@@ -92,19 +94,28 @@ impl Definition for WritesAre {
         match self {
             Self::Acknowledged => CheckSpec {
                 uses_api: true,
-                ..CheckSpec::new("writes to the API acknowledged")
+                ..CheckSpec::new(
+                    SymptomKind::ApiUnavailable,
+                    "writes to the API acknowledged",
+                )
             },
             Self::Stopped => CheckSpec {
                 negated: Some("some write to the API acknowledged"),
                 instead_of_always: Some(IN_A_STEP),
-                ..CheckSpec::new("no write to the API acknowledged")
+                ..CheckSpec::new(
+                    SymptomKind::NotDisrupted,
+                    "no write to the API acknowledged",
+                )
             },
             Self::Present => {
                 let instead_of_always = Some("write `writes: { none-lost: true }`");
                 CheckSpec {
                     instead_of_always,
-                    is_tested: true,
-                    ..CheckSpec::new("all acknowledged writes to the API present")
+                    test: Some("writes".to_owned()),
+                    ..CheckSpec::new(
+                        SymptomKind::DataLost,
+                        "all acknowledged writes to the API present",
+                    )
                 }
             }
         }
@@ -114,7 +125,7 @@ impl Definition for WritesAre {
         let judge: Judge = match self {
             Self::Acknowledged => acknowledged,
             Self::Stopped => stopped,
-            Self::Present => return latest_test(&self.spec().words, history, since),
+            Self::Present => return latest_test(&self.spec(), history, since),
         };
         let (last, _) = evidence::requests(WRITE, &history.writes, history, since)?;
         Ok(judge(WRITE, &history.writes, last, since))
@@ -150,21 +161,29 @@ impl Definition for WritesTo {
             None => self.of.clone(),
         };
         let spec = match self.state {
-            WritesAre::Acknowledged => CheckSpec::new(format!("writes to {of} acknowledged")),
+            WritesAre::Acknowledged => CheckSpec::new(
+                SymptomKind::RequestsFailed,
+                format!("writes to {of} acknowledged"),
+            ),
             WritesAre::Stopped => CheckSpec {
                 instead_of_always: Some(IN_A_STEP),
-                ..CheckSpec::new(format!("writes to {of} stopped"))
+                ..CheckSpec::new(SymptomKind::NotDisrupted, format!("writes to {of} stopped"))
             },
             WritesAre::Present => CheckSpec {
                 instead_of_always: Some("write `writes: { of: NAME, none-lost: true }`"),
-                is_tested: true,
-                ..CheckSpec::new(format!("all acknowledged writes to {of} present"))
+                test: Some(format!("writes {}", self.of)),
+                ..CheckSpec::new(
+                    SymptomKind::DataLost,
+                    format!("all acknowledged writes to {of} present"),
+                )
             },
         };
+        let client = App::Client(self.of.clone(), None);
         CheckSpec {
             on: self.on.as_ref(),
             roles: NODES,
             awaits_writes: true,
+            symptom: spec.symptom.with(Subject::Client(client)),
             ..spec
         }
     }
@@ -178,7 +197,7 @@ impl Definition for WritesTo {
         let judge: Judge = match self.state {
             WritesAre::Acknowledged => acknowledged,
             WritesAre::Stopped => stopped,
-            WritesAre::Present => return latest_test(&self.spec().words, history, since),
+            WritesAre::Present => return latest_test(&self.spec(), history, since),
         };
         let nodes = targeted(self.on.as_ref(), cluster, history);
         let clients = self.clients.iter().filter(|it| match it.machine() {
@@ -272,7 +291,7 @@ fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Judgem
         if first_failure.is_some_and(|it| last.done - it.sent.max(write.done) >= STOPPED) {
             return Judgement::True;
         }
-        return Judgement::False(format!(
+        return Judgement::fails(format!(
             "a {what} was acknowledged {} into the step",
             time(write.done - since)
         ));

@@ -1,15 +1,14 @@
 //! Timelines of runs that fail after 100 s, and the cause that the report names.
 
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
-use quorate_model::{FaultAction, Moment, State};
+use quorate_model::{
+    FaultAction, Moment, Object, ScenarioPart, State, Subject, Symptom, SymptomKind,
+};
 use quorate_steps::fault::testing::action;
 
 use crate::report::Summary;
 use crate::report::summary::Failure;
 use crate::report::testing::{LogBuilder, Work, wall, work};
-
-const MEMBER: &str = "the etcd member on master2 is unhealthy";
-const API: &str = "the API does not answer through the balancer";
 
 fn kill_etcd() -> FaultAction {
     action("kill-service: { service: etcd }")
@@ -17,6 +16,14 @@ fn kill_etcd() -> FaultAction {
 
 fn stop_etcd() -> FaultAction {
     action("stop-service: { service: etcd }")
+}
+
+fn member_down(machine: &str) -> Symptom {
+    Symptom::from(SymptomKind::EtcdUnhealthy).with(Subject::machine(machine))
+}
+
+fn pods_missing(deployment: &str) -> Symptom {
+    Symptom::from(SymptomKind::PodsMissing).with(Subject::workload("Deployment", deployment))
 }
 
 fn log(faults: &[(f64, FaultAction, &str)]) -> LogBuilder {
@@ -50,22 +57,16 @@ fn pod_crash(name: &str) -> Crash {
     }
 }
 
-fn failed(mut log: LogBuilder, message: &str) -> Failure {
-    log.step(
-        0,
-        "expect something",
-        (60.0, 100.0),
-        Verdict::Failed,
-        message,
-    );
-    log.end(110.0, Verdict::Failed, message);
+fn failed(mut log: LogBuilder, symptom: Symptom) -> Failure {
+    log.step(0, "expect something", (60.0, 100.0), Verdict::Failed, "");
+    log.end_with(110.0, Verdict::Failed, "", Some(symptom));
     Summary::of(&log.finish()).failure.unwrap()
 }
 
-fn failed_with(faults: &[(f64, FaultAction, &str)], crash: Crash, message: &str) -> Failure {
+fn failed_with(faults: &[(f64, FaultAction, &str)], crash: Crash, symptom: Symptom) -> Failure {
     let mut log = log(faults);
     log.add(101.0, EventKind::Crash(crash));
-    failed(log, message)
+    failed(log, symptom)
 }
 
 /// The workload does not start.
@@ -76,7 +77,7 @@ fn broken(mut log: LogBuilder) -> Failure {
         message,
         ..work(Phase::BringUp, "check the workload", 60.0, 100.0)
     });
-    log.end(110.0, Verdict::Broken, "");
+    log.end_with(110.0, Verdict::Broken, "", Some(pods_missing("shop")));
     Summary::of(&log.finish()).failure.unwrap()
 }
 
@@ -92,7 +93,11 @@ fn cause(failure: &Failure) -> Option<&str> {
 
 #[test]
 fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
-    let failure = failed_with(&[(50.0, kill_etcd(), "master2")], crash("etcd"), MEMBER);
+    let failure = failed_with(
+        &[(50.0, kill_etcd(), "master2")],
+        crash("etcd"),
+        member_down("master2"),
+    );
     assert_eq!(cause(&failure), Some("master2: etcd panics"));
     assert_eq!(
         (failure.machine.as_deref(), failure.logs_from.since_start()),
@@ -106,7 +111,7 @@ fn a_fault_on_another_machine_does_not_explain_a_crash_of_etcd() {
     let failure = failed_with(
         &[(50.0, action("isolate"), "master3")],
         crash("etcd"),
-        MEMBER,
+        member_down("master2"),
     );
     assert_eq!(cause(&failure), Some("master2: etcd panics"));
 }
@@ -123,7 +128,7 @@ fn a_container_that_crashes_because_of_a_fault_is_shown_but_is_not_the_cause() {
         let failure = failed_with(
             faults,
             crash("kube-apiserver"),
-            "the API server on master2 is not ready",
+            Symptom::from(SymptomKind::ApiUnavailable).with(Subject::machine("master2")),
         );
         assert!(
             cause(&failure).unwrap().starts_with("stop-service etcd"),
@@ -141,10 +146,14 @@ fn a_container_that_ended_once_or_was_killed_does_not_keep_crashing() {
             restarts: Some(0),
             ..crash("etcd")
         },
-        MEMBER,
+        member_down("master2"),
     );
     assert_eq!((cause(&once), once.crashes.len()), (None, 0));
-    let killed = failed_with(&[(82.0, kill_etcd(), "master2")], crash("etcd"), MEMBER);
+    let killed = failed_with(
+        &[(82.0, kill_etcd(), "master2")],
+        crash("etcd"),
+        member_down("master2"),
+    );
     assert_eq!(
         (cause(&killed), killed.crashes.len()),
         (Some("kill-service etcd on master2"), 0)
@@ -158,23 +167,19 @@ fn a_control_plane_that_last_crashed_before_the_first_step_has_recovered() {
         since: wall(40.0),
         ..crash("kube-controller-manager")
     };
-    let failure = failed_with(&[], early, MEMBER);
+    let failure = failed_with(&[], early, member_down("master2"));
     assert_eq!((cause(&failure), failure.crashes.len()), (None, 0));
 }
 
 #[test]
 fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
-    for (crash, message, is_cause) in [
-        (crash("etcd"), API, true),
-        (
-            crash("kube-scheduler"),
-            "the etcd member on master1 is unhealthy",
-            false,
-        ),
-        (pod_crash("shop"), "shop has 0 of 2 pods", true),
-        (pod_crash("shop"), MEMBER, false),
+    for (crash, symptom, is_cause) in [
+        (crash("etcd"), SymptomKind::ApiUnavailable.into(), true),
+        (crash("kube-scheduler"), member_down("master1"), false),
+        (pod_crash("shop"), pods_missing("shop"), true),
+        (pod_crash("shop"), member_down("master2"), false),
     ] {
-        let failure = failed_with(&[], crash, message);
+        let failure = failed_with(&[], crash, symptom);
         assert_eq!(
             (failure.has_cause(), failure.crashes.is_empty()),
             (is_cause, is_cause),
@@ -186,8 +191,11 @@ fn a_crash_is_the_cause_only_if_the_failure_is_about_it() {
 #[test]
 fn after_names_the_latest_fault_if_none_is_active() {
     let faults = [(50.0, action("reboot"), "master3")];
-    assert_eq!(cause(&failed(log(&faults), MEMBER)), Some("reboot master3"));
-    assert_eq!(cause(&failed(log(&[]), MEMBER)), None);
+    assert_eq!(
+        cause(&failed(log(&faults), member_down("master2"))),
+        Some("reboot master3")
+    );
+    assert_eq!(cause(&failed(log(&[]), member_down("master2"))), None);
 }
 
 #[test]
@@ -209,8 +217,9 @@ fn after_omits_faults_that_were_injected_during_the_outage() {
         log.add(
             100.0,
             EventKind::Violation {
+                index: 0,
                 invariant,
-                message: API.to_owned(),
+                message: String::new(),
                 since: Some(Moment::from_secs(79.9)),
             },
         );
@@ -218,8 +227,8 @@ fn after_omits_faults_that_were_injected_during_the_outage() {
             110.0,
             EventKind::RunEnded {
                 verdict: Verdict::Failed,
-                reason: API.to_owned(),
-                violated: true,
+                reason: String::new(),
+                symptom: Some(ScenarioPart::Invariant(0).into()),
             },
         );
         assert_eq!(
@@ -248,7 +257,7 @@ fn the_events_of_a_pending_pod_are_shown_however_old_they_are() {
             ("shop", "Solved", false),
             ("db", "NoNode", true),
         ] {
-            let object = format!("Pod {pod}-5d8f-x2x");
+            let object = Object::core("Pod", "default", &format!("{pod}-5d8f-x2x"));
             let message = reason.to_lowercase();
             log.add(
                 101.0,
@@ -266,7 +275,7 @@ fn the_events_of_a_pending_pod_are_shown_however_old_they_are() {
     let shop = "Pod shop-5d8f-x2x: Failed: failed";
     let db = "Pod db-5d8f-x2x: NoNode: nonode";
     assert_eq!(broken(log()).warnings, [shop]);
-    assert_eq!(failed(log(), "db has 0 of 1 pods").warnings, [db, shop]);
+    assert_eq!(failed(log(), pods_missing("db")).warnings, [db, shop]);
 }
 
 #[test]

@@ -154,6 +154,7 @@ fn text_from_events_cannot_become_markup() {
     log.add(
         1.0,
         EventKind::Violation {
+            index: 0,
             invariant: evil(),
             message: evil(),
             since: None,

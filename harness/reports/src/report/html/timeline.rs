@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_diagnosis::Wait;
 use quorate_model::event::{Event, EventKind, Pod, Ready, Silence};
 use quorate_model::history::{History, Outage, Periods, between, idle, longest_break};
 use quorate_model::text::time;
@@ -127,9 +126,10 @@ fn waits(summary: &Summary) -> Vec<Row> {
         .map(|it| (it.name.as_str(), it.start, &it.waits));
     let mut bars: BTreeMap<&str, Vec<Bar>> = BTreeMap::new();
     for (name, mut from, waits) in clients.chain(stops) {
-        for Wait { duration, reason } in waits {
-            let title = format!("{name}: {} {reason}", time(*duration));
-            let to = from + *duration;
+        for wait in waits {
+            let reason = wait.label();
+            let title = format!("{name}: {} {reason}", time(wait.duration));
+            let to = from + wait.duration;
             bars.entry(name).or_default().push(Bar {
                 from,
                 to,

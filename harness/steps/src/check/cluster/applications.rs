@@ -7,9 +7,10 @@ mod tests;
 use quorate_model::event::Pod;
 use quorate_model::event::names::IGNORE_REPLICAS;
 use quorate_model::history::{FaultRecord, History, Liveness};
-use quorate_model::{Cluster, Judgement, Machine};
+use quorate_model::{Cluster, Judgement, Machine, Mismatch, Subject, SymptomKind};
 
 use super::survivors;
+use crate::check::pods;
 
 /// How many controllers a failure names.
 const MOST_CONTROLLERS: usize = 3;
@@ -17,21 +18,19 @@ const MOST_CONTROLLERS: usize = 3;
 /// True if no controller lacks ready pods.
 pub(super) fn judge(cluster: &Cluster, history: &History) -> Judgement {
     let damage = Damage::new(cluster, history);
-    let shortfalls: Vec<String> = history
+    let shortfalls = history
         .replicas
         .iter()
         .filter_map(|(controller, declared)| shortfall(controller, *declared, &damage, history))
-        .take(MOST_CONTROLLERS)
-        .collect();
-    if shortfalls.is_empty() {
-        return Judgement::True;
-    }
-    let mut reason = shortfalls.join("; ");
+        .take(MOST_CONTROLLERS);
+    let mut judgement = Judgement::all(shortfalls.map(Judgement::False));
     // Before the first step, the likely cause is an application with standbys or an unrelated problem.
-    if history.clock.first_step().is_none() {
-        reason += &format!("; to exclude a controller, annotate it with `{IGNORE_REPLICAS}=true`");
+    if let Judgement::False(Mismatch { reason, .. }) = &mut judgement
+        && history.clock.first_step().is_none()
+    {
+        *reason += &format!("; to exclude a controller, annotate it with `{IGNORE_REPLICAS}=true`");
     }
-    Judgement::False(reason)
+    judgement
 }
 
 /// Describes what a controller lacks, or returns `None` if it has enough ready pods.
@@ -40,7 +39,7 @@ fn shortfall(
     declared: usize,
     damage: &Damage<'_>,
     history: &History,
-) -> Option<String> {
+) -> Option<Mismatch> {
     let needed = declared.saturating_sub(damage.excused(controller));
     let (ready, unready): (Vec<&Pod>, Vec<&Pod>) = history
         .pods
@@ -53,14 +52,16 @@ fn shortfall(
     let cause = match unready.first() {
         Some(pod) => {
             let node = pod.node.as_deref().unwrap_or("no node");
-            format!("{} on {node} is not ready", pod.pod)
+            Mismatch::new(format!("{} on {node} is not ready", pod.pod))
+                .with(SymptomKind::PodsNotReady)
+                .with(pods::symptom_of(pod))
         }
-        None => "a pod has not been replaced".to_owned(),
+        None => Mismatch::new("a pod has not been replaced").with(SymptomKind::PodsMissing),
     };
     let ready = ready.len();
-    Some(format!(
-        "{controller} has {ready} of {needed} ready pods: {cause}"
-    ))
+    let shortfall =
+        cause.map(|cause| format!("{controller} has {ready} of {needed} ready pods: {cause}"));
+    Some(shortfall.with(Subject::Workload(controller.to_owned())))
 }
 
 /// The API keeps reporting a pod as ready for a while after a reboot or a `kill-pod`.

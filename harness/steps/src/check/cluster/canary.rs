@@ -7,9 +7,8 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Endpoints, Node, Pod, Service};
 use kube::api::{Api, DeleteParams, ListParams, PostParams};
 use kube::{Client, ResourceExt};
-use quorate_model::Machine;
 use quorate_model::slowness::slowness;
-use quorate_model::{Judgement, Obstacle};
+use quorate_model::{Judgement, Machine, Obstacle, Subject, SymptomKind};
 use quorate_observers::probe::{self, ANSWER_TIMEOUT, CANARY, NAMESPACE, within};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -37,12 +36,9 @@ impl Canary {
         machines: &[&Machine],
     ) -> Result<Self, Judgement> {
         let all = ListParams::default();
-        let mut nodes = ask(
-            "a request to the API failed",
-            Api::<Node>::all(client.clone()).list(&all),
-        )
-        .await?
-        .items;
+        let mut nodes = ask(Api::<Node>::all(client.clone()).list(&all))
+            .await?
+            .items;
         nodes.retain(|node| {
             machines
                 .iter()
@@ -62,6 +58,7 @@ impl Canary {
         let post = PostParams::default();
         let pod = ask_within(
             ADMISSION_TIMEOUT,
+            SymptomKind::NotAdmitted,
             "a new pod is not admitted",
             canary.pods().create(&post, &pod),
         )
@@ -76,6 +73,7 @@ impl Canary {
         let services = Api::namespaced(client.clone(), NAMESPACE);
         let service = ask_within(
             ADMISSION_TIMEOUT,
+            SymptomKind::NotAdmitted,
             "a new Service is not admitted",
             services.create(&post, &service),
         )
@@ -89,7 +87,7 @@ impl Canary {
 
     /// Fails until the pod runs, and its Service has it as an endpoint.
     pub(super) async fn is_ready(&self) -> Result<(), Judgement> {
-        let pod = json!(ask("a new pod cannot be read", self.pods().get(&self.name)).await?);
+        let pod = json!(ask(self.pods().get(&self.name)).await?);
         let why = |reason: &Value| {
             reason
                 .as_str()
@@ -98,24 +96,27 @@ impl Canary {
         };
         let status = &pod["status"];
         let Some(node) = pod["spec"]["nodeName"].as_str() else {
-            return Err(Judgement::False(format!(
+            return Err(Judgement::fails(format!(
                 "a new pod is not scheduled{}",
                 why(&status["conditions"][0]["message"])
-            )));
+            ))
+            .with(SymptomKind::NotScheduled));
         };
         if status["phase"] != "Running" {
             let why = why(&status["containerStatuses"][0]["state"]["waiting"]["reason"]);
-            return Err(Judgement::False(format!(
-                "a new pod does not start on {node}{why}"
-            )));
+            return Err(
+                Judgement::fails(format!("a new pod does not start on {node}{why}"))
+                    .with(SymptomKind::PodsNotReady)
+                    .with(Subject::machine(node)),
+            );
         }
         let endpoints = Api::<Endpoints>::namespaced(self.client.clone(), NAMESPACE);
-        let endpoints =
-            json!(ask("a request to the API failed", endpoints.get_opt(&self.name)).await?);
+        let endpoints = json!(ask(endpoints.get_opt(&self.name)).await?);
         if endpoints["subsets"][0]["addresses"][0].is_null() {
-            return Err(Judgement::False(
-                "the controllers do not add a new pod to its Service".to_owned(),
-            ));
+            return Err(
+                Judgement::fails("the controllers do not add a new pod to its Service")
+                    .with(SymptomKind::ControllersStalled),
+            );
         }
         Ok(())
     }
@@ -192,30 +193,36 @@ fn typed<K: DeserializeOwned>(manifest: Value) -> Result<K, Judgement> {
         .map_err(|error| Judgement::unknown(Obstacle::Quorate, error.to_string()))
 }
 
-/// Sends a request that a working cluster answers. `problem` says what it means if it does not.
-pub(super) async fn ask<T>(
-    problem: &str,
-    request: impl Future<Output = kube::Result<T>>,
-) -> Result<T, Judgement> {
-    ask_within(ANSWER_TIMEOUT, problem, request).await
+/// Sends a request that a working cluster answers.
+pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Judgement> {
+    ask_within(
+        ANSWER_TIMEOUT,
+        SymptomKind::ApiUnavailable,
+        "a request to the API failed",
+        request,
+    )
+    .await
 }
 
 async fn ask_within<T>(
     limit: Duration,
+    symptom: SymptomKind,
     problem: &str,
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Judgement> {
     let answer = within(limit * slowness(), "answer", async {
         match request.await {
-            Err(kube::Error::Api(status)) => Ok(Err(Judgement::False(format!(
+            Err(kube::Error::Api(status)) => Ok(Err(Judgement::fails(format!(
                 "{problem}: {}",
                 status.message
-            )))),
+            ))
+            .with(symptom)
+            .with(Subject::Mention(status.message.clone())))),
             other => other.map(Ok),
         }
     });
     answer.await.map_err(|error| match error.obstacle() {
-        Obstacle::Cluster => Judgement::False(format!("{problem}: {error}")),
+        Obstacle::Cluster => Judgement::fails(format!("{problem}: {error}")).with(symptom),
         obstacle => Judgement::unknown(obstacle, error.to_string()),
     })?
 }

@@ -10,13 +10,16 @@ use k8s_openapi::api::core::v1::Service;
 use kube::api::{Api, ListParams};
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
-use quorate_model::{Destination, Doubt, Judgement, Machine, MachineName, Obstacle};
+use quorate_model::{
+    Destination, Doubt, Judgement, Machine, MachineName, Obstacle, Probe, Subject, SymptomKind,
+};
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::canary::{Canary, ask};
+use crate::check::app;
 use crate::check::definition::{TestContext, Tested};
 
 /// A script that prints `ADDRESS SERVICE` for each place to which a node sends the traffic of a Service.
@@ -93,15 +96,16 @@ impl<'a> Trial<'a> {
             .await?;
 
         let client = self.context.observers.balancer();
-        self.pending.replace(Judgement::False(
-            "a new pod is not admitted in time".to_owned(),
-        ));
+        self.pending.replace(
+            Judgement::fails("a new pod is not admitted in time").with(SymptomKind::NotAdmitted),
+        );
         let canary = Canary::create(client, &observers, &self.survivors).await?;
         self.repeat(async || canary.is_ready().await).await;
         let service = Destination::Tcp(format!("{}:80", self.host_of(&canary).await?));
-        self.pending.replace(Judgement::False(
-            "the Service of a new pod is not reached in time".to_owned(),
-        ));
+        self.pending.replace(
+            Judgement::fails("the Service of a new pod is not reached in time")
+                .with(SymptomKind::RequestsFailed),
+        );
         self.repeat(async || {
             self.on_each_node(async |node| {
                 self.send(node, &service, "the Service of a new pod").await
@@ -139,11 +143,7 @@ impl<'a> Trial<'a> {
             let client = self.context.access.through_balancer().await;
             let client =
                 client.map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
-            ask(
-                "a request to the API failed",
-                Api::<Service>::namespaced(client, "default").get("kubernetes"),
-            )
-            .await
+            ask(Api::<Service>::namespaced(client, "default").get("kubernetes")).await
         });
         join_all(each)
             .await
@@ -166,15 +166,20 @@ impl<'a> Trial<'a> {
         }
         for (address, service) in targets.lines().filter_map(|it| it.split_once(' ')) {
             if let Some(lost) = self.lost.iter().find(|it| self.has_address(it, address)) {
-                let service = if service.is_empty() {
+                let name = if service.is_empty() {
                     "a Service"
                 } else {
                     service
                 };
-                return Err(Judgement::False(format!(
-                    "{} still sends the traffic of {service} to {}",
+                let reason = format!(
+                    "{} still sends the traffic of {name} to {}",
                     node.name, lost.name
-                )));
+                );
+                return Err(Judgement::fails(reason)
+                    .with(SymptomKind::StaleEndpoints)
+                    .with(Subject::Service(service.to_owned()))
+                    .with(Subject::machine(&node.name))
+                    .with(Subject::machine(&lost.name)));
             }
         }
         Ok(())
@@ -200,12 +205,7 @@ impl<'a> Trial<'a> {
         let disposable = self.context.cluster.disposable;
         let namespace = if disposable { "kube-system" } else { NAMESPACE };
         let api = Api::namespaced(self.context.observers.balancer().clone(), namespace);
-        match ask(
-            "a request to the API failed",
-            api.get_opt("quorate-observer"),
-        )
-        .await?
-        {
+        match ask(api.get_opt("quorate-observer")).await? {
             None if disposable => Err(Judgement::unknown(
                 Obstacle::Quorate,
                 "the DaemonSet quorate-observer was deleted",
@@ -218,11 +218,7 @@ impl<'a> Trial<'a> {
     async fn host_of(&self, canary: &Canary) -> PartResult<String> {
         let services = Api::<Service>::all(self.context.observers.balancer().clone());
         let dns = ListParams::default().labels("k8s-app=kube-dns");
-        if ask("a request to the API failed", services.list_metadata(&dns))
-            .await?
-            .items
-            .is_empty()
-        {
+        if ask(services.list_metadata(&dns)).await?.items.is_empty() {
             self.untried
                 .borrow_mut()
                 .insert("the names of Services, because no Service has the label k8s-app=kube-dns");
@@ -244,9 +240,11 @@ impl<'a> Trial<'a> {
         // On somebody else's cluster, the new pod has no server. Its refusal shows that it was reached.
         let may_refuse = *to != Destination::Api && !self.context.cluster.disposable;
         match errors.iter().find(|it| !(may_refuse && it.is_refusal())) {
-            Some(error) => Err(Judgement::False(format!(
+            Some(error) => Err(Judgement::fails(format!(
                 "a pod on {node} does not reach {what}: {error}"
-            ))),
+            ))
+            .with(SymptomKind::RequestsFailed)
+            .with(app::symptom_of(&Probe::to(to.clone()).on(node.clone())))),
             None => Ok(()),
         }
     }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_model::event::names::STALENESS;
 use quorate_model::event::{StaleRead, Unit};
 use quorate_model::history::{LastSeen, Request, SplitBrain, between};
 use quorate_model::seconds;
@@ -46,8 +45,8 @@ impl Limit<'_> {
             .max_by_key(|it| it.age());
         let age = worst.map_or(Duration::ZERO, |it| it.age());
         let measurement = measurement(
-            STALENESS,
-            Unit::Seconds,
+            "oldest missed write",
+            Unit::Staleness,
             seconds::of(age),
             seconds::of(bound),
         );
@@ -61,8 +60,7 @@ impl Limit<'_> {
                     measurement.amount(),
                     format_duration(bound)
                 ),
-                began: Some(read.acknowledged),
-            }
+                began: Some(read.acknowledged), ..Violation::default()}
         });
         Number {
             measurement,
@@ -152,6 +150,7 @@ impl Limit<'_> {
                     time(splits[0].duration())
                 ),
                 began: Some(splits[0].start),
+                ..Violation::default()
             }
         })
     }

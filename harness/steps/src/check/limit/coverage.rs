@@ -28,7 +28,7 @@ impl Limit<'_> {
         Judgement::all(unanswered.map(|client| {
             let problem = format!("{} never worked", client.traffic);
             match client.requests.last() {
-                Some(last) => Judgement::False(format!("{problem}: {}", last.why())),
+                Some(last) => Judgement::fails(format!("{problem}: {}", last.why())),
                 None => {
                     let why = self
                         .why_silent(client, &(Moment::START..self.window.to))

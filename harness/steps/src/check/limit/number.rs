@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use quorate_model::event::{Measurement, Unit, WritesAudit};
 use quorate_model::history::{Outage, Request, between, percentile};
-use quorate_model::seconds;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{App, Moment};
+use quorate_model::{Subject, Symptom, seconds};
 use quorate_observers::probe::WRITE_INTERVAL;
 use quorate_syntax::share::Share;
 
@@ -115,7 +115,18 @@ impl Limit<'_> {
         self.clients()
             .iter()
             .rev()
-            .filter_map(measure)
+            .filter_map(|client| {
+                let mut number = measure(client)?;
+                if let (Some(violation), Some(client)) =
+                    (&mut number.violation, client.traffic.client())
+                {
+                    violation
+                        .symptom
+                        .subjects
+                        .extend(app::symptom_of(&client).subjects);
+                }
+                Some(number)
+            })
             .max_by(|one, other| one.measurement.value.total_cmp(&other.measurement.value))
     }
 
@@ -158,15 +169,17 @@ impl Limit<'_> {
                 "{what} for {amount} (limit {}); {why}",
                 format_duration(bound)
             );
-            let during = between(client.requests, outage.start, self.window.to);
+            let during = between(client.requests, outage.start, self.window.to)
+                .filter(|request| request.sent <= outage.end);
             if *on == Traffic::Api
-                && let Some(servers) = api::failures(during.filter(|it| it.sent <= outage.end))
+                && let Some(servers) = api::failures(during.clone())
             {
                 message += &format!("; failed requests: {servers}");
             }
             Violation {
                 message,
                 began: Some(outage.start),
+                symptom: failed_servers(during),
             }
         })
     }
@@ -195,6 +208,7 @@ impl Limit<'_> {
                 error.unwrap_or("it was connected, but delivered nothing")
             ),
             began: Some(gap.start),
+            ..Violation::default()
         })
     }
 
@@ -220,6 +234,7 @@ impl Limit<'_> {
                     message: format!(
                         "{amount} of the {what} failed (limit {bound}): {failed} of {all}; {details}"
                     ),
+                    symptom: failed_servers(failures.clone()),
                     began: failures.map(|it| it.sent).reduce(Moment::min),
                 }
             },
@@ -253,6 +268,15 @@ impl Client<'_> {
     }
 }
 
+/// The machines whose API servers were reached by the failed ones of these requests.
+fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
+    let failed = requests.filter(|request| !request.ok);
+    failed
+        .filter_map(|request| request.server.clone())
+        .map(Subject::Machine)
+        .collect()
+}
+
 fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
     let successes = client.counted().filter(|it| it.ok);
     let mut latencies: Vec<_> = successes.clone().map(Request::latency).collect();
@@ -278,6 +302,7 @@ fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
                 .filter(|it| it.latency() >= bound)
                 .map(|it| it.sent)
                 .reduce(Moment::min),
+            ..Violation::default()
         },
     ))
 }
@@ -300,6 +325,7 @@ fn lost(audit: &WritesAudit) -> Number {
         |_| Violation {
             message: writes::wrong(audit).unwrap_or_default(),
             began: audit.losses.iter().map(|it| it.start).reduce(Moment::min),
+            ..Violation::default()
         },
     )
 }

@@ -231,6 +231,6 @@ fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
     let reason = "the API does not answer through the balancer on worker2: refused";
     assert_eq!(
         judged(story.add(12.0, answer("worker2", false))),
-        Judgement::False(reason.to_owned())
+        Judgement::fails(reason)
     );
 }

@@ -447,6 +447,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
         story.add(
             began + 3.0,
             EventKind::Test(Test {
+                id: connected(8080).spec().test.unwrap(),
                 check,
                 began: Moment::from_secs(began),
                 judgement,
@@ -466,7 +467,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
         9.0,
         "has not been checked since the step began",
     );
-    test(story.clone(), 11.0, Judgement::False("timed out".into())).misses(
+    test(story.clone(), 11.0, Judgement::fails("timed out")).misses(
         &connected(8080),
         10.0,
         &["timed out"],

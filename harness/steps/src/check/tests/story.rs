@@ -41,7 +41,7 @@ pub(super) fn violation(
         .check()
         .map(|check| judge(check, cluster, history, Moment::from_secs(since)))
     {
-        Some(Judgement::False(reason)) => Some(reason),
+        Some(Judgement::False(mismatch)) => Some(mismatch.reason),
         _ => with_limit(invariant, history, since, history.now, |it| {
             it.violation_since(Moment::from_secs(since))
         })
@@ -451,7 +451,8 @@ impl Story {
     pub(in crate::check) fn misses(&self, check: &Check, since: f64, words: &[&str]) {
         match judge(check, &cluster(), &self.0, Moment::from_secs(since)) {
             Judgement::True => panic!("it holds, but should not for {words:?}"),
-            Judgement::False(reason) | Judgement::Unknown(Doubt { reason, .. }) => {
+            Judgement::False(quorate_model::Mismatch { reason, .. })
+            | Judgement::Unknown(Doubt { reason, .. }) => {
                 for word in words {
                     assert!(reason.contains(word), "`{word}` is not in: {reason}");
                 }

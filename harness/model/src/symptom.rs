@@ -1,0 +1,275 @@
+//! What went wrong in a failed check, threshold or step, as data. The diagnosis and the reports
+//! decide by this and never by a message.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{App, Destination, Service};
+
+/// The reason for a failure, both as a message and as data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mismatch {
+    /// The message for the user.
+    pub reason: String,
+    /// The same information for the diagnosis.
+    pub symptom: Symptom,
+}
+
+/// The kinds of problem that a failure showed, and the objects that it concerns.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Symptom {
+    /// The kind that the failed check declares, and any more specific kinds that it observed.
+    pub kinds: BTreeSet<SymptomKind>,
+    /// The objects that the check is about or found to be wrong.
+    pub subjects: BTreeSet<Subject>,
+    /// The step or invariant that failed. `None` for a health check.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<ScenarioPart>,
+}
+
+/// A kind of problem.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum SymptomKind {
+    /// `cluster: working` was false. Other kinds say which part did not work.
+    ClusterNotWorking,
+    /// An etcd member was unhealthy.
+    EtcdUnhealthy,
+    /// Requests to the Kubernetes API failed or were slow, or an API server was not ready.
+    ApiUnavailable,
+    /// A node was NotReady, or its container runtime did not respond.
+    NodeNotReady,
+    /// Kubernetes still reported a lost node or its pods as healthy.
+    LossUnnoticed,
+    /// The controller manager did not act.
+    ControllersStalled,
+    /// The API rejected a new pod or Service.
+    NotAdmitted,
+    /// A new pod was not scheduled.
+    NotScheduled,
+    /// A workload did not have the expected pods.
+    PodsMissing,
+    /// A pod existed, but did not become ready.
+    PodsNotReady,
+    /// A Service still sent traffic to a lost machine.
+    StaleEndpoints,
+    /// Requests to an application or to cluster DNS failed or were slow.
+    RequestsFailed,
+    /// A certificate had expired, or expires too soon.
+    CertificateExpiring,
+    /// Acknowledged writes were missing.
+    DataLost,
+    /// Data was stale or duplicated, a refused write was stored, or there were two primaries.
+    DataInconsistent,
+    /// A container crashed.
+    ContainerCrashed,
+    /// Pods did not leave a drained node in time.
+    DrainBlocked,
+    /// The command of a `run` or `upgrade` step failed.
+    CommandFailed,
+    /// Another condition was not met, such as an `object` or `command` check.
+    ConditionUnmet,
+    /// Something kept working although the scenario expected a disruption.
+    NotDisrupted,
+    /// The cluster did not reveal its state, so the check could not be evaluated.
+    Unobservable,
+}
+
+impl SymptomKind {
+    /// Whether it concerns the correctness of data, which a slow or missing machine never excuses.
+    pub fn is_about_data(self) -> bool {
+        matches!(self, Self::DataLost | Self::DataInconsistent)
+    }
+}
+
+/// An object that a failure concerns.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Subject {
+    /// A machine or its node.
+    Machine(String),
+    /// A component of the platform.
+    Component(Service),
+    /// The owner of some pods, as in [`crate::event::Pod::owner`].
+    Workload(String),
+    /// A pod, as in [`crate::event::Pod::pod`].
+    Pod(String),
+    /// A Service, as `NAMESPACE/NAME`.
+    Service(String),
+    /// A client whose requests failed.
+    Client(App),
+    /// Text from the user or from Kubernetes whose words may name objects, such as a command or a
+    /// label selector. It is never one of Quorate's messages.
+    Mention(String),
+}
+
+impl Subject {
+    /// The machine with this name.
+    pub fn machine(name: impl fmt::Display) -> Self {
+        Self::Machine(name.to_string())
+    }
+
+    /// The workload of a `kind` such as `Deployment`. `name` starts with `NAMESPACE/` outside `default`.
+    pub fn workload(kind: &str, name: &str) -> Self {
+        Self::Workload(match kind {
+            "DaemonSet" => name.to_owned(),
+            _ => format!("{}/{name}", kind.to_lowercase()),
+        })
+    }
+}
+
+/// A step or an invariant of a scenario.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ScenarioPart {
+    /// The step with this index, from 0.
+    Step(usize),
+    /// The invariant with this index, from 0.
+    Invariant(usize),
+}
+
+impl Symptom {
+    /// Adds a kind, a subject, or all of another symptom.
+    #[must_use]
+    pub fn with(mut self, more: impl Into<Self>) -> Self {
+        let more = more.into();
+        self.kinds.extend(more.kinds);
+        self.subjects.extend(more.subjects);
+        self.origin = self.origin.or(more.origin);
+        self
+    }
+
+    /// The names of the machines among the subjects.
+    pub fn machines(&self) -> impl Iterator<Item = &str> {
+        self.subjects.iter().filter_map(|subject| match subject {
+            Subject::Machine(name) => Some(name.as_str()),
+            _ => None,
+        })
+    }
+
+    /// The clients among the subjects.
+    pub fn clients(&self) -> impl Iterator<Item = &App> {
+        self.subjects.iter().filter_map(|subject| match subject {
+            Subject::Client(client) => Some(client),
+            _ => None,
+        })
+    }
+
+    /// The names of all subjects, without kind or namespace. A client contributes the application
+    /// that it writes to, or the first label of the host that it connects to.
+    pub fn names(&self) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for subject in &self.subjects {
+            match subject {
+                Subject::Machine(name)
+                | Subject::Workload(name)
+                | Subject::Pod(name)
+                | Subject::Service(name)
+                | Subject::Client(App::Client(name, _) | App::Reader(name, _)) => {
+                    names.extend(name.rsplit('/').next().map(str::to_owned));
+                }
+                Subject::Component(service) => _ = names.insert(service.to_string()),
+                Subject::Client(client @ App::Probe(probe))
+                    if matches!(probe.to, Destination::Http(_) | Destination::Tcp(_)) =>
+                {
+                    names.extend(client.host().split('.').next().map(str::to_owned));
+                }
+                Subject::Client(_) => {}
+                Subject::Mention(text) => {
+                    let words =
+                        text.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
+                    names.extend(words.filter(|word| !word.is_empty()).map(str::to_owned));
+                }
+            }
+        }
+        names
+    }
+}
+
+impl From<SymptomKind> for Symptom {
+    fn from(kind: SymptomKind) -> Self {
+        Self {
+            kinds: [kind].into(),
+            ..Self::default()
+        }
+    }
+}
+
+impl From<Subject> for Symptom {
+    fn from(subject: Subject) -> Self {
+        Self::from_iter([subject])
+    }
+}
+
+impl From<ScenarioPart> for Symptom {
+    fn from(origin: ScenarioPart) -> Self {
+        Self {
+            origin: Some(origin),
+            ..Self::default()
+        }
+    }
+}
+
+impl FromIterator<Subject> for Symptom {
+    fn from_iter<I: IntoIterator<Item = Subject>>(subjects: I) -> Self {
+        Self {
+            subjects: subjects.into_iter().collect(),
+            ..Self::default()
+        }
+    }
+}
+
+impl Mismatch {
+    /// A mismatch whose symptom is still empty.
+    pub fn new(reason: impl Into<String>) -> Self {
+        Self {
+            reason: reason.into(),
+            symptom: Symptom::default(),
+        }
+    }
+
+    /// Adds to the symptom.
+    #[must_use]
+    pub fn with(self, more: impl Into<Symptom>) -> Self {
+        Self {
+            symptom: self.symptom.with(more),
+            ..self
+        }
+    }
+
+    /// Rewrites the message.
+    #[must_use]
+    pub fn map(self, reason: impl FnOnce(String) -> String) -> Self {
+        Self {
+            reason: reason(self.reason),
+            ..self
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Probe;
+
+    #[test]
+    fn names_omit_kinds_namespaces_and_domains() {
+        let client = |to| Subject::Client(App::Probe(Probe::to(to)));
+        let symptom = Symptom::from_iter([
+            Subject::workload("Deployment", "shop/web"),
+            Subject::Mention("app=db".to_owned()),
+            client(Destination::Http("http://cart.shop.svc/health".to_owned())),
+            client(Destination::Lookup("kubernetes.default.svc".to_owned())),
+        ]);
+        assert_eq!(
+            Vec::from_iter(symptom.names()),
+            ["app", "cart", "db", "web"]
+        );
+    }
+}
