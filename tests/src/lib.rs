@@ -342,6 +342,8 @@ impl Bench {
     fn environment(&self, additional: &[(OsString, OsString)]) -> BTreeMap<OsString, OsString> {
         let mut environment: BTreeMap<_, _> = std::env::vars_os().collect();
         environment.remove(OsStr::new("QUORATE_PROVIDER"));
+        // The order of runs must not depend on the size of the host. nextest limits the clusters.
+        environment.insert("QUORATE_JOBS".into(), "1".into());
         // Nothing listens there: tests never ask a real registry.
         environment.insert(registry::MIRROR.into(), "http://127.0.0.1:1".into());
         environment.extend(additional.iter().cloned());

@@ -1,7 +1,8 @@
-//! Batches: several runs that one command starts, with one report for all of them.
+//! Batches: the runs that one command starts, with one report for all of them.
 //!
-//! A suite, repetitions, variants and an exploration differ only in how the next run is chosen: see
-//! [`Goal`]. That choice and the report are computed from the runs so far.
+//! A [`Batch`] runs a list of scenarios, compares `variants`, or searches for failures (`explore`).
+//! These differ only in how they choose the next run. The [`Page`] that reports on a batch is computed
+//! from its [`Results`], and [`merge()`] combines the results of parts that ran on different hosts.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -11,12 +12,13 @@
 )]
 
 mod batch;
-pub mod explore;
-mod ledger;
+mod explore;
 mod merge;
 mod page;
 mod plan;
+mod results;
 pub mod store;
+mod suite;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -24,8 +26,16 @@ mod tests;
 mod variants;
 mod weakness;
 
-pub use batch::Batch;
+use std::io::Write;
+
+pub use batch::{Batch, List, OpenSession, Output, RunSpec};
 pub use merge::merge;
 pub use page::Page;
-pub use plan::{Goal, Partition, Plan, Task};
-pub use variants::Variants;
+pub use plan::Partition;
+pub use results::Results;
+pub use suite::Suite;
+
+/// Prints a line to standard error. A closed pipe must not stop the batch.
+fn say(line: &str) {
+    let _ = writeln!(quorate_model::output::stderr(), "{line}");
+}

@@ -1,37 +1,32 @@
-//! What a batch is for, and which run comes next. The choice depends only on the runs so far.
+//! The description of a batch and its runs, as stored in the batch's directory.
 
 use std::fmt;
 use std::str::FromStr;
 
-use quorate_engine::scenario::Scenario;
-use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
-
-use super::explore::{Exploration, Schedule, Tried};
-use super::variants::Variants;
 use quorate_reports::report::Summary;
 use quorate_runner::results::Finished;
+use serde::{Deserialize, Serialize};
 
-/// What a batch does. Two commands with equal plans do the same.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Plan {
-    /// Who chooses the next run.
-    pub goal: Goal,
-    /// The share of the work that this host does.
-    pub partition: Partition,
-    /// The options of the command line that influence how clusters are built.
-    pub options: Vec<String>,
-    /// Identifies the content of the scenarios and topologies: see [`Plan::fingerprint`].
-    pub fingerprint: String,
-    /// What was left out, and why.
-    pub skipped: Vec<String>,
+use crate::explore::{Exploration, Schedule, Tried};
+use crate::variants::Variants;
+
+/// What a batch does.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Plan {
+    pub(crate) goal: Goal,
+    /// The part of the work that this host does.
+    pub(crate) partition: Partition,
+    /// Equal for parts that had the same scenarios, topologies and options.
+    pub(crate) fingerprint: String,
+    /// The excluded scenarios or faults, each with the reason.
+    pub(crate) skipped: Vec<String>,
 }
 
-/// The kinds of batch.
+/// The kinds of batches.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Goal {
-    /// Runs the scenarios with these names, in order. A name may occur several times.
+pub(crate) enum Goal {
+    /// Runs the scenarios with these names. A name occurs once for each of its runs.
     List(Vec<String>),
     /// Finds out which variant is better.
     Variants(Variants),
@@ -39,114 +34,63 @@ pub enum Goal {
     Explore(Exploration),
 }
 
-/// One run of a plan.
+/// The role of a run in its batch.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Task {
-    /// The scenario with this index in the list.
-    Listed(usize),
+pub(crate) enum Task {
+    /// A scenario of the list.
+    Listed,
     /// The variant with this index.
     Variant(usize),
     /// A schedule of the exploration.
     Schedule(Schedule),
 }
 
-/// A task, and the run that has carried it out.
+/// A task and its finished run.
 #[derive(Debug)]
 pub(crate) struct CompletedTask {
-    /// What the plan asked for.
     pub(crate) task: Task,
-    /// How it went.
     pub(crate) run: Finished,
 }
 
 impl Plan {
-    /// A plan for one host, with the default options.
-    pub fn new(goal: Goal) -> Self {
+    /// A plan for one host, in which nothing is skipped.
+    pub(crate) fn new(goal: Goal) -> Self {
         Self {
             goal,
             partition: Partition::default(),
-            options: Vec::new(),
             fingerprint: String::new(),
             skipped: Vec::new(),
         }
     }
 
-    /// A hash that changes when one of these scenarios, its topology or its manifests do.
-    pub fn fingerprint<'a>(scenarios: impl IntoIterator<Item = &'a Scenario>) -> String {
-        let mut hash = Sha256::new();
-        for it in scenarios {
-            hash.update(format!("{} {:?} {:?}", it.text, it.cluster, it.workload));
-        }
-        format!("{:.16x}", hash.finalize())
-    }
-
-    /// The number of its runs, if that does not depend on their results.
-    pub fn runs(&self) -> Option<usize> {
+    /// The number of runs, unless it depends on their results.
+    pub(crate) fn runs(&self) -> Option<usize> {
         match &self.goal {
             Goal::List(names) => Some(names.len()),
-            Goal::Variants(variants) => Some(variants.count? * variants.names.len()),
+            Goal::Variants(variants) => Some(variants.count?.saturating_mul(variants.names.len())),
             Goal::Explore(_) => None,
         }
     }
 
-    /// Whether a command can have made this plan. One from a file may be damaged.
-    pub(crate) fn is_possible(&self) -> bool {
-        self.partition.is_possible()
-            && match &self.goal {
-                Goal::Variants(Variants { names, count, .. }) => {
-                    names.len() >= 2 && count.unwrap_or(1).checked_mul(names.len()).is_some()
-                }
-                Goal::List(_) | Goal::Explore(_) => true,
-            }
-    }
-
-    /// Whether a task is one of its own.
-    pub(crate) fn has(&self, task: &Task) -> bool {
-        match (&self.goal, task) {
-            (Goal::List(names), Task::Listed(index))
-            | (Goal::Variants(Variants { names, .. }), Task::Variant(index)) => {
-                *index < names.len()
-            }
-            (Goal::Explore(_), Task::Schedule(_)) => true,
-            _ => false,
-        }
-    }
-
-    /// Whether it has more than one run, on this host or on others.
-    pub fn has_several_runs(&self) -> bool {
-        self.partition.of > 1 || self.runs() != Some(1)
-    }
-
-    /// A task in words.
-    pub fn describe(&self, task: &Task) -> String {
-        let names = match &self.goal {
-            Goal::List(names) | Goal::Variants(Variants { names, .. }) => &names[..],
-            Goal::Explore(_) => &[],
-        };
-        match task {
-            Task::Listed(index) | Task::Variant(index) => {
-                names.get(*index).cloned().unwrap_or_default()
-            }
-            Task::Schedule(schedule) => schedule.to_string(),
-        }
-    }
-
-    /// The next task, unless the batch has reached its goal.
-    pub(crate) fn next(&self, seed: u64, done: &[CompletedTask]) -> Option<Task> {
+    /// The name of the variant with this index, if the batch compares variants.
+    pub(crate) fn variant(&self, index: usize) -> Option<&str> {
         match &self.goal {
-            Goal::List(names) => (0..names.len())
-                .map(Task::Listed)
-                .find(|task| done.iter().all(|it| it.task != *task)),
-            Goal::Variants(variants) => variants
-                .next(&by_variant(variants, done))
-                .map(Task::Variant),
-            Goal::Explore(exploration) => {
-                let is_mine = |index| self.partition.includes(index);
-                let next = exploration.next(seed, is_mine, &tried(done));
-                next.map(Task::Schedule)
-            }
+            Goal::Variants(variants) => variants.names.get(index).map(String::as_str),
+            Goal::List(_) | Goal::Explore(_) => None,
         }
+    }
+
+    /// Whether a command can have made this plan. A plan from a file may be damaged.
+    pub(crate) fn is_possible(&self) -> bool {
+        let lacks_variants =
+            matches!(&self.goal, Goal::Variants(variants) if variants.names.len() < 2);
+        self.partition.is_possible() && !lacks_variants
+    }
+
+    /// Whether the batch has more than one run, on this host or on others.
+    pub(crate) fn has_several_runs(&self) -> bool {
+        self.partition.of > 1 || self.runs() != Some(1)
     }
 }
 
@@ -156,8 +100,8 @@ pub(crate) fn by_variant<'a>(
     done: &'a [CompletedTask],
 ) -> Vec<Vec<&'a Summary>> {
     let runs = |index| {
-        let own = done.iter().filter(|it| it.task == Task::Variant(index));
-        own.map(|it| &it.run.summary).collect()
+        let own = done.iter().filter(|done| done.task == Task::Variant(index));
+        own.map(|done| &done.run.summary).collect()
     };
     (0..variants.names.len()).map(runs).collect()
 }
@@ -166,7 +110,7 @@ pub(crate) fn by_variant<'a>(
 pub(crate) fn tried(done: &[CompletedTask]) -> Vec<Tried> {
     let tried = |done: &CompletedTask| match &done.task {
         Task::Schedule(schedule) => Some(Tried::of(schedule, &done.run.summary)),
-        Task::Listed(_) | Task::Variant(_) => None,
+        Task::Listed | Task::Variant(_) => None,
     };
     done.iter().filter_map(tried).collect()
 }
@@ -186,7 +130,7 @@ impl Partition {
     }
 
     /// Whether this part has the item with this index.
-    pub fn includes(self, index: usize) -> bool {
+    pub(crate) fn includes(self, index: usize) -> bool {
         index % self.of + 1 == self.part
     }
 }

@@ -1,28 +1,80 @@
-//! The folder of a batch. It lists each run before that begins, so nothing is lost if the batch
-//! is killed. The results are in the folders of the runs.
+//! The directory of a batch. Its ledger lists each run before the run starts, so nothing is lost if
+//! the batch is killed. The results are in the directories of the runs.
 
 use std::error::Error;
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
+use quorate_model::event::Verdict;
 use quorate_model::record::EVENTS;
 use quorate_model::{paths, secret};
+use quorate_runner::results::Finished;
+use serde::{Deserialize, Serialize};
 
-use crate::ledger::{LEDGER, Ledger};
+use crate::plan::{CompletedTask, Plan, Task};
 
-/// The folder of a batch that this process works on.
-#[derive(Debug)]
-pub(crate) struct Store {
+/// The file with the [`Ledger`], in the directory of a batch.
+pub(crate) const LEDGER: &str = "batch.json";
+
+/// The plan of a batch, and the runs that it has started.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Ledger {
+    /// The batch's directory.
+    #[serde(skip)]
     pub(crate) folder: PathBuf,
+    pub(crate) plan: Plan,
+    /// The ID of each run, with its task.
+    pub(crate) runs: Vec<(String, Task)>,
+}
+
+impl Ledger {
+    /// Reads the ledger in the directory of a batch. Fails if it is damaged.
+    pub(crate) fn read(folder: &Path) -> Result<Self, String> {
+        let path = folder.join(LEDGER);
+        let read = || -> Result<Self, Box<dyn Error>> {
+            let mut ledger: Self = serde_json::from_slice(&std::fs::read(&path)?)?;
+            if !ledger.plan.is_possible() {
+                return Err("it is damaged".into());
+            }
+            folder.clone_into(&mut ledger.folder);
+            Ok(ledger)
+        };
+        read().map_err(|error| format!("cannot read {}: {error}", path.display()))
+    }
+
+    /// The directories of the runs. They are relative to the batch, so a copy of the state
+    /// directory works too.
+    pub(crate) fn run_folders(&self) -> impl Iterator<Item = PathBuf> {
+        let state = self.folder.ancestors().nth(2).unwrap_or(&self.folder);
+        self.runs
+            .iter()
+            .map(move |(id, _)| state.join("runs").join(id))
+    }
+
+    /// The runs that have a result. The others were interrupted, killed or deleted.
+    pub(crate) fn done(&self) -> Vec<CompletedTask> {
+        let runs = self.run_folders().zip(&self.runs);
+        let done = runs.filter_map(|(folder, (_, task))| {
+            let run = Finished::read(&folder).ok()?;
+            let task = task.clone();
+            (run.summary.verdict != Verdict::Interrupted).then_some(CompletedTask { task, run })
+        });
+        done.collect()
+    }
+}
+
+/// The directory of the batch that this process runs.
+pub(crate) struct Store {
+    ledger: Ledger,
     /// Keeps [`tidy`] from deleting a running batch. The kernel releases it even if the process is killed.
     _lock: File,
 }
 
 impl Store {
-    pub(crate) fn create() -> Result<Self, Box<dyn Error>> {
+    pub(crate) fn create(plan: &Plan) -> Result<Self, Box<dyn Error>> {
         let started = Timestamp::now().strftime("%Y%m%d-%H%M%S");
         let folder = root().join(format!("{started}-{:04x}", rand::random::<u16>()));
         std::fs::DirBuilder::new()
@@ -30,25 +82,35 @@ impl Store {
             .mode(0o700)
             .create(&folder)
             .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
-        Self::lock(folder)
+        let store = Self {
+            _lock: lock(&folder)?,
+            ledger: Ledger {
+                folder,
+                plan: plan.clone(),
+                runs: Vec::new(),
+            },
+        };
+        store.save()?;
+        Ok(store)
     }
 
-    fn lock(folder: PathBuf) -> Result<Self, Box<dyn Error>> {
-        let lock = File::create(folder.join("lock"))?;
-        lock.try_lock()?;
-        Ok(Self {
-            folder,
-            _lock: lock,
-        })
+    pub(crate) fn folder(&self) -> &Path {
+        &self.ledger.folder
+    }
+
+    /// Adds the run in `folder` to the ledger, and returns its number, from 1.
+    pub(crate) fn add_run(&mut self, folder: &Path, task: &Task) -> Result<usize, String> {
+        self.ledger.runs.push((id(folder), task.clone()));
+        self.save().map(|()| self.ledger.runs.len())
     }
 
     /// Replaces the ledger. It is on disk when this returns, and never half written.
-    pub(crate) fn save(&self, ledger: &Ledger) -> Result<(), String> {
-        let path = self.folder.join(LEDGER);
+    fn save(&self) -> Result<(), String> {
+        let path = self.folder().join(LEDGER);
         let write = || -> std::io::Result<()> {
             let new = path.with_extension("new");
             let mut file = File::create(&new)?;
-            file.write_all(&serde_json::to_vec(&secret::masked(ledger))?)?;
+            file.write_all(&serde_json::to_vec(&secret::masked(&self.ledger))?)?;
             file.sync_all()?;
             std::fs::rename(new, &path)
         };
@@ -56,11 +118,22 @@ impl Store {
     }
 }
 
+fn lock(folder: &Path) -> std::io::Result<File> {
+    let lock = File::create(folder.join("lock"))?;
+    lock.try_lock()?;
+    Ok(lock)
+}
+
 fn root() -> PathBuf {
     paths::state().join("batches")
 }
 
-/// The folders of all batches on this host, oldest first.
+/// The ID of the batch or run in a directory. It begins with the start time.
+pub fn id(folder: &Path) -> String {
+    folder.file_name().unwrap_or_default().display().to_string()
+}
+
+/// The directories of all batches on this host, oldest first.
 pub fn all() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(root()).into_iter().flatten().flatten();
     let mut folders: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
@@ -69,15 +142,13 @@ pub fn all() -> Vec<PathBuf> {
     folders
 }
 
-/// Deletes the batch whose runs have all been deleted.
+/// Deletes the batches whose runs have all been deleted.
 pub fn tidy() -> std::io::Result<()> {
     for folder in all() {
-        let is_empty = Ledger::read(&folder).is_ok_and(|ledger| {
-            let mut runs = ledger.folders(&folder).into_iter();
-            !runs.any(|run| run.join(EVENTS).exists())
-        });
-        if is_empty && let Ok(store) = Store::lock(folder) {
-            std::fs::remove_dir_all(&store.folder)?;
+        let is_empty = Ledger::read(&folder)
+            .is_ok_and(|ledger| !ledger.run_folders().any(|run| run.join(EVENTS).exists()));
+        if is_empty && let Ok(_lock) = lock(&folder) {
+            std::fs::remove_dir_all(&folder)?;
         }
     }
     Ok(())

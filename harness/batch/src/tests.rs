@@ -11,9 +11,10 @@ use quorate_reports::report::Summary;
 use quorate_runner::results::{Conclusion, Finished};
 
 use super::*;
-use crate::ledger::{LEDGER, Ledger};
-use crate::plan::CompletedTask;
+use crate::plan::{CompletedTask, Goal, Plan, Task};
+use crate::store::{LEDGER, Ledger};
 use crate::testing::{jsonl, recorded};
+use crate::variants::Variants;
 use crate::weakness::Severity;
 
 fn finished(events: &[Event]) -> Finished {
@@ -27,14 +28,18 @@ fn page(goal: Goal, runs: Vec<(Task, Vec<Event>)>) -> Page {
         let run = finished(&events);
         CompletedTask { task, run }
     };
-    let done: Vec<CompletedTask> = runs.into_iter().map(done).collect();
-    Page::of(&Plan::new(goal), &done, Path::new("/state/batches/1"))
+    let mut results = Results::new(Plan::new(goal));
+    results.done.extend(runs.into_iter().map(done));
+    Page::of(&results, Path::new("/state/batches/1"))
 }
 
 fn list(logs: Vec<Vec<Event>>) -> Page {
     let names = logs.iter().map(|log| Summary::of(log).run.scenario);
     let goal = Goal::List(names.collect());
-    page(goal, (0..).map(Task::Listed).zip(logs).collect())
+    page(
+        goal,
+        logs.into_iter().map(|log| (Task::Listed, log)).collect(),
+    )
 }
 
 fn text(page: &Page) -> String {
@@ -145,8 +150,8 @@ fn the_page_of_variants() {
 
 #[test]
 fn runs_that_are_missing_or_broken_are_no_good_news() {
-    let goal = Goal::List(vec!["a".to_owned(), "b".to_owned()]);
-    let text = text(&page(goal, vec![(Task::Listed(0), recorded("broken"))]));
+    let goal = Goal::List(vec!["long-hold".to_owned(), "b".to_owned()]);
+    let text = text(&page(goal, vec![(Task::Listed, recorded("broken"))]));
     for expected in ["nothing is known", "1 of 2 runs are missing: b."] {
         assert!(text.contains(expected), "{text}");
     }
@@ -154,23 +159,28 @@ fn runs_that_are_missing_or_broken_are_no_good_news() {
 
 /// Writes the state folder of a host that has begun to run a part of a list.
 fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
+    let batch = folder.join("batches").join(id);
+    let names = logs.iter().map(|log| Summary::of(log).run.scenario);
     let mut ledger = Ledger {
+        folder: batch.clone(),
         plan: Plan {
             partition: partition.parse().unwrap(),
-            ..Plan::new(Goal::List(vec!["kill".to_owned(); logs.len()]))
+            ..Plan::new(Goal::List(names.collect()))
         },
-        seed: 1,
         runs: Vec::new(),
     };
     for (index, events) in logs.iter().enumerate() {
         let run = folder.join(format!("runs/{index}"));
         std::fs::create_dir_all(&run).unwrap();
         std::fs::write(run.join(EVENTS), jsonl(events)).unwrap();
-        ledger.runs.push((index.to_string(), Task::Listed(index)));
+        ledger.runs.push((index.to_string(), Task::Listed));
     }
-    let batch = folder.join("batches").join(id);
     std::fs::create_dir_all(&batch).unwrap();
     std::fs::write(batch.join(LEDGER), json!(ledger).to_string()).unwrap();
+}
+
+fn merged(folder: &Path) -> Page {
+    Page::of(&merge(&[folder.to_owned()]).unwrap(), folder)
 }
 
 #[test]
@@ -182,13 +192,48 @@ fn parts_are_merged_and_what_is_missing_is_said() {
     host(&root.join("a"), "1", "1/3", &[&passed, killed]);
     host(&root.join("b b"), "2", "3/3", &[&recorded("failed")]);
     host(&root.join("copy"), "2", "3/3", &[&recorded("failed")]);
-    let page = merge(std::slice::from_ref(&root), &root.join("out")).unwrap();
+    let page = Page::of(
+        &merge(std::slice::from_ref(&root)).unwrap(),
+        &root.join("out"),
+    );
     assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
     assert_eq!(page.rows[0].link, "../b%20b/runs/0/report.html");
     let notes = page.notes.join("\n");
     for expected in ["Left out 1 of", "Part 2 of 3", "1 of 3 runs are missing"] {
         assert!(notes.contains(expected), "{notes}");
     }
+}
+
+#[test]
+fn merged_summaries_explain_failed_runs_and_count_missing_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path();
+    host(&root.join("a"), "1", "1/3", &[&recorded("passed")]);
+    host(
+        &root.join("b"),
+        "2",
+        "2/3",
+        &[&recorded("failed"), &recorded("interrupted")],
+    );
+    host(&root.join("c"), "3", "3/3", &[]);
+    let results = merge(&[root.to_owned()]).unwrap();
+    assert_eq!(results.missing().len(), 1);
+    let markdown = results.markdown(Some(String::new())).unwrap();
+    assert!(
+        markdown.contains("impatient") && !markdown.contains("kill-master2"),
+        "{markdown}"
+    );
+    let mut junit = Vec::new();
+    results.junit(&mut junit).unwrap();
+    let junit = String::from_utf8(junit).unwrap();
+    let total = junit
+        .lines()
+        .find(|line| line.starts_with("<testsuites"))
+        .unwrap();
+    assert!(
+        total.contains(r#"failures="1""#) && total.contains(r#"errors="1""#),
+        "{junit}"
+    );
 }
 
 #[test]
@@ -201,7 +246,7 @@ fn older_batches_and_older_copies_are_not_mixed_into_the_parts() {
     host(&root.join("a"), "3", "1/2", &[&passed]);
     host(&root.join("b"), "3", "1/2", &[&passed, &passed]);
     host(&root.join("c"), "4", "2/2", &[&passed]);
-    let page = merge(&[root.to_owned()], root).unwrap();
+    let page = merged(root);
     assert_eq!(page.tally, "3 runs: 3 passed");
     assert!(
         page.notes[0].ends_with("Left out: 1, 2."),
@@ -216,7 +261,7 @@ fn an_old_split_batch_hides_no_newer_one() {
     let root = folder.path();
     host(&root.join("old"), "1", "1/2", &[&recorded("passed")]);
     host(&root.join("new"), "2", "1/1", &[&recorded("failed")]);
-    let page = merge(&[root.to_owned()], root).unwrap();
+    let page = merged(root);
     assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
 }
 
@@ -226,16 +271,16 @@ fn ledger_counts_broken_runs_but_not_interrupted_ones() {
     let logs: [&[Event]; 2] = [&recorded("broken"), &recorded("interrupted")];
     host(folder.path(), "1", "1/1", &logs);
     let batch = folder.path().join("batches/1");
-    let done = Ledger::read(&batch).unwrap().done(&batch);
+    let done = Ledger::read(&batch).unwrap().done();
     let tasks = Vec::from_iter(done.into_iter().map(|completed| completed.task));
-    assert_eq!(tasks, [Task::Listed(0)]);
+    assert_eq!(tasks, [Task::Listed]);
 }
 
 #[test]
 fn runs_without_a_batch_are_merged_too() {
     let folder = tempfile::tempdir().unwrap();
     let root = [folder.path().to_owned()];
-    assert!(merge(&root, &root[0]).is_err());
+    assert!(merge(&root).is_err());
     host(
         &root[0],
         "1",
@@ -243,7 +288,7 @@ fn runs_without_a_batch_are_merged_too() {
         &[&recorded("passed"), &recorded("failed")],
     );
     std::fs::remove_dir_all(root[0].join("batches")).unwrap();
-    let page = merge(&root, &root[0]).unwrap();
+    let page = merged(&root[0]);
     assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
 }
 
@@ -269,12 +314,10 @@ fn the_worst_run_decides() {
 fn a_damaged_ledger_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let plan = Plan::new(Goal::List(vec!["a".to_owned()]));
-    let good = serde_json::json!({ "plan": plan, "seed": 1, "runs": [["a", { "listed": 0 }]] })
-        .to_string();
+    let good = serde_json::json!({ "plan": plan, "runs": [["a", "listed"]] }).to_string();
     for (from, to) in [
         ("", ""),
         (r#""of":1"#, r#""of":99999999999"#),
-        (r#""listed":0"#, r#""listed":1"#),
         (
             r#""list":["a"]"#,
             r#""variants":{"scenario":"a","names":[]}"#,

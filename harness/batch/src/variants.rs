@@ -32,13 +32,13 @@ const OVERHEAD: [Name; 3] = [
 
 /// A scenario on several variants of a cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Variants {
+pub(crate) struct Variants {
     /// The name of the scenario.
-    pub scenario: String,
+    pub(crate) scenario: String,
     /// The names of the variants. All others are compared with the first.
-    pub names: Vec<String>,
+    pub(crate) names: Vec<String>,
     /// How often each one runs. By default, until the answer is clear.
-    pub count: Option<usize>,
+    pub(crate) count: Option<usize>,
 }
 
 /// What the runs say about the variants.

@@ -8,7 +8,7 @@ use std::error::Error;
 use std::io::IsTerminal;
 use std::pin::pin;
 
-use quorate_engine::scenario::Scenario;
+use quorate_batch::RunSpec;
 use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
 use quorate_providers::artifact::{self, ArtifactError, ImageFormat, NodeImage, SoftwareRequest};
@@ -17,7 +17,6 @@ use quorate_providers::machine::providers;
 use quorate_providers::root::SudoSession;
 use quorate_remote::process::Signals;
 use quorate_reports::report::terminal::{Mode, Terminal};
-use quorate_runner::Options;
 use quorate_runner::cluster::software;
 use tokio_util::sync::CancellationToken;
 
@@ -35,13 +34,13 @@ const FETCH_OPTIONS: [&str; 5] = [
 /// `selection` holds the arguments that select the same scenarios in `quorate setup fetch`. If a
 /// box is missing and root is not available, the error contains that command.
 pub(super) async fn build_all(
-    runs: &[(&Scenario, &Options)],
+    runs: &[&RunSpec],
     selection: &[String],
     mode: Mode,
 ) -> Result<(), Box<dyn Error>> {
     let mut requests = Vec::new();
     let mut first_run = None;
-    for &(scenario, options) in runs {
+    for RunSpec { scenario, options } in runs.iter().copied() {
         if let Some(request) = software::request_for_new_cluster(scenario, options)
             && !requests.contains(&request)
         {

@@ -32,6 +32,5 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: Args) -> Exit {
     clean_up_killed_consoles().await;
     let (scenario, options) = args.subject.load("console", args.cluster, Ending::Remove)?;
-    scenario.may_break_cluster()?;
-    driver::run_once(&scenario, &options).await
+    driver::run_once(scenario, options).await
 }

@@ -1,28 +1,24 @@
-//! Takes the runs of a command one after the other. Also has the options that `quorate run` and
+//! Runs a batch, and handles Ctrl-C meanwhile. Also has the options that `quorate run` and
 //! `quorate explore` share.
 
 use std::error::Error;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
-use std::sync::Arc;
 
-use quorate_batch::{Batch, Goal, Partition, Plan, Task, store};
+use quorate_batch::{Batch, List, Output, Partition, RunSpec};
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
 use quorate_model::output;
-use quorate_model::record::Recorder;
 use quorate_remote::process::Signals;
 use quorate_reports::report::terminal::Mode;
 use quorate_runner::cluster::clean_up_killed_consoles;
-use quorate_runner::state::retention::Retention;
+use quorate_runner::state::StoreError;
 use quorate_runner::{Options, Session};
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{BuildArgs, CLUSTER};
-use crate::{Exit, caretaker};
+use crate::{Exit, boxes, caretaker};
 
 pub(super) const BATCH: &str = "Several runs";
 const OUTPUT: &str = "Output";
@@ -31,8 +27,8 @@ const OUTPUT: &str = "Output";
 #[group(skip)]
 pub(super) struct Args {
     /// Do only one part of the work, such as 1/3. `quorate report --batch` merges the parts
-    #[arg(long, value_name = "N/M", help_heading = BATCH)]
-    pub(super) partition: Option<Partition>,
+    #[arg(long, value_name = "N/M", default_value_t, hide_default_value = true, help_heading = BATCH)]
+    pub(super) partition: Partition,
 
     /// Run on your own cluster, described in this file (see `quorate attach`)
     ///
@@ -92,123 +88,69 @@ impl Args {
         Ok(())
     }
 
-    /// Creates the directories of the report files, and starts a batch.
-    pub(super) fn open(&self, plan: Plan, seed: Option<u64>) -> Result<Batch, Box<dyn Error>> {
+    /// Runs a batch. `selection` holds the arguments that select its scenarios.
+    pub(super) async fn run(&self, batch: Batch, selection: &[String]) -> Exit {
         let files = self.summary.iter().chain(&self.junit);
         for folder in files.filter_map(|file| file.parent()) {
             std::fs::create_dir_all(folder)
                 .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
         }
-        Batch::start(plan, seed)
-    }
-
-    /// Builds the Vagrant boxes that the runs need: see [`crate::boxes::build_all`].
-    pub(super) async fn build_boxes(
-        &self,
-        runs: &[(&Scenario, &Options)],
-        selection: &[String],
-    ) -> Result<(), Box<dyn Error>> {
-        crate::boxes::build_all(runs, selection, self.mode()).await
-    }
-
-    /// Takes the runs of a batch, and reports on them. `prepare` turns a task into a run.
-    pub(super) async fn drive(
-        &self,
-        mut batch: Batch,
-        prepare: impl Fn(&Task) -> Result<(Scenario, Options), Box<dyn Error>>,
-    ) -> Exit {
-        let retention = Retention::from_environment()?;
-        let result = take_runs(&mut batch, prepare, self.mode()).await;
-        let reported = batch.report(self.mode(), self.summary.as_deref(), self.junit.as_deref());
-        if let Err(error) = delete_old_runs(retention, &batch) {
-            let _ = writeln!(output::stderr(), "warning: cannot delete old runs: {error}");
-        }
-        let is_interrupted = result?;
-        let conclusion = reported.map_err(|error| format!("cannot write the report: {error}"))?;
-        if is_interrupted && batch.folder().is_some() {
-            return Ok(ExitCode::from(Verdict::Interrupted.exit_code()));
-        }
-        Ok(ExitCode::from(conclusion.exit_code()))
+        let output = Output {
+            mode: self.mode(),
+            summary: self.summary.clone(),
+            junit: self.junit.clone(),
+        };
+        run(batch, selection, &output).await
     }
 }
 
-/// Deletes old runs, except those of `batch`, and the batches that have no runs left.
-fn delete_old_runs(retention: Retention, batch: &Batch) -> Result<(), Box<dyn Error>> {
-    retention.apply(&batch.run_folders())?;
-    Ok(store::tidy()?)
-}
-
-/// Takes a single run, and returns its exit code.
-pub(super) async fn run_once(scenario: &Scenario, options: &Options) -> Exit {
-    crate::boxes::build_all(&[(scenario, options)], &[], Mode::Normal).await?;
-    let mut batch = Batch::start(Plan::new(Goal::List(vec![scenario.name.clone()])), None)?;
-    take_runs(
-        &mut batch,
-        |_| Ok((scenario.clone(), options.clone())),
-        Mode::Normal,
-    )
-    .await?;
-    Ok(batch.report(Mode::Normal, None, None)?.exit_code().into())
-}
-
-/// Takes the runs of a batch. Returns whether the user has interrupted them.
-async fn take_runs(
-    batch: &mut Batch,
-    prepare: impl Fn(&Task) -> Result<(Scenario, Options), Box<dyn Error>>,
-    mode: Mode,
-) -> Result<bool, Box<dyn Error>> {
-    let interrupt = Interrupt::default();
-    let listener = tokio::spawn(interrupt.clone().listen(Signals::listen()?));
-    let mut cluster = None;
-    let open = |task: &Task| {
-        let (scenario, options) = prepare(task)?;
-        let console = scenario
-            .steps_from
-            .has_console()
-            .then(quorate_console::here);
-        let session = Session::open(scenario, options, interrupt.cancel.child_token())?;
-        interrupt
-            .current
-            .send_replace(Some(session.recorder.clone()));
-        Ok(session.with_console(console))
+/// Executes a single run, and returns its exit code.
+pub(super) async fn run_once(scenario: Scenario, options: Options) -> Exit {
+    let batch = Batch::list(List {
+        scenarios: vec![scenario],
+        options,
+        ..List::default()
+    })?;
+    let output = Output {
+        mode: Mode::Normal,
+        summary: None,
+        junit: None,
     };
-    let result = batch.run(open, &mut cluster, mode, &interrupt.cancel).await;
-    interrupt.current.send_replace(None);
-    let removed = match cluster {
-        Some(cluster) => cluster.remove().await,
-        None => Ok(()),
-    };
+    run(batch, &[], &output).await
+}
+
+async fn run(batch: Batch, selection: &[String], output: &Output) -> Exit {
+    for spec in batch.specs() {
+        spec.scenario.may_break_cluster()?;
+    }
+    boxes::build_all(&batch.specs(), selection, output.mode).await?;
+    let cancel = CancellationToken::new();
+    let listener = tokio::spawn(handle_signals(Signals::listen()?, cancel.clone()));
+    let code = batch.run(output, open_session, &cancel).await;
     listener.abort();
     caretaker::start();
-    result?;
-    removed?;
-    Ok(interrupt.cancel.is_cancelled())
+    Ok(code?.into())
 }
 
-/// Stops the runs when the user asks for it.
-#[derive(Clone, Default)]
-struct Interrupt {
+fn open_session(
+    RunSpec { scenario, options }: RunSpec,
     cancel: CancellationToken,
-    /// The recorder of the current run, whose terminal shows the messages.
-    current: Arc<watch::Sender<Option<Recorder>>>,
+) -> Result<Session, StoreError> {
+    let console = scenario
+        .steps_from
+        .has_console()
+        .then(quorate_console::here);
+    Ok(Session::open(scenario, options, cancel)?.with_console(console))
 }
 
-impl Interrupt {
-    /// Cancels the runs at the first signal, and ends the process at the third.
-    async fn listen(self, mut signals: Signals) {
-        signals.next().await;
-        self.notice("interrupted: collecting the evidence and cleaning up");
-        self.cancel.cancel();
-        signals.next().await;
-        self.notice("still cleaning up; press Ctrl-C again to leave that to `quorate clean`");
-        signals.next().await;
-        std::process::exit(i32::from(Verdict::Interrupted.exit_code()));
-    }
-
-    fn notice(&self, message: &str) {
-        match &*self.current.borrow() {
-            Some(recorder) => recorder.notice(message),
-            None => drop(writeln!(output::stderr(), "{message}")),
-        }
-    }
+/// Cancels all runs at the first signal, and ends the process at the third.
+async fn handle_signals(mut signals: Signals, cancel: CancellationToken) {
+    let say = |line: &str| drop(writeln!(output::stderr(), "{line}"));
+    signals.next().await;
+    say("interrupted: collecting the evidence and cleaning up");
+    cancel.cancel();
+    signals.next().await;
+    say("still cleaning up; press Ctrl-C again to leave that to `quorate clean`");
+    signals.next().await;
+    std::process::exit(i32::from(Verdict::Interrupted.exit_code()));
 }

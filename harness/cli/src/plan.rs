@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::Write;
 use std::process::ExitCode;
-use std::rc::Rc;
 
-use quorate_batch::Goal;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
 use quorate_model::output;
@@ -33,23 +31,21 @@ pub(crate) struct Args {
 const FENCE_OF_VMS: &str = ". Virtual machines have this fence only inside: it is missing during their first boot, \
                             `nft flush ruleset` removes it, and network plugins that use eBPF can bypass it";
 
-pub(crate) async fn run(Args { run: mut args }: Args) -> Exit {
-    let Some(work) = args.work().await? else {
+pub(crate) async fn run(Args { run: args }: Args) -> Exit {
+    let Some(work) = args.work(false).await? else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    let mut scenarios: Vec<_> = work.runs.iter().map(|(scenario, _)| scenario).collect();
-    scenarios.dedup_by(|a, b| Rc::ptr_eq(a, b));
     let mut versions = BTreeSet::new();
-    for (index, scenario) in scenarios.into_iter().enumerate() {
-        let mut scenario = Scenario::clone(scenario);
+    for (index, spec) in work.batch.specs().into_iter().enumerate() {
+        let mut scenario = spec.scenario.clone();
         let disposable = scenario.cluster.disposable;
         let outline = outline(&mut scenario, args.common.build.provider.as_deref()).await?;
         if disposable {
             versions.insert(outline.kubernetes_version());
         }
-        match &work.plan.goal {
-            Goal::Variants(it) => crate::print_text(&format!("{}: {outline}\n", it.names[index])),
-            _ => crate::print_text(&format!("{outline}\n")),
+        match work.batch.variant(index) {
+            Some(name) => crate::print_text(&format!("{name}: {outline}\n")),
+            None => crate::print_text(&format!("{outline}\n")),
         }?;
     }
     // An existing cluster has neither a provider nor a version to choose.

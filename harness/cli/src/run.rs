@@ -2,33 +2,23 @@
 
 use std::error::Error;
 use std::io::Write;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::rc::Rc;
-use std::time::Duration;
 
-use quorate_batch::{Goal, Plan, Task, Variants};
+use quorate_batch::{Batch, List, RunSpec, Suite};
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
 use quorate_engine::scenario::{Scenario, ShippedScenario, StepSource};
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
 use quorate_model::{KubernetesVersion, output};
-use quorate_providers::artifact;
-use quorate_runner::cluster::can_share_cluster;
-use quorate_runner::results::Baselines;
-use quorate_runner::support::unsupported;
 use quorate_runner::{Ending, Options};
-use quorate_syntax::Problems;
 use quorate_syntax::overrides::Override;
-use tokio_util::sync::CancellationToken;
 
 use crate::cluster::CLUSTER;
 use crate::driver::BATCH;
 use crate::{Exit, driver, print_problems};
-
-/// The time limit of a comparison of variants without `--count`.
-const COMPARISON: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Run scenarios on a real cluster
 ///
@@ -42,6 +32,7 @@ Examples:
   quorate run --console my-test.yaml                           # stop at a failure, to look around
   quorate run -n 10 kill-master2                               # how often does it fail?
   quorate run --suite --topology topology.yaml                 # what should I fix first?
+  quorate run --suite --jobs 2                                 # two clusters at a time
   quorate run stop-etcd --vary load-balancer.check=tcp,readyz  # which is better?
 
 Exit codes:
@@ -72,6 +63,13 @@ pub(crate) struct Args {
     /// until the answer is clear, but for at most two hours.
     #[arg(short = 'n', long, value_name = "N", value_parser = count, help_heading = BATCH)]
     count: Option<usize>,
+    /// Run up to N scenarios at a time, each on a separate cluster
+    ///
+    /// Default: up to 4, depending on the cores and the free memory of this host, and 1 with --count.
+    /// Variants, comparisons with a baseline, and scenarios on an existing cluster, a persistent
+    /// cluster or a fixed network always run one at a time.
+    #[arg(short = 'j', long, env = "QUORATE_JOBS", value_name = "N", help_heading = BATCH)]
+    jobs: Option<NonZeroUsize>,
     /// Compare the runs with this baseline, which `quorate compare --save` creates
     ///
     /// For several scenarios, name a folder with a file SCENARIO.yaml for each.
@@ -106,39 +104,13 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     pub(super) common: driver::Args,
-
-    /// Whether it may download software to find out what can run. `quorate plan` must not.
-    #[arg(skip)]
-    may_download: bool,
 }
 
-/// What `quorate run` does, and what `quorate plan` shows.
+/// The runs that `quorate run` executes and `quorate plan` shows.
 pub(super) struct Work {
-    pub(super) plan: Plan,
-    /// The run for each entry of the plan's list, or for each of its variants.
-    pub(super) runs: Vec<(Rc<Scenario>, Options)>,
-    /// No run begins after this time.
-    limit: Option<Duration>,
-    baselines: Baselines,
+    pub(super) batch: Batch,
     /// Suite scenarios that are skipped because a download failed.
     failed_downloads: Vec<&'static str>,
-}
-
-/// The scenarios to run, and those of the suite that are skipped.
-#[derive(Default)]
-struct Selection {
-    files: Vec<PathBuf>,
-    /// `NAME: REASON` for each skipped scenario.
-    skipped: Vec<String>,
-    failed_downloads: Vec<&'static str>,
-}
-
-/// Why a suite scenario is skipped.
-enum Skip {
-    /// It does not apply to the user's cluster or options, for this reason.
-    DoesNotFit(String),
-    /// It applies, but this software could not be downloaded.
-    DownloadFailed(&'static str),
 }
 
 /// A cluster that scenarios run on.
@@ -148,26 +120,16 @@ struct Variant {
 }
 
 impl Args {
-    /// Expands `--suite`, and fails if no scenario is selected.
-    fn complete(&mut self) -> Result<(), Problem> {
-        if self.suite {
-            self.scenarios = ShippedScenario::all()
-                .filter(|scenario| scenario.in_suite)
-                .map(ShippedScenario::path)
-                .collect();
-        }
-        if self.scenarios.is_empty() {
-            let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
-            return Err(Problem::new("which scenario?", fix));
-        }
-        Ok(())
-    }
-
     /// The runs that the command line asks for. `None` after printing the errors in their files.
-    pub(super) async fn work(&mut self) -> Result<Option<Work>, Box<dyn Error>> {
-        self.complete()?;
+    ///
+    /// With `may_download`, the suite downloads software to find out which scenarios can run.
+    pub(super) async fn work(&self, may_download: bool) -> Result<Option<Work>, Box<dyn Error>> {
+        if self.scenarios.is_empty() && !self.suite {
+            let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
+            return Err(Problem::new("which scenario?", fix).into());
+        }
         match &self.variants()?[..] {
-            [only] => list(self, &only.load).await,
+            [only] => list(self, &only.load, may_download).await,
             variants => comparison(self, variants),
         }
     }
@@ -224,28 +186,27 @@ impl Args {
         Ok(named)
     }
 
-    fn options(&self, load: &LoadOptions, ending: Ending) -> Result<Options, Problem> {
+    fn options(&self, load: &LoadOptions) -> Result<Options, Problem> {
         Ok(Options {
             seed: self.seed,
-            ..self.common.build.options(load, ending)?
+            ..self.common.build.options(load, Ending::Remove)?
         })
     }
 }
 
 /// Fails if `--kubernetes-version` would silently override `--set` or `--vary`.
 fn check_overrides(load: &LoadOptions) -> Result<(), Problem> {
-    if load.kubernetes_version.is_some() && is_overridden(load, "kubernetes.version") {
+    let sets_version = load
+        .overrides
+        .iter()
+        .any(|change| change.key == "kubernetes.version");
+    if load.kubernetes_version.is_some() && sets_version {
         return Err(Problem::new(
             "--kubernetes-version overrides `kubernetes.version`",
             "remove that option, and unset QUORATE_KUBERNETES_VERSION",
         ));
     }
     Ok(())
-}
-
-/// Whether `--set` or `--vary` changes this key of the topology.
-fn is_overridden(load: &LoadOptions, key: &str) -> bool {
-    load.overrides.iter().any(|change| change.key == key)
 }
 
 fn count(text: &str) -> Result<usize, &'static str> {
@@ -255,29 +216,13 @@ fn count(text: &str) -> Result<usize, &'static str> {
         .ok_or("write a whole number, at least 1")
 }
 
-pub(crate) async fn run(mut args: Args) -> Exit {
-    args.may_download = true;
+pub(crate) async fn run(args: Args) -> Exit {
     args.common.clean_up().await?;
-    let Some(work) = args.work().await? else {
+    let Some(mut work) = args.work(true).await? else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    work.runs[0].0.may_break_cluster()?;
-    let runs = work.runs.iter();
-    let runs: Vec<_> = runs
-        .map(|(scenario, options)| (scenario.as_ref(), options))
-        .collect();
-    args.common.build_boxes(&runs, &args.selection()).await?;
-    let mut batch = args.common.open(work.plan, None)?;
-    batch.baselines = work.baselines;
-    batch.limit = work.limit;
-    let prepare = |task: &Task| {
-        let (Task::Listed(index) | Task::Variant(index)) = task else {
-            return Err("bug: the task is not in the plan".into());
-        };
-        let (scenario, options) = &work.runs[*index];
-        Ok((Scenario::clone(scenario), options.clone()))
-    };
-    let code = args.common.drive(batch, prepare).await?;
+    work.batch.parallelize(args.jobs);
+    let code = args.common.run(work.batch, &args.selection()).await?;
     for scenario in &work.failed_downloads {
         let _ = writeln!(
             output::stderr(),
@@ -295,14 +240,24 @@ fn exit_code(of_runs: ExitCode, failed_downloads: &[&str]) -> ExitCode {
     ExitCode::from(Verdict::Broken.exit_code())
 }
 
-/// The scenarios in order. Each passes its cluster on to the next where possible.
-async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dyn Error>> {
-    let Selection {
-        files,
-        skipped,
-        failed_downloads,
-    } = fitting(args, options).await?;
-    let Some(mut scenarios) = load_all(files.iter().map(|file| (file, options))) else {
+/// The named scenarios or the suite, on one kind of cluster.
+async fn list(
+    args: &Args,
+    load: &LoadOptions,
+    may_download: bool,
+) -> Result<Option<Work>, Box<dyn Error>> {
+    let options = Options {
+        // A baseline is about new clusters.
+        uses_standing: !args.fresh && args.baseline.is_none(),
+        ..args.options(load)?
+    };
+    let suite = if args.suite {
+        Suite::select(load, may_download.then_some(&options.sources)).await?
+    } else {
+        Suite::default()
+    };
+    let files = args.scenarios.iter().chain(&suite.files);
+    let Some(mut scenarios) = load_all(files.map(|file| (file, load))) else {
         return Ok(None);
     };
     if scenarios.len() > 1 && args.console {
@@ -315,57 +270,17 @@ async fn list(args: &Args, options: &LoadOptions) -> Result<Option<Work>, Box<dy
     if args.console {
         scenarios[0].steps_from = StepSource::FileThenConsole;
     }
-    let baselines = Baselines::read(&scenarios, args.baseline.as_deref())?;
-    let partition = args.common.partition.unwrap_or_default();
-    let scenarios: Vec<_> = group_by_cluster(scenarios)
-        .into_iter()
-        .map(Rc::new)
-        .collect();
-    let mut all = Vec::new();
-    for scenario in &scenarios {
-        all.extend(vec![scenario; baselines.count(scenario, args.count)?]);
-    }
-    let own = all
-        .into_iter()
-        .enumerate()
-        .filter(|(index, _)| partition.includes(*index));
-    let own: Vec<_> = own.map(|(_, scenario)| scenario).collect();
-    if own.is_empty() {
-        let problem = format!("part {partition} has no runs");
-        return Err(Problem::new(problem, "use fewer parts than runs").into());
-    }
-    let plan = Plan {
-        goal: Goal::List(own.iter().map(|it| it.name.clone()).collect()),
-        partition,
-        options: args.common.build.written(options)?,
-        fingerprint: Plan::fingerprint(scenarios.iter().map(Rc::as_ref)),
-        skipped,
-    };
-    // A baseline is about new clusters.
-    let uses_standing = !args.fresh && args.baseline.is_none();
-    let share = scenarios.len() > 1 && uses_standing;
-    let mut runs = Vec::new();
-    for (index, scenario) in own.iter().enumerate() {
-        let next = own.get(index + 1);
-        let ending = if share && next.is_some_and(|next| can_share_cluster(scenario, next)) {
-            Ending::Leave
-        } else {
-            Ending::Remove
-        };
-        runs.push((
-            Rc::clone(scenario),
-            Options {
-                uses_standing,
-                ..args.options(options, ending)?
-            },
-        ));
-    }
+    let batch = Batch::list(List {
+        scenarios,
+        options,
+        count: args.count,
+        baseline: args.baseline.clone(),
+        partition: args.common.partition,
+        skipped: suite.skipped,
+    })?;
     Ok(Some(Work {
-        plan,
-        runs,
-        limit: None,
-        baselines,
-        failed_downloads,
+        batch,
+        failed_downloads: suite.failed_downloads,
     }))
 }
 
@@ -382,32 +297,17 @@ fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Work>, Box<dyn
     let Some(scenarios) = load_all(variants.iter().map(|it| (file, &it.load))) else {
         return Ok(None);
     };
-    let written = variants
-        .iter()
-        .map(|it| args.common.build.written(&it.load));
-    let plan = Plan {
-        goal: Goal::Variants(Variants {
-            scenario: scenarios[0].name.clone(),
-            names: variants.iter().map(|it| it.name.clone()).collect(),
-            count: args.count,
-        }),
-        partition: args.common.partition.unwrap_or_default(),
-        options: written.collect::<Result<Vec<_>, _>>()?.concat(),
-        fingerprint: Plan::fingerprint(&scenarios),
-        skipped: Vec::new(),
-    };
-    let mut runs = Vec::new();
+    let mut specs = Vec::new();
     for (scenario, variant) in scenarios.into_iter().zip(variants) {
-        runs.push((
-            Rc::new(scenario),
-            args.options(&variant.load, Ending::Remove)?,
-        ));
+        let options = args.options(&variant.load)?;
+        specs.push(RunSpec { scenario, options });
     }
+    let names = variants
+        .iter()
+        .map(|variant| variant.name.clone())
+        .collect();
     Ok(Some(Work {
-        plan,
-        runs,
-        limit: args.count.is_none().then_some(COMPARISON),
-        baselines: Baselines::default(),
+        batch: Batch::variants(names, specs, args.count, args.common.partition),
         failed_downloads: Vec::new(),
     }))
 }
@@ -422,7 +322,10 @@ fn load_all<'a>(
 
 /// Loads a scenario, and prints all problems.
 pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
-    let (loaded, mut problems) = prepare(file, options);
+    let (loaded, mut problems) = match plan::load(file, options) {
+        Ok(loaded) => (Some(loaded.scenario), loaded.warnings),
+        Err(problems) => (None, problems),
+    };
     if let (None, Some(cluster)) = (&loaded, &options.cluster)
         && ShippedScenario::all()
             .any(|scenario| [scenario.path().as_path(), Path::new(scenario.name)].contains(&file))
@@ -436,89 +339,6 @@ pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
     }
     print_problems(&problems);
     loaded
-}
-
-/// The scenario if it is valid, and all problems with it.
-fn prepare(file: &Path, options: &LoadOptions) -> (Option<Scenario>, Problems) {
-    match plan::load(file, options) {
-        Ok(loaded) => (Some(loaded.scenario), loaded.warnings),
-        Err(problems) => (None, problems),
-    }
-}
-
-/// The scenarios to run, and why those of the suite that cannot run here are skipped.
-async fn fitting(args: &Args, options: &LoadOptions) -> Result<Selection, Box<dyn Error>> {
-    let mut selection = Selection::default();
-    if args.suite {
-        for first in ShippedScenario::all().filter(|it| it.in_suite) {
-            for scenario in [first].into_iter().chain(first.stand_in()) {
-                let reason = match obstacle(args, &scenario.path(), options).await? {
-                    None => {
-                        selection.files.push(scenario.path());
-                        break;
-                    }
-                    Some(Skip::DoesNotFit(reason)) => reason,
-                    Some(Skip::DownloadFailed(software)) => {
-                        selection.failed_downloads.push(scenario.name);
-                        format!("{software} cannot be downloaded")
-                    }
-                };
-                let _ = writeln!(output::stderr(), "skipped {}: {reason}", scenario.name);
-                selection
-                    .skipped
-                    .push(format!("{}: {reason}", scenario.name));
-            }
-        }
-    }
-    // If none fits, all of them report why.
-    if selection.files.is_empty() {
-        selection.files.clone_from(&args.scenarios);
-    }
-    Ok(selection)
-}
-
-/// Why a scenario of the suite cannot run on this host, or on the user's cluster or topology.
-async fn obstacle(
-    args: &Args,
-    file: &Path,
-    options: &LoadOptions,
-) -> Result<Option<Skip>, Box<dyn Error>> {
-    let is_users = options.cluster.is_some() || options.topology.is_some();
-    let shipped = prepare(file, &LoadOptions::default()).0;
-    let calico = shipped.and_then(|scenario| scenario.cluster.network_plugin?.into_calico());
-    match calico {
-        Some(_) if is_users || is_overridden(options, "kubernetes.network-plugin") => {
-            let reason = "it is about a cluster of its own, with Calico";
-            return Ok(Some(Skip::DoesNotFit(reason.to_owned())));
-        }
-        Some(calico) if args.may_download => {
-            let _ = writeln!(output::stderr(), "getting Calico {}", calico.version);
-            let is_there =
-                artifact::try_to_get_calico(&calico, &args.common.build.software.sources()?)
-                    .await?;
-            return Ok((!is_there).then_some(Skip::DownloadFailed("Calico")));
-        }
-        _ if !is_users => return Ok(None),
-        _ => {}
-    }
-    let (loaded, mut problems) = prepare(file, options);
-    if let Some(scenario) = &loaded {
-        let unsupported = unsupported(scenario, None, &CancellationToken::new()).await;
-        problems = unsupported.map_err(|error| error.to_string())?;
-    }
-    Ok(problems.first_error().map(Skip::DoesNotFit))
-}
-
-/// Moves scenarios that can share a cluster next to each other.
-fn group_by_cluster(scenarios: Vec<Scenario>) -> Vec<Scenario> {
-    let mut grouped: Vec<Scenario> = Vec::new();
-    for scenario in scenarios {
-        let last = grouped
-            .iter()
-            .rposition(|other| can_share_cluster(other, &scenario));
-        grouped.insert(last.map_or(grouped.len(), |last| last + 1), scenario);
-    }
-    grouped
 }
 
 #[cfg(test)]

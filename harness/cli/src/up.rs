@@ -46,7 +46,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         )
         .into());
     }
-    let code = driver::run_once(&scenario.into_cluster(), &options).await?;
+    let code = driver::run_once(scenario.into_cluster(), options).await?;
     let mut out = output::stderr();
     match Standing::find()?.map(|it| it.record()) {
         Some(Some(record)) => {

@@ -1,6 +1,7 @@
 //! The environment variables that choose how tests run. The command reads most of them too.
 
 use std::fmt::Display;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -17,6 +18,8 @@ use crate::error::{Error, Result};
 pub(crate) struct Environment {
     pub(crate) load: LoadOptions,
     pub(crate) options: Options,
+    /// How many tests may run at a time. By default, that depends on the host.
+    pub(crate) jobs: Option<NonZeroUsize>,
     /// The folder for a Markdown summary of each test.
     pub(crate) summaries: Option<PathBuf>,
     pub(crate) retention: Retention,
@@ -42,6 +45,7 @@ impl Environment {
         Ok(Self {
             load,
             options,
+            jobs: variable("QUORATE_JOBS")?,
             summaries: variable("QUORATE_SUMMARIES")?,
             retention: Retention::from_environment().map_err(Error::broken)?,
         })

@@ -13,10 +13,10 @@ use quorate_model::{output, paths};
 use quorate_reports::report::html::PAGE;
 use quorate_reports::report::regression;
 use quorate_reports::report::terminal::{Mode, Terminal};
-use quorate_runner::cluster::clean_up_killed_consoles;
+use quorate_runner::cluster::{clean_up_killed_consoles, clean_up_runs};
 use quorate_runner::results::{Baselines, Conclusion, Finished};
 use quorate_runner::state::{Owner, RunFolder};
-use quorate_runner::{Ending, Link, Session};
+use quorate_runner::{Ending, Link, Options, Session, jobs};
 use quorate_syntax::{Problems, Rendering};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -25,9 +25,6 @@ use crate::environment::Environment;
 use crate::error::{Error, Result};
 use crate::turn::Turn;
 use crate::{drivers, interrupt};
-
-/// The size of the main thread's stack, on which the command runs the same futures.
-const STACK: usize = 8 << 20;
 
 tokio::task_local! {
     /// Set while the code of a test runs.
@@ -92,20 +89,10 @@ impl Job {
         let (cancel, delays_exit) = interrupt::register().map_err(Error::broken)?;
         let (end, ended) = oneshot::channel();
         let cancelled = cancel.clone();
-        let work = move || {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build();
-            let result = runtime
-                .map_err(Error::broken)
-                .and_then(|it| it.block_on(self.run(&cancelled)));
-            let _ = end.send(result);
+        let thread = jobs::spawn(async move || {
+            let _ = end.send(self.run(&cancelled).await);
             drop(delays_exit);
-        };
-        let thread = std::thread::Builder::new()
-            .name("quorate".to_owned())
-            .stack_size(STACK)
-            .spawn(work);
+        });
         Ok(TestThread {
             cancel,
             ended,
@@ -115,7 +102,14 @@ impl Job {
 
     async fn run(mut self, cancel: &CancellationToken) -> Result {
         let on_wait = || say("waiting until another test has finished with its cluster");
-        let turn = Turn::take(&paths::state(), cancel, on_wait).await;
+        let jobs = match self.baseline {
+            // Other clusters would distort the comparison.
+            Some(_) => 1,
+            None => {
+                jobs::limit(self.environment.jobs, &self.scenario, &self.options()).unwrap_or(1)
+            }
+        };
+        let turn = Turn::take(&paths::state(), jobs, cancel, on_wait).await;
         let turn = turn.map_err(|error| {
             Error::broken(format!("cannot lock {}: {error}", paths::state().display()))
         })?;
@@ -137,7 +131,7 @@ impl Job {
             .await?;
         }
         let mut runs = Vec::new();
-        let ended = self.repeat(&mut runs, cancel).await;
+        let ended = self.repeat(&mut runs, jobs > 1, cancel).await;
         let is_needed = turn.is_awaited().map_err(Error::broken)?;
         let removed = if is_needed {
             Ok(())
@@ -156,7 +150,12 @@ impl Job {
     }
 
     /// Runs the scenario once, or as often as its baseline needs, and adds each run to `runs`.
-    async fn repeat(&mut self, runs: &mut Vec<Finished>, cancel: &CancellationToken) -> Result {
+    async fn repeat(
+        &mut self,
+        runs: &mut Vec<Finished>,
+        is_parallel: bool,
+        cancel: &CancellationToken,
+    ) -> Result {
         let baselines = Baselines::read(
             std::slice::from_ref(&self.scenario),
             self.baseline.as_deref(),
@@ -173,7 +172,11 @@ impl Job {
                 say(&format!("\nrun {number} of {count}"));
             }
             let mut cluster = None;
-            let terminal = Terminal::new(Mode::Normal);
+            let terminal = if is_parallel {
+                Terminal::labelled(Mode::Normal, format!("{} ", self.name))
+            } else {
+                Terminal::new(Mode::Normal)
+            };
             let run = Finished::run(self.open(cancel)?, &mut cluster, terminal).await;
             if let Some(cluster) = cluster {
                 cluster.leave().map_err(Error::broken)?;
@@ -193,12 +196,16 @@ impl Job {
         }
     }
 
-    fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
+    fn options(&self) -> Options {
         let mut options = self.environment.options.clone();
         options.test = Some(self.name.clone());
         options.ending = self.ending();
         options.uses_standing = options.ending == Ending::Leave;
-        let session = Session::open(self.scenario.clone(), options, cancel.child_token());
+        options
+    }
+
+    fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
+        let session = Session::open(self.scenario.clone(), self.options(), cancel.child_token());
         Ok(session.map_err(Error::broken)?.linked_to(self.link.take()))
     }
 
@@ -235,15 +242,9 @@ impl Job {
 
 /// Removes what earlier tests with this owner have left: machines, faults and objects.
 async fn clean_up(owner: Owner, message: &str) -> Result {
-    let mut result = Ok(());
-    for folder in RunFolder::all().map_err(Error::broken)? {
-        if folder.is_test() && folder.owner().is_ok_and(|it| it == owner) {
-            say(&format!("{message} (run {})", folder.run()));
-            let notes = folder.remove_orphan().await.map_err(Error::broken);
-            result = result.and(notes.map(|notes| notes.iter().for_each(|note| say(note))));
-        }
-    }
-    result
+    clean_up_runs(RunFolder::is_test, owner, message)
+        .await
+        .map_err(Error::broken)
 }
 
 fn say(line: &str) {

@@ -44,6 +44,8 @@
 //!
 //! - Tests take turns, also if each has a process of its own. The first one builds the cluster,
 //!   which takes about two minutes. The next ones reuse it if they name the same topology.
+//! - On a host with enough cores and memory, several tests run at a time, each on a separate
+//!   cluster. Tests with a baseline, or on an existing or persistent cluster, always run alone.
 //! - When a test ends and no other test is waiting, it removes the cluster. The next test is
 //!   already waiting unless you run tests with one thread.
 //! - A cluster that has failed a check or an invariant, or whose test was interrupted, is removed.
@@ -57,6 +59,7 @@
 //! | Variable | Meaning |
 //! |---|---|
 //! | `QUORATE_CLUSTER` | the file of your own cluster, to run all tests there |
+//! | `QUORATE_JOBS` | the maximum number of tests that run at a time, as in `quorate run --jobs` |
 //! | `QUORATE_SEED` | repeats the random choices of an earlier run |
 //! | `QUORATE_SUMMARIES` | a folder for a Markdown summary of each test |
 //!

@@ -1,7 +1,7 @@
-//! Tests take turns, also across processes, and the last one removes the cluster.
+//! Limits how many tests run at a time, also across processes, and tells the last test to remove
+//! the clusters.
 //!
-//! Two files in the state folder are locked for that. The kernel releases both even if a test is
-//! killed.
+//! Both use lock files in the state folder. The kernel releases them even if a test is killed.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -14,20 +14,20 @@ use tokio_util::sync::CancellationToken;
 /// How often a test looks whether it is its turn.
 const POLL: Duration = Duration::from_millis(100);
 
-/// The right to use the cluster of the tests, until this is dropped.
+/// The right to use a cluster, until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Turn {
-    /// Locked by the test whose turn it is.
-    _turn: File,
+    _locks: Vec<File>,
     /// All tests that wait share a lock on it.
     waiting: File,
 }
 
 impl Turn {
-    /// Waits for the turn. Calls `on_wait` first, if another test has it. Returns `None` if that is
-    /// still so when this is cancelled.
+    /// Waits until fewer than `jobs` tests run. With one job, no other test starts during the turn.
+    /// Calls `on_wait` first, if the test has to wait. Returns `None` if it is cancelled meanwhile.
     pub(crate) async fn take(
         state: &Path,
+        jobs: usize,
         cancel: &CancellationToken,
         on_wait: impl FnOnce(),
     ) -> io::Result<Option<Self>> {
@@ -35,17 +35,14 @@ impl Turn {
             .recursive(true)
             .mode(0o700)
             .create(state)?;
-        let open = |name| {
-            File::options()
-                .create(true)
-                .append(true)
-                .open(state.join(name))
-        };
-        let turn = open("turn.lock")?;
-        let waiting = open("waiting.lock")?;
+        let waiting = open(state, "waiting.lock")?;
         waiting.lock_shared()?;
         let mut on_wait = Some(on_wait);
-        while !try_lock(&turn)? {
+        loop {
+            if let Some(_locks) = try_start(state, jobs)? {
+                waiting.unlock()?;
+                return Ok(Some(Self { _locks, waiting }));
+            }
             if cancel.is_cancelled() {
                 return Ok(None);
             }
@@ -54,23 +51,42 @@ impl Turn {
             }
             tokio::time::sleep(POLL).await;
         }
-        waiting.unlock()?;
-        Ok(Some(Self {
-            _turn: turn,
-            waiting,
-        }))
     }
 
     /// Whether another test is waiting for its turn.
     pub(crate) fn is_awaited(&self) -> io::Result<bool> {
-        let is_last = try_lock(&self.waiting)?;
+        let is_last = is_acquired(self.waiting.try_lock())?;
         self.waiting.unlock()?;
         Ok(!is_last)
     }
 }
 
-fn try_lock(file: &File) -> io::Result<bool> {
-    match file.try_lock() {
+/// A test that runs alone locks `turn.lock` exclusively. Others share it, and lock one slot each.
+fn try_start(state: &Path, jobs: usize) -> io::Result<Option<Vec<File>>> {
+    let turn = open(state, "turn.lock")?;
+    if jobs == 1 {
+        return Ok(is_acquired(turn.try_lock())?.then(|| vec![turn]));
+    }
+    if is_acquired(turn.try_lock_shared())? {
+        for number in 0..jobs {
+            let slot = open(state, &format!("slot-{number}.lock"))?;
+            if is_acquired(slot.try_lock())? {
+                return Ok(Some(vec![turn, slot]));
+            }
+        }
+    }
+    Ok(None)
+}
+
+fn open(state: &Path, name: &str) -> io::Result<File> {
+    File::options()
+        .create(true)
+        .append(true)
+        .open(state.join(name))
+}
+
+fn is_acquired(attempt: Result<(), TryLockError>) -> io::Result<bool> {
+    match attempt {
         Ok(()) => Ok(true),
         Err(TryLockError::WouldBlock) => Ok(false),
         Err(TryLockError::Error(error)) => Err(error),
@@ -89,7 +105,7 @@ mod tests {
     async fn tests_take_turns_and_the_last_one_knows_it() {
         let state = tempfile::tempdir().unwrap();
         let cancel = CancellationToken::new();
-        let take = || Turn::take(state.path(), &cancel, || {});
+        let take = || Turn::take(state.path(), 1, &cancel, || {});
         let first = take().await.unwrap().unwrap();
         assert!(!first.is_awaited().unwrap());
         let mut second = pin!(take());
@@ -99,15 +115,34 @@ mod tests {
         assert!(!second.await.unwrap().unwrap().is_awaited().unwrap());
     }
 
+    #[test]
+    fn try_start_admits_as_many_tests_as_jobs() {
+        let state = tempfile::tempdir().unwrap();
+        let start = |jobs| try_start(state.path(), jobs).unwrap();
+        let first = start(2).unwrap();
+        let _second = start(2).unwrap();
+        assert!(start(2).is_none());
+        drop(first);
+        assert!(start(1).is_none(), "a test that must run alone has company");
+        assert!(start(2).is_some());
+    }
+
+    #[test]
+    fn try_start_admits_nobody_next_to_a_test_that_runs_alone() {
+        let state = tempfile::tempdir().unwrap();
+        let _alone = try_start(state.path(), 1).unwrap().unwrap();
+        assert!(try_start(state.path(), 4).unwrap().is_none());
+    }
+
     #[tokio::test]
     async fn a_cancelled_test_no_longer_waits() {
         let state = tempfile::tempdir().unwrap();
         let cancel = CancellationToken::new();
-        let first = Turn::take(state.path(), &cancel, || {})
+        let first = Turn::take(state.path(), 1, &cancel, || {})
             .await
             .unwrap()
             .unwrap();
-        let second = Turn::take(state.path(), &cancel, || cancel.cancel())
+        let second = Turn::take(state.path(), 1, &cancel, || cancel.cancel())
             .await
             .unwrap();
         assert!(second.is_none());

@@ -10,7 +10,7 @@
 //!
 //! [`state`] keeps the directory and the ledger of each run. [`attach`] writes the cluster file of an
 //! existing cluster, [`support`] finds the steps that the machines cannot take, and [`outline`]
-//! describes a run without starting it.
+//! describes a run without starting it. [`jobs`] decides how many runs fit on this host.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -23,6 +23,7 @@ mod artifacts;
 pub mod attach;
 pub mod cluster;
 mod execute;
+pub mod jobs;
 mod options;
 pub mod outline;
 mod render;

@@ -1,10 +1,12 @@
-//! Runs batch on real clusters: as a list, as variants, and as an exploration.
+//! Runs batches on real clusters: as a list, as variants, and as an exploration.
 
-use quorate_scenarios::{Bench, fixture, workspace};
+use quorate_model::event::Verdict;
+use quorate_scenarios::{Bench, Finished, fixture, workspace};
 use serde_json::{Value, json};
 
 crate::case::cases! {
     Lifecycle, OwnSmall: a_batch_continues_after_a_failed_run;
+    Lifecycle, OwnLarge: parallel_jobs_get_separate_clusters_and_reuse_them;
     Lifecycle, OwnLarge: variants_get_their_own_settings;
     Lifecycle, OwnLarge: an_exploration_writes_a_scenario_that_fails_again;
 }
@@ -42,6 +44,23 @@ fn a_batch_continues_after_a_failed_run(bench: Bench) {
     assert!(why.contains("the etcd member on master1 leads"), "{why}");
 }
 
+fn parallel_jobs_get_separate_clusters_and_reuse_them(bench: Bench) {
+    let scenario = fixture("no-write-is-lost.yaml");
+    let again = scenario.to_str().unwrap();
+    let batch = bench.run(&scenario, &[again, again, "--jobs", "2"]);
+    let runs = Vec::from_iter(bench.runs().iter().map(|folder| batch.other_run(folder)));
+    for run in &runs {
+        run.assert(Verdict::Passed).assert_clean(&bench);
+    }
+    let is_reused = |run: &Finished| run.summary().settings.contains_key("cluster");
+    assert_eq!(
+        Vec::from_iter(runs.iter().map(is_reused)),
+        [false, false, true]
+    );
+    let first_end = runs[0].events.last().unwrap().wall;
+    assert!(runs[1].events[0].wall < first_end, "{}", batch.details());
+}
+
 fn variants_get_their_own_settings(bench: Bench) {
     let scenario = workspace().join("examples/settings/master-loses-etcd.yaml");
     let args = ["--vary", "load-balancer.check=tcp,readyz", "-n", "1"];
@@ -66,7 +85,5 @@ fn an_exploration_writes_a_scenario_that_fails_again(bench: Bench) {
     let found = page["coverage"]["findings"][0]["scenario"].as_str();
     std::fs::write(&strict, found.unwrap()).unwrap();
     let again = bench.run(&strict, &[]);
-    again
-        .assert(quorate_model::event::Verdict::Failed)
-        .assert_clean(&bench);
+    again.assert(Verdict::Failed).assert_clean(&bench);
 }

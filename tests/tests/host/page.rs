@@ -534,8 +534,8 @@ fn open_batch(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     let batch = state.path().join("batches/1");
     std::fs::create_dir_all(&batch).unwrap();
     let partition = json!({ "part": 1, "of": 1 });
-    let plan = json!({ "goal": goal, "partition": partition, "options": [], "fingerprint": "", "skipped": [] });
-    let ledger = json!({ "plan": plan, "seed": 1, "runs": runs });
+    let plan = json!({ "goal": goal, "partition": partition, "fingerprint": "", "skipped": [] });
+    let ledger = json!({ "plan": plan, "runs": runs });
     std::fs::write(batch.join("batch.json"), ledger.to_string()).unwrap();
     let write = duct::cmd!(quorate(), "report", "--batch", &batch, "--out", &batch);
     write.stdout_null().run().unwrap();
@@ -551,7 +551,7 @@ fn open_batch(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
 
 fn the_page_of_a_suite_begins_with_what_to_fix() {
     let names = ["tcp-check", "balancer-lost"];
-    let runs = [0, 1].map(|index| (names[index], json!({ "listed": index })));
+    let runs = names.map(|name| (name, json!("listed")));
     let (state, mut browser) = open_batch(&json!({ "list": names }), &runs);
     let change = "document.querySelector('.advice strong')";
     let text = browser.eval(&format!("{change}.textContent"));

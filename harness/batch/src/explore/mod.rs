@@ -3,20 +3,24 @@
 
 mod finding;
 mod schedule;
+mod template;
 #[cfg(test)]
 mod tests;
 
-pub use finding::Finding;
-pub(crate) use finding::Tried;
+use std::path::Path;
+
+pub(crate) use finding::{Finding, Tried};
 use finding::{Investigation, Outcome, Tally};
-use quorate_engine::scenario::{Scenario, Template};
+use quorate_engine::scenario::Scenario;
+use quorate_syntax::Problems;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
-pub use schedule::Schedule;
+pub(crate) use schedule::Schedule;
 use schedule::{FaultKind, FaultTarget, LONG, SHORT, ScheduledFault, Shape};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use template::Template;
 
 /// The seconds that faults can last in random schedules.
 const DURATIONS: [u32; 4] = [5, SHORT, LONG, 60];
@@ -27,13 +31,13 @@ const MOST_BROKEN: usize = 4;
 
 /// A search for schedules that violate the invariants of a scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Exploration {
+pub(crate) struct Exploration {
     /// The scenario without its faults.
-    pub template: Template,
+    template: Template,
     /// The options that its runs need, as on the command line.
     options: Vec<String>,
     /// The topology that replaces the template's, as the template would name it.
-    pub topology: Option<String>,
+    topology: Option<String>,
     shape: Shape,
     /// The kinds of faults that are left out.
     excluded: Vec<FaultKind>,
@@ -56,30 +60,41 @@ pub struct Coverage {
 }
 
 impl Exploration {
-    /// A search on the cluster of a scenario, which runs with these options.
-    pub fn new(scenario: &Scenario, template: Template, options: Vec<String>) -> Self {
-        Self {
+    /// A search on the cluster of a scenario. `topology` is the one from the command line, and
+    /// `options` are all options that the runs need.
+    pub(crate) fn new(
+        scenario: &Scenario,
+        topology: Option<&Path>,
+        options: Vec<String>,
+    ) -> Result<Self, Problems> {
+        let template = Template::of(scenario)?;
+        Ok(Self {
+            topology: topology.map(|path| template.reference_to(path)),
             template,
             options,
-            topology: None,
             shape: Shape::of(scenario),
             excluded: Vec::new(),
-        }
+        })
+    }
+
+    /// The directory that the paths in its scenarios start from.
+    pub(crate) fn folder(&self) -> &Path {
+        self.template.folder()
     }
 
     /// A schedule with a single fault for each kind of fault, to find out whether it can run.
-    pub fn samples(&self) -> Vec<Schedule> {
+    pub(crate) fn samples(&self) -> Vec<Schedule> {
         let sample = |kind| self.singles(SHORT).find(|it| it.0[0].kind == kind);
         FaultKind::ALL.into_iter().filter_map(sample).collect()
     }
 
     /// Leaves out all schedules with the fault of one of the [samples](Self::samples).
-    pub fn exclude(&mut self, sample: &Schedule) {
+    pub(crate) fn exclude(&mut self, sample: &Schedule) {
         self.excluded.push(sample.0[0].kind);
     }
 
     /// The text of the scenario of a schedule.
-    pub fn scenario(&self, schedule: &Schedule) -> String {
+    pub(crate) fn scenario(&self, schedule: &Schedule) -> String {
         self.write(&self.template, schedule, "")
     }
 

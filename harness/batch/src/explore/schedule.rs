@@ -66,7 +66,7 @@ pub(super) struct ScheduledFault {
 
 /// A sequence of up to four faults. One without any shows whether a failure needs a fault at all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Schedule(pub(super) Vec<ScheduledFault>);
+pub(crate) struct Schedule(pub(super) Vec<ScheduledFault>);
 
 /// What decides which faults a cluster claims to survive, and how they are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -350,12 +350,12 @@ impl Schedule {
     }
 
     /// The kind of its first fault, in a word.
-    pub fn kind(&self) -> &'static str {
+    pub(crate) fn kind(&self) -> &'static str {
         self.0[0].kind.word()
     }
 
     /// A name for its scenario.
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         if self.0.is_empty() {
             return "no-fault".to_owned();
         }

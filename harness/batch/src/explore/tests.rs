@@ -1,5 +1,3 @@
-use std::path::Path;
-
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
 use quorate_engine::scenario::load_text;
@@ -27,7 +25,7 @@ fn exploration(topology: &str) -> Exploration {
         "name: shop\ntopology: {topology}\nalways: [{{ api: {{ outage-below: 8s }} }}]\n\
          steps: [{{ expect: {{ nodes: ready, within: 5m }} }}, {{ kill: master1 }}, {{ hold: 1h }}]"
     ));
-    Exploration::new(&scenario, Template::of(&scenario).unwrap(), Vec::new())
+    Exploration::new(&scenario, None, Vec::new()).unwrap()
 }
 
 /// Runs a search in a world that decides each outcome, given the number of the run.
@@ -285,4 +283,27 @@ fn a_fault_that_came_after_the_failure_is_dropped_at_once() {
             Some(pair.up_to(faults))
         );
     }
+}
+
+#[test]
+fn a_template_keeps_everything_but_the_faults_and_what_follows() {
+    let load = |text: &str| {
+        let options = LoadOptions::default();
+        let loaded = load_text(text, Path::new("a.yaml"), Path::new(""), &options);
+        loaded.unwrap().scenario
+    };
+    let scenario = load(
+        "name: old\ntopology: stacked-3\nalways:\n  - node: master1\n    is: ready\nsteps:\n  - run:\n      \
+         within: 1m\n      command: |\n        echo \"a: b\" # c\n        true\n  - kill: master2\n  - hold: 1h",
+    );
+    let text = Template::of(&scenario)
+        .unwrap()
+        .fill("new", "Why.", &["pause: master3".to_owned()]);
+    let filled = load(&text);
+    assert_eq!(filled.invariants(), scenario.invariants());
+    assert_eq!(filled.steps.len(), 2);
+    assert!(
+        text.contains(r#"command: "echo \"a: b\" # c\ntrue\n""#),
+        "{text}"
+    );
 }

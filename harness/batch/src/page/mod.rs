@@ -6,8 +6,9 @@ mod text;
 
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use quorate_model::comparison::Spread;
 use quorate_model::event::Verdict;
 use schemars::JsonSchema;
@@ -15,6 +16,7 @@ use serde::Serialize;
 
 use super::explore::Coverage;
 use super::plan::{CompletedTask, Goal, Plan, Task, by_variant, tried};
+use super::results::Results;
 use super::variants::Answer;
 use super::weakness;
 use super::weakness::Weakness;
@@ -78,9 +80,10 @@ pub struct Row {
 }
 
 impl Page {
-    /// `base` is the folder that links start from.
-    pub(crate) fn of(plan: &Plan, done: &[CompletedTask], base: &Path) -> Self {
-        let plan = &quorate_model::secret::masked(plan);
+    /// Computes the report. `base` is the absolute path of the directory that links start from.
+    pub fn of(results: &Results, base: &Path) -> Self {
+        let plan = &quorate_model::secret::masked(&results.plan);
+        let done = &results.done[..];
         let mut rows: Vec<Row> = done.iter().map(|it| Row::of(plan, it, base)).collect();
         rows.sort_by_key(|row| {
             let rank = [Verdict::Failed, Verdict::Broken, Verdict::Interrupted];
@@ -93,7 +96,7 @@ impl Page {
             question: String::new(),
             tally: tally(&runs),
             clusters: clusters(&runs),
-            notes: notes(plan, done),
+            notes: notes(results, &plan.skipped),
             weaknesses: None,
             answer: None,
             coverage: None,
@@ -136,7 +139,7 @@ impl Page {
     }
 
     /// Deletes the scenarios that an earlier page of the same batch had. They may have shrunk.
-    pub fn forget_findings(folder: &Path) -> std::io::Result<()> {
+    pub(crate) fn forget_findings(folder: &Path) -> std::io::Result<()> {
         match std::fs::remove_dir_all(folder.join(FOUND)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -164,15 +167,15 @@ fn file_of(name: &str) -> String {
 impl Row {
     fn of(plan: &Plan, CompletedTask { task, run }: &CompletedTask, base: &Path) -> Self {
         let summary = &run.summary;
-        let name = match task {
-            Task::Variant(_) => plan.describe(task),
-            Task::Listed(_) | Task::Schedule(_) => summary.run.scenario.clone(),
+        let variant = match task {
+            Task::Variant(index) => plan.variant(*index),
+            Task::Listed | Task::Schedule(_) => None,
         };
         let injected = summary.faults.iter().filter(|fault| !fault.reverts);
         let faults: Vec<String> = injected.map(|fault| fault.with_leadership()).collect();
         Self {
             run: summary.run.id.clone(),
-            name,
+            name: variant.unwrap_or(&summary.run.scenario).to_owned(),
             faults: faults.join(", "),
             verdict: summary.counts_as(),
             result: summary.headline(),
@@ -184,22 +187,15 @@ impl Row {
     }
 }
 
-/// A relative URL from a folder to a file. Both paths are absolute.
+/// A relative URL from a folder to a file.
 fn link(base: &Path, file: &Path) -> String {
-    let pairs = base.components().zip(file.components());
-    let shared = pairs.take_while(|(one, other)| one == other).count();
-    let up = base.components().skip(shared).map(|_| Component::ParentDir);
-    let path: PathBuf = up.chain(file.components().skip(shared)).collect();
-    let mut url = String::new();
-    for byte in path.as_os_str().as_encoded_bytes() {
-        match *byte {
-            byte if byte.is_ascii_alphanumeric() || b"-._/".contains(&byte) => {
-                url.push(byte.into());
-            }
-            byte => url += &format!("%{byte:02X}"),
-        }
-    }
-    url
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'/');
+    let path = pathdiff::diff_paths(file, base).unwrap_or_else(|| file.to_owned());
+    percent_encode(path.as_os_str().as_encoded_bytes(), ESCAPED).to_string()
 }
 
 fn tally(runs: &[&Summary]) -> String {
@@ -230,30 +226,25 @@ fn clusters(runs: &[&Summary]) -> Vec<String> {
     all.into_iter().collect()
 }
 
-fn notes(plan: &Plan, done: &[CompletedTask]) -> Vec<String> {
-    let mut notes = Vec::new();
-    if let Goal::List(names) = &plan.goal {
-        let is_missing = |index: &usize| done.iter().all(|it| it.task != Task::Listed(*index));
-        let missing = (0..names.len()).filter(is_missing);
-        let mut missing: Vec<&str> = missing.map(|index| names[index].as_str()).collect();
-        let count = missing.len();
+fn notes(results: &Results, skipped: &[String]) -> Vec<String> {
+    let mut notes = results.notes.clone();
+    let mut missing = results.missing();
+    if let count @ 1.. = missing.len() {
+        let all = results.plan.runs().unwrap_or(count);
         missing.dedup();
-        if count > 0 {
-            let all = names.len();
-            let missing = missing.join(", ");
-            notes.push(format!("{count} of {all} runs are missing: {missing}."));
-        }
+        let missing = missing.join(", ");
+        notes.push(format!("{count} of {all} runs are missing: {missing}."));
     }
-    if done
-        .iter()
-        .any(|it| it.run.summary.verdict == Verdict::Broken)
+    if results
+        .runs()
+        .any(|run| run.summary.verdict == Verdict::Broken)
     {
         notes.push(
             "Broken runs say nothing about the cluster. Their reports say what went wrong."
                 .to_owned(),
         );
     }
-    let summaries = done.iter().map(|it| &it.run.summary);
+    let summaries = results.runs().map(|run| &run.summary);
     let substitutes: BTreeSet<String> = summaries
         .filter_map(quorate_reports::report::versions::note)
         .collect();
@@ -262,7 +253,7 @@ fn notes(plan: &Plan, done: &[CompletedTask]) -> Vec<String> {
             .iter()
             .map(|it| format!("Other versions than you asked for: {it}.")),
     );
-    notes.extend(plan.skipped.iter().map(|it| format!("Skipped {it}.")));
+    notes.extend(skipped.iter().map(|reason| format!("Skipped {reason}.")));
     notes
 }
 

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use quorate_batch::store;
+use quorate_batch::{Page, store};
 use quorate_model::problem::Problem;
 use quorate_reports::report::html::PAGE;
 
@@ -17,7 +17,8 @@ pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit
     let base = out.unwrap_or(Path::new("."));
     let resolved = std::fs::create_dir_all(base).and_then(|()| base.canonicalize());
     let base = resolved.map_err(|error| format!("cannot create {}: {error}", base.display()))?;
-    let page = quorate_batch::merge(&folders, &base)?;
+    let results = quorate_batch::merge(&folders)?;
+    let page = Page::of(&results, &base);
     let mut written = match &folders[..] {
         [folder] if store::all().contains(folder) => Some(folder.as_path()),
         _ => None,
@@ -32,11 +33,12 @@ pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit
             let file = written.map(|it| format!("\n\nthe page: {}", it.join(PAGE).display()));
             lines + &file.unwrap_or_default() + "\n"
         }
-        Format::Markdown => page.markdown(),
+        Format::Markdown => results.markdown(Some(page.markdown()))?,
         Format::Json => page.json()?,
         Format::Junit => {
-            let fix = "write one during the runs: `quorate run --junit FILE`";
-            return Err(Problem::new("a batch has no JUnit report", fix).into());
+            let mut xml = Vec::new();
+            results.junit(&mut xml)?;
+            String::from_utf8(xml)?
         }
         Format::Html => page.html()?,
     })
@@ -47,10 +49,7 @@ fn find(word: &str) -> Result<PathBuf, Box<dyn Error>> {
     if Path::new(word).is_dir() {
         return Ok(word.into());
     }
-    let is_meant = |folder: &PathBuf| {
-        let id = folder.file_name().unwrap_or_default().to_string_lossy();
-        word == "last" || id.starts_with(word)
-    };
+    let is_meant = |folder: &PathBuf| word == "last" || store::id(folder).starts_with(word);
     let problem = match word {
         "last" => "there is no batch yet".to_owned(),
         _ => format!("`{word}` is neither a batch nor a folder"),

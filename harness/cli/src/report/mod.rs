@@ -17,7 +17,7 @@ use crate::{Exit, which};
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:
-  quorate report                                   # the newest run
+  quorate report                                  # the newest run
   quorate report --batch                          # the newest batch
   quorate report --batch artifacts/ --out merged  # all batches and runs below a folder")]
 pub(crate) struct Args {
@@ -25,7 +25,7 @@ pub(crate) struct Args {
     /// events.jsonl
     #[arg(default_value = "last")]
     run: String,
-    /// Show these batches on one page: ids or their beginnings, or folders with batch or runs
+    /// Show these batches on one page: ids or their beginnings, or folders with batches or runs
     ///
     /// A batch is what one `quorate explore` does, or one `quorate run` with several runs. Default:
     /// the newest.

@@ -248,7 +248,7 @@ fn batches_that_cannot_work_are_refused_before_anything_runs() {
             "overrides `kubernetes.version`",
         ),
         ("run --suite --partition 3/2", "such as `1/3`"),
-        ("run stop-etcd --partition 2/2", "has no runs"),
+        ("run --suite --jobs 0", "--jobs"),
         ("explore dns-lost", "has no invariants"),
         ("report --batch", "no batch yet"),
         ("run single --source cache", "write `kubernetes=upstream`"),

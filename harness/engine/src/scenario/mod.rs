@@ -7,7 +7,6 @@ mod code;
 mod file;
 mod shipped;
 mod step;
-mod template;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -36,7 +35,6 @@ use quorate_syntax::overrides::Override;
 use quorate_syntax::{Node, Resolver, Scope};
 pub use shipped::{SCENARIOS, ShippedScenario, read};
 pub(crate) use step::next as next_step;
-pub use template::Template;
 
 /// A scenario and its cluster.
 #[derive(Debug, Clone)]

@@ -1,11 +1,11 @@
-//! Tests what the command line changes in a scenario, and scenarios that are made from others.
+//! Tests what the command line changes in a scenario.
 
 use std::fs;
 use std::path::Path;
 
 use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
-use quorate_engine::scenario::{Scenario, Template, load_text};
+use quorate_engine::scenario::{Scenario, load_text};
 use quorate_syntax::Rendering;
 
 const GRACE: &str = "kubernetes.kubeadm.controllerManager.extraArgs.node-monitor-grace-period=20s";
@@ -124,31 +124,4 @@ fn mistakes_are_shown_in_the_command_line() {
         let error = load(keys, None, &[set]).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
-}
-
-#[test]
-fn a_template_keeps_everything_but_the_faults_and_what_follows() {
-    let load = |text: &str| {
-        let loaded = load_text(
-            text,
-            Path::new("a.yaml"),
-            Path::new(""),
-            &LoadOptions::default(),
-        );
-        loaded.unwrap().scenario
-    };
-    let scenario = load(
-        "name: old\ntopology: stacked-3\nalways:\n  - node: master1\n    is: ready\nsteps:\n  - run:\n      \
-         within: 1m\n      command: |\n        echo \"a: b\" # c\n        true\n  - kill: master2\n  - hold: 1h",
-    );
-    let text = Template::of(&scenario)
-        .unwrap()
-        .fill("new", "Why.", &["pause: master3".to_owned()]);
-    let filled = load(&text);
-    assert_eq!(filled.invariants(), scenario.invariants());
-    assert_eq!(filled.steps.len(), 2);
-    assert!(
-        text.contains(r#"command: "echo \"a: b\" # c\ntrue\n""#),
-        "{text}"
-    );
 }

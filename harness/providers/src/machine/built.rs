@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use quorate_model::problem::Problem;
 use quorate_model::record::Recorder;
-use quorate_model::{Cluster, Machine, MachineName, State};
+use quorate_model::{Cluster, Machine, MachineName, State, paths};
 use quorate_remote::capability::Capability;
 use quorate_remote::error::{MachineError, cannot, interruptible};
 use quorate_remote::fleet::{Fleet, LOGIN_TIMEOUT};
@@ -23,6 +23,7 @@ use super::provider::{Provider, Switch};
 use super::site::MachineSite;
 use super::vagrant::{self, Vagrant};
 use super::{docker, vm};
+use crate::artifact::cache;
 
 /// How long a machine that accepts ssh connections may take to answer on the private network.
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -91,6 +92,15 @@ impl BuiltMachines {
                 .unwrap_or_default();
             cannot(format!("create the machines{reason}"))(error)
         };
+        // Two Vagrant processes that create virtual machines race for the next host-only interface
+        // of VirtualBox, and for the base image and the management network of libvirt.
+        let lock_file = paths::cache().join("create-machines.lock");
+        let on_wait = || recorder.notice("waiting until another run has created its machines");
+        let mut lock = None;
+        if !self.in_containers() {
+            let locked = cache::lock(&lock_file, cancel, on_wait).await;
+            lock = Some(locked.map_err(cannot("wait for other runs"))?);
+        }
         // A box does not declare its operating system, so boot one VM before creating the others.
         if !self.in_containers()
             && site.vm_box.is_custom()
@@ -105,6 +115,7 @@ impl BuiltMachines {
             vm::check_operating_system(&site.vm_box, &os_release.run_async(cancel).await?.stdout)?;
         }
         vagrant.up(None, cancel).await.map_err(creation_failed)?;
+        drop(lock);
         fleet.connect(cancel).await?;
         wait_for_network(fleet, cancel).await
     }

@@ -10,7 +10,7 @@ use super::host::Host;
 /// there is too little: virtual machines soon use all of their memory, but containers do not.
 pub(super) fn findings(host: &Host, cluster: &Cluster, shortage: Status) -> Option<Finding> {
     let part = "memory";
-    let free = available(&host.read("/proc/meminfo")?)?;
+    let free = free(host)?;
     let needed = cluster.memory();
     let and = if free >= needed { "and" } else { "but only" };
     let found = format!(
@@ -26,7 +26,11 @@ pub(super) fn findings(host: &Host, cluster: &Cluster, shortage: Status) -> Opti
     Some(Finding::new(part, shortage, found, fix))
 }
 
-/// The memory that programs can get without swapping, in bytes.
+/// The memory that programs can get without swapping, in bytes. `None` if the host does not say.
+pub fn free(host: &Host) -> Option<u64> {
+    available(&host.read("/proc/meminfo")?)
+}
+
 fn available(meminfo: &str) -> Option<u64> {
     let line = meminfo
         .lines()

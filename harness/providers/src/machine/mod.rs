@@ -15,7 +15,7 @@ pub mod fence;
 pub mod finding;
 pub mod host;
 pub mod libvirt;
-mod memory;
+pub mod memory;
 pub mod network;
 pub mod provider;
 pub mod providers;

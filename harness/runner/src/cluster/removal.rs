@@ -14,23 +14,37 @@ use crate::state::{Entry, Owner, RunFolder, StoreError, remove_folder};
 /// Reverts the faults of console sessions that were killed, and removes their machines. An error is
 /// only a warning, because the caller's own run can still go ahead.
 pub async fn clean_up_killed_consoles() {
-    let say = |line: &str| drop(writeln!(output::stderr(), "{line}"));
-    let clean_up = async {
-        for folder in RunFolder::all()? {
-            if folder.is_by_hand() && folder.owner().is_ok_and(|owner| owner == Owner::Orphaned) {
-                say(&format!("cleaning up after run {}", folder.run()));
-                folder
-                    .remove_orphan()
-                    .await?
-                    .iter()
-                    .for_each(|note| say(note));
-            }
-        }
-        Ok::<(), StoreError>(())
-    };
-    if let Err(error) = clean_up.await {
+    let message = "cleaning up after a console that was killed";
+    if let Err(error) = clean_up_runs(RunFolder::is_by_hand, Owner::Orphaned, message).await {
         say(&format!("warning: {error}"));
     }
+}
+
+/// Removes what the selected runs have left behind, if their owner is `owner`. Prints `message` for
+/// each of them. Continues after an error, and returns the first one.
+pub async fn clean_up_runs(
+    is_selected: fn(&RunFolder) -> bool,
+    owner: Owner,
+    message: &str,
+) -> Result<(), StoreError> {
+    let mut result = Ok(());
+    for folder in RunFolder::all()?.into_iter().filter(is_selected) {
+        // The lock keeps a parallel run from taking the cluster between the check and the removal.
+        if let Ok(Some(lock)) = folder.hold()
+            && folder
+                .recorded_owner(&lock)
+                .is_ok_and(|found| found == owner)
+        {
+            say(&format!("{message} (run {})", folder.run()));
+            let notes = folder.remove().await;
+            result = result.and(notes.map(|notes| notes.iter().for_each(|note| say(note))));
+        }
+    }
+    result
+}
+
+fn say(line: &str) {
+    let _ = writeln!(output::stderr(), "{line}");
 }
 
 impl RunFolder {

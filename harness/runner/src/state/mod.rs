@@ -158,17 +158,25 @@ named! {
 impl RunFolder {
     /// Creates the folder of a new run and locks it.
     pub fn create() -> Result<(Self, RunLock), StoreError> {
-        let run = format!(
-            "{}-{:04x}",
-            Timestamp::now().strftime(STARTED),
-            rand::random::<u16>()
-        );
-        let folder = Self {
-            path: runs().join(&run),
-            run,
+        let create = |path: &Path, recursive| {
+            std::fs::DirBuilder::new()
+                .recursive(recursive)
+                .mode(0o700)
+                .create(path)
         };
-        for sub in [
-            "",
+        create(&runs(), true).map_err(StoreError::file(&runs()))?;
+        let folder = loop {
+            let started = Timestamp::now().strftime(STARTED);
+            let run = format!("{started}-{:04x}", rand::random::<u16>());
+            let path = runs().join(&run);
+            match create(&path, false) {
+                Ok(()) => break Self { path, run },
+                // A parallel run has drawn the same ID.
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+                Err(error) => return Err(StoreError::file(&path)(error)),
+            }
+        };
+        for name in [
             "vagrant",
             "ssh",
             "credentials",
@@ -176,12 +184,8 @@ impl RunFolder {
             "rendered",
             "machines",
         ] {
-            let path = folder.path.join(sub);
-            let created = std::fs::DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(&path);
-            created.map_err(StoreError::file(&path))?;
+            let path = folder.path.join(name);
+            create(&path, false).map_err(StoreError::file(&path))?;
         }
         let lock = folder.lock_file(LOCK)?;
         // `quorate runs --machines` may hold the lock for a moment.
@@ -396,9 +400,12 @@ impl RunFolder {
 
     /// Who is responsible for what the run created.
     pub fn owner(&self) -> Result<Owner, StoreError> {
-        if self.hold()?.is_none() {
-            return Ok(Owner::Alive);
-        }
+        self.hold()?
+            .map_or(Ok(Owner::Alive), |lock| self.recorded_owner(&lock))
+    }
+
+    /// The owner according to the ledger, for a caller that holds the run's lock.
+    pub(crate) fn recorded_owner(&self, _lock: &RunLock) -> Result<Owner, StoreError> {
         let ledger = match self.ledger() {
             Err(StoreError::OtherHost { .. }) => return Ok(Owner::Elsewhere),
             ledger => ledger?,

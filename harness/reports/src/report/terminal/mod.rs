@@ -53,6 +53,18 @@ impl Terminal {
         Self::on(mode, size.map(|(_, columns)| columns.into()), out)
     }
 
+    /// Writes to standard error, which other runs use at the same time. Every line of progress begins
+    /// with `label`. Unless the mode is verbose, only phases, steps and problems are shown.
+    pub fn labelled(mode: Mode, label: String) -> Self {
+        Self::new(Mode::Quiet).with_label(mode, label)
+    }
+
+    fn with_label(mut self, mode: Mode, label: String) -> Self {
+        self.progress =
+            (mode != Mode::Quiet).then(|| Progress::labelled(mode == Mode::Verbose, label));
+        self
+    }
+
     /// Writes to `out`. The line with the running work still goes to standard error.
     fn on(mode: Mode, width: Option<usize>, out: Box<dyn Write + Send>) -> Self {
         let progress = matches!(mode, Mode::Normal | Mode::Verbose)

@@ -22,6 +22,8 @@ const SHORT: Duration = Duration::from_millis(500);
 
 pub(super) struct Progress {
     verbose: bool,
+    /// The start of every line, if other runs print at the same time.
+    label: Option<String>,
     /// The line with the work that is running, if there is a terminal.
     status: Option<ProgressBar>,
     /// Whether a person takes the steps, and wants to see how the cluster reacts.
@@ -56,6 +58,7 @@ impl Progress {
         });
         Self {
             verbose,
+            label: None,
             status,
             is_by_hand: false,
             describer: Describer::default(),
@@ -63,6 +66,17 @@ impl Progress {
             phase: None,
             running: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn labelled(verbose: bool, label: String) -> Self {
+        let mut progress = Self::new(verbose, false);
+        progress.label = Some(label);
+        progress
+    }
+
+    /// Whether to omit routine work, which would bury the lines of the other runs.
+    fn is_brief(&self) -> bool {
+        self.label.is_some() && !self.verbose
     }
 
     pub(super) fn event(&mut self, event: &Event, out: &mut dyn Write) -> Result<()> {
@@ -111,7 +125,11 @@ impl Progress {
                 took,
                 message,
             } => self.end(*span, *verdict, *took, message.as_deref()),
-            EventKind::Provider(_) | EventKind::Artifact(_) | EventKind::Kubeconfig { .. } => text,
+            EventKind::Provider(_) | EventKind::Artifact(_) | EventKind::Kubeconfig { .. }
+                if !self.is_brief() =>
+            {
+                text
+            }
             EventKind::Fault { .. }
             | EventKind::Violation { .. }
             | EventKind::Unexplained { .. }
@@ -146,6 +164,9 @@ impl Progress {
                 )
             });
             status.set_message(latest.unwrap_or_default());
+            return Ok(());
+        }
+        if self.is_brief() {
             return Ok(());
         }
         let mut due = Vec::new();
@@ -195,7 +216,8 @@ impl Progress {
     ) -> Option<String> {
         let span = self.running.remove(&id)?;
         let passed = verdict == Verdict::Passed;
-        let matters = !passed || !span.nested && (span.step.is_some() || took >= SHORT);
+        let is_long = took >= SHORT && !self.is_brief();
+        let matters = !passed || !span.nested && (span.step.is_some() || is_long);
         let word = if passed {
             String::new()
         } else {
@@ -215,9 +237,10 @@ impl Progress {
     }
 
     fn line(&self, at: Moment, text: &str, out: &mut dyn Write) -> Result<()> {
-        let text = text.replace('\n', &format!("\n{:>11}", ""));
+        let label = self.label.as_deref().unwrap_or_default();
+        let text = text.replace('\n', &format!("\n{label}{:>11}", ""));
         let at = self.clock.seconds(at);
-        let mut write = || writeln!(out, "[{at:>7.1}s] {text}").and_then(|()| out.flush());
+        let mut write = || writeln!(out, "{label}[{at:>7.1}s] {text}").and_then(|()| out.flush());
         match &self.status {
             Some(status) => status.suspend(write),
             None => write(),

@@ -48,6 +48,28 @@ fn verbose_shows_all_work_and_changes() {
 }
 
 #[test]
+fn labelled_progress_shows_every_step_but_no_routine_work() {
+    let events = testing::failed();
+    let buffer = Buffer::default();
+    let mut terminal = Terminal::on(Mode::Quiet, None, Box::new(buffer.clone()))
+        .with_label(Mode::Normal, "7 impatient ".to_owned());
+    events.iter().for_each(|event| terminal.event(event));
+    let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
+    assert!(
+        text.lines().all(|line| line.starts_with("7 impatient ")),
+        "{text}"
+    );
+    let steps = Summary::of(&events).steps.into_iter();
+    for step in steps.filter(|step| step.start.is_some()) {
+        assert!(text.contains(&step.title), "{text}");
+    }
+    assert!(
+        text.lines().count() < output(Mode::Normal, &events).lines().count() / 2,
+        "{text}"
+    );
+}
+
+#[test]
 fn quiet_shows_only_the_verdict() {
     let text = output(Mode::Quiet, &testing::passed());
     assert!(

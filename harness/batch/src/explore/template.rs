@@ -2,18 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_engine::scenario::{Scenario, ShippedScenario};
 use quorate_model::source::Source;
 use quorate_syntax::{Node, Problems, finish, flow, yaml};
 use serde::{Deserialize, Serialize};
 
-use super::{Scenario, shipped};
-
 /// Everything in a scenario file but its name, its description, and its steps from the first fault
 /// on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Template {
+pub(super) struct Template {
     /// The file.
-    pub path: PathBuf,
+    pub(super) path: PathBuf,
     /// Its other keys as lines of YAML.
     keys: Vec<String>,
     /// The steps before its first fault, each as a line of YAML.
@@ -25,7 +24,7 @@ impl Template {
     ///
     /// # Errors
     /// If its text is not valid YAML.
-    pub fn of(scenario: &Scenario) -> Result<Self, Problems> {
+    pub(super) fn of(scenario: &Scenario) -> Result<Self, Problems> {
         let source = Source::new(&scenario.path, &scenario.text);
         let (node, _) = finish(|problems| yaml::parse(&source, problems))?;
         let mut keys = Vec::new();
@@ -51,19 +50,28 @@ impl Template {
     }
 
     /// Whether it ships with Quorate, so that it refers to no files.
-    pub fn is_shipped(&self) -> bool {
-        shipped::ShippedScenario::all().any(|it| Path::new(it.name) == self.path)
+    pub(super) fn is_shipped(&self) -> bool {
+        ShippedScenario::all().any(|it| Path::new(it.name) == self.path)
             || self.path.starts_with("<shipped>")
     }
 
     /// The folder that its paths start from.
-    pub fn folder(&self) -> &Path {
+    pub(super) fn folder(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))
     }
 
+    /// How a file next to the template refers to a topology from the command line.
+    pub(super) fn reference_to(&self, topology: &Path) -> String {
+        let path = match topology.strip_prefix(self.folder()) {
+            _ if self.is_shipped() => topology.to_owned(),
+            Ok(beside) => beside.to_owned(),
+            Err(_) => topology.canonicalize().unwrap_or(topology.to_owned()),
+        };
+        path.display().to_string()
+    }
+
     /// The same on another topology: a name or a path.
-    #[must_use]
-    pub fn on(&self, topology: &str) -> Self {
+    pub(super) fn on(&self, topology: &str) -> Self {
         let mut changed = self.clone();
         for line in changed
             .keys
@@ -76,7 +84,7 @@ impl Template {
     }
 
     /// The text of a scenario with these steps, which are lines of YAML.
-    pub fn fill(&self, name: &str, description: &str, steps: &[String]) -> String {
+    pub(super) fn fill(&self, name: &str, description: &str, steps: &[String]) -> String {
         let mut lines = vec![format!("name: {name}"), "description: |".to_owned()];
         let indented = description.lines().map(|line| format!("  {line}"));
         lines.extend(indented.map(|line| line.trim_end().to_owned()));

@@ -1,0 +1,161 @@
+//! A fixed list of scenarios, each of which runs once or several times.
+
+use std::cmp::Reverse;
+use std::error::Error;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_engine::scenario::{Action, Scenario, Step};
+use quorate_runner::cluster::can_share_cluster;
+use quorate_runner::results::Baselines;
+use quorate_runner::{Ending, Options, jobs};
+
+use super::Batch;
+use super::strategy::{Context, RunSpec, Strategy, fingerprint};
+use crate::plan::{Goal, Partition, Plan, Task};
+
+/// A request to run scenarios.
+#[derive(Debug, Default)]
+pub struct List {
+    /// The scenarios, in the order in which the user named them.
+    pub scenarios: Vec<Scenario>,
+    /// The options of every run.
+    pub options: Options,
+    /// How often each scenario runs. By default once, or as often as its baseline requires.
+    pub count: Option<usize>,
+    /// A baseline file, or a directory with one file for each scenario.
+    pub baseline: Option<PathBuf>,
+    /// The part of the runs that this host executes.
+    pub partition: Partition,
+    /// `NAME: REASON` for each scenario that was excluded from the list.
+    pub skipped: Vec<String>,
+}
+
+impl Batch {
+    /// Plans a list of runs. Fails if a baseline is missing or invalid.
+    pub fn list(list: List) -> Result<Self, Box<dyn Error>> {
+        let baselines = Baselines::read(&list.scenarios, list.baseline.as_deref())?;
+        let mut queue = Queue {
+            entries: Vec::new(),
+            reuses_clusters: list.scenarios.len() > 1 && list.options.uses_standing,
+            is_repeated: list.count.is_some_and(|count| count > 1),
+            has_baseline: list.baseline.is_some(),
+        };
+        for scenario in list.scenarios {
+            let remaining = baselines.count(&scenario, list.count)?;
+            let options = list.options.clone();
+            let spec = RunSpec { scenario, options };
+            queue.entries.push(Entry { spec, remaining });
+        }
+        // All parts have the same fingerprint.
+        let fingerprint = fingerprint(queue.specs());
+        queue.keep_part(list.partition);
+        let name = |entry: &Entry| vec![entry.spec.scenario.name.clone(); entry.remaining];
+        let plan = Plan {
+            goal: Goal::List(queue.entries.iter().flat_map(name).collect()),
+            partition: list.partition,
+            fingerprint,
+            skipped: list.skipped,
+        };
+        let mut batch = Self::new(plan, queue, None);
+        batch.baselines = baselines;
+        Ok(batch)
+    }
+}
+
+/// The runs that have not started yet.
+struct Queue {
+    entries: Vec<Entry>,
+    reuses_clusters: bool,
+    is_repeated: bool,
+    has_baseline: bool,
+}
+
+struct Entry {
+    spec: RunSpec,
+    /// The number of its runs that have not started yet.
+    remaining: usize,
+}
+
+impl Queue {
+    fn sort_longest_first(&mut self) {
+        self.entries
+            .sort_by_cached_key(|entry| Reverse(estimated_duration(&entry.spec.scenario)));
+    }
+
+    /// Deals the runs out to the parts, longest first, and keeps those of one part.
+    fn keep_part(&mut self, partition: Partition) {
+        if partition.of > 1 {
+            self.sort_longest_first();
+        }
+        let mut dealt = 0;
+        self.entries.retain_mut(|entry| {
+            let runs = dealt..dealt + entry.remaining;
+            dealt = runs.end;
+            entry.remaining = runs.filter(|run| partition.includes(*run)).count();
+            entry.remaining > 0
+        });
+    }
+
+    /// The index of the first entry that can reuse the cluster of `scenario`.
+    fn successor(&self, scenario: &Scenario) -> Option<usize> {
+        self.entries.iter().position(|entry| {
+            self.reuses_clusters && can_share_cluster(scenario, &entry.spec.scenario)
+        })
+    }
+}
+
+impl Strategy for Queue {
+    fn specs(&self) -> Vec<&RunSpec> {
+        self.entries.iter().map(|entry| &entry.spec).collect()
+    }
+
+    /// Prefers a run that can reuse the available cluster, because building one takes minutes.
+    fn next(&mut self, context: &Context<'_>) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>> {
+        let successor = context
+            .reusable
+            .and_then(|previous| self.successor(previous));
+        let Some(entry) = self.entries.get_mut(successor.unwrap_or(0)) else {
+            return Ok(None);
+        };
+        entry.remaining -= 1;
+        let mut spec = entry.spec.clone();
+        self.entries.retain(|entry| entry.remaining > 0);
+        if spec.options.ending == Ending::Remove && self.successor(&spec.scenario).is_some() {
+            spec.options.ending = Ending::Leave;
+        }
+        Ok(Some((Task::Listed, spec)))
+    }
+
+    fn parallelize(&mut self, requested: Option<NonZeroUsize>) -> Result<usize, &'static str> {
+        if self.has_baseline {
+            return Err("other clusters would distort the comparison with the baseline");
+        }
+        // Repetitions often become a baseline, so they overlap only on request.
+        let requested = requested.or(self.is_repeated.then_some(NonZeroUsize::MIN));
+        let mut limit: usize = self.entries.iter().map(|entry| entry.remaining).sum();
+        for RunSpec { scenario, options } in self.specs() {
+            if limit > 1 {
+                limit = jobs::limit(requested, scenario, options)?.min(limit);
+            }
+        }
+        if limit > 1 {
+            self.sort_longest_first();
+        }
+        Ok(limit.max(1))
+    }
+}
+
+/// A rough estimate of how long the steps take. It only decides the order of the runs.
+fn estimated_duration(scenario: &Scenario) -> Duration {
+    let estimate = |step: &Step| match &step.action {
+        Action::Hold { time, .. } => *time,
+        _ if step.upgrade().is_some() => Duration::from_secs(600),
+        _ => Duration::from_secs(15),
+    };
+    scenario.steps.iter().map(estimate).sum()
+}
+
+#[cfg(test)]
+mod tests;

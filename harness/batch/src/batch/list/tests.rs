@@ -1,0 +1,132 @@
+use std::path::Path;
+
+use quorate_builder::topology::LoadOptions;
+use quorate_engine::scenario::load_text;
+
+use super::*;
+
+/// A scenario that holds for some minutes. Its name is its topology, followed by that number.
+fn scenario(topology: &str, minutes: u32, options: &LoadOptions) -> Scenario {
+    let text =
+        format!("name: {topology}-{minutes}\ntopology: {topology}\nsteps: [hold: {minutes}m]");
+    let loaded = load_text(&text, Path::new("a.yaml"), Path::new(""), options);
+    loaded.unwrap().scenario
+}
+
+fn queue(scenarios: &[(&str, u32)]) -> Queue {
+    let entry = |&(topology, minutes): &(&str, u32)| Entry {
+        spec: RunSpec {
+            scenario: scenario(topology, minutes, &LoadOptions::default()),
+            options: Options::default(),
+        },
+        remaining: 1,
+    };
+    Queue {
+        entries: scenarios.iter().map(entry).collect(),
+        reuses_clusters: true,
+        is_repeated: false,
+        has_baseline: false,
+    }
+}
+
+fn next(queue: &mut Queue, previous: Option<&RunSpec>) -> Option<RunSpec> {
+    let left = previous.filter(|spec| spec.options.ending == Ending::Leave);
+    let context = Context {
+        reusable: left.map(|spec| &spec.scenario),
+        ..Context::default()
+    };
+    queue.next(&context).unwrap().map(|(_, spec)| spec)
+}
+
+/// The runs of one worker that empties the queue. `+` marks a run that leaves its cluster.
+fn order(mut queue: Queue) -> Vec<String> {
+    let first = next(&mut queue, None);
+    let specs = std::iter::successors(first, |previous| next(&mut queue, Some(previous)));
+    let describe = |spec: RunSpec| match spec.options.ending {
+        Ending::Leave => spec.scenario.name + "+",
+        _ => spec.scenario.name,
+    };
+    specs.map(describe).collect()
+}
+
+const MIXED: [(&str, u32); 4] = [
+    ("single", 1),
+    ("stacked-3", 2),
+    ("single", 4),
+    ("stacked-3", 3),
+];
+
+#[test]
+fn one_job_keeps_the_order_except_to_reuse_a_cluster() {
+    let mut reusing = queue(&MIXED);
+    assert_eq!(reusing.parallelize(NonZeroUsize::new(1)), Ok(1));
+    assert_eq!(
+        order(reusing),
+        ["single-1+", "single-4", "stacked-3-2+", "stacked-3-3"]
+    );
+    let fresh = Queue {
+        reuses_clusters: false,
+        ..queue(&MIXED)
+    };
+    assert_eq!(
+        order(fresh),
+        ["single-1", "stacked-3-2", "single-4", "stacked-3-3"]
+    );
+}
+
+#[test]
+fn parallel_jobs_start_the_longest_runs_and_reuse_their_own_clusters() {
+    let mut queue = queue(&MIXED);
+    assert_eq!(queue.parallelize(NonZeroUsize::new(2)), Ok(2));
+    let first = [(); 2].map(|()| next(&mut queue, None).unwrap());
+    let second = first
+        .each_ref()
+        .map(|previous| next(&mut queue, Some(previous)).unwrap());
+    let names = |specs: [RunSpec; 2]| specs.map(|spec| spec.scenario.name);
+    assert_eq!(names(first), ["single-4", "stacked-3-3"]);
+    assert_eq!(names(second), ["single-1", "stacked-3-2"]);
+    assert!(next(&mut queue, None).is_none());
+}
+
+#[test]
+fn parallelize_starts_no_more_jobs_than_runs() {
+    assert_eq!(queue(&MIXED).parallelize(NonZeroUsize::new(9)), Ok(4));
+    assert_eq!(queue(&[]).parallelize(NonZeroUsize::new(9)), Ok(1));
+}
+
+#[test]
+fn parallelize_refuses_baselines_and_fixed_networks() {
+    let compared = &mut queue(&MIXED);
+    compared.has_baseline = true;
+    assert!(compared.parallelize(NonZeroUsize::new(2)).is_err());
+
+    let options = LoadOptions {
+        network: "172.27.99.0/24".parse().ok(),
+        ..LoadOptions::default()
+    };
+    let fixed = &mut queue(&MIXED);
+    fixed.entries[3].spec.scenario = scenario("single", 1, &options);
+    assert!(fixed.parallelize(NonZeroUsize::new(2)).is_err());
+}
+
+#[test]
+fn repetitions_overlap_only_on_request() {
+    let repeated = &mut queue(&MIXED);
+    repeated.is_repeated = true;
+    assert_eq!(repeated.parallelize(None), Ok(1));
+    assert_eq!(repeated.parallelize(NonZeroUsize::new(2)), Ok(2));
+}
+
+#[test]
+fn parts_get_each_run_exactly_once_and_share_the_long_ones() {
+    let part = |partition: &str| {
+        let mut queue = queue(&MIXED);
+        queue.reuses_clusters = false;
+        queue.entries[0].remaining = 2;
+        queue.keep_part(partition.parse().unwrap());
+        order(queue)
+    };
+    assert_eq!(part("1/2"), ["single-4", "stacked-3-2", "single-1"]);
+    assert_eq!(part("2/2"), ["stacked-3-3", "single-1"]);
+    assert_eq!(part("6/6"), [""; 0]);
+}

@@ -1,0 +1,245 @@
+//! A batch from its plan to its report.
+//!
+//! `list`, `turns` and `search` each plan one kind of batch and implement its [`Strategy`]. `pool`
+//! executes the runs that the strategy chooses.
+
+mod list;
+mod pool;
+mod search;
+mod strategy;
+mod turns;
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::fs::File;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+pub use list::List;
+pub use pool::OpenSession;
+use quorate_engine::scenario::Scenario;
+use quorate_model::event::Verdict;
+use quorate_reports::report::html::PAGE;
+use quorate_reports::report::regression;
+use quorate_reports::report::terminal::Mode;
+use quorate_runner::results::{Baselines, Conclusion, Finished};
+use quorate_runner::state::retention::Retention;
+pub use strategy::RunSpec;
+use strategy::{Context, Strategy};
+
+use crate::page::Page;
+use crate::plan::{CompletedTask, Goal, Plan, Task};
+use crate::results::Results;
+use crate::say;
+use crate::store::{self, Store};
+
+/// The runs of one command. Creating a batch changes nothing on the host; [`Batch::run`] does.
+pub struct Batch {
+    strategy: Box<dyn Strategy>,
+    results: Results,
+    /// Created when the batch starts. A single run needs no directory besides its own.
+    store: Option<Store>,
+    /// No run starts once the finished runs have taken this long.
+    time_limit: Option<Duration>,
+    baselines: Baselines,
+    /// The maximum number of runs in flight.
+    jobs: usize,
+}
+
+/// Where a batch reports its progress and results.
+#[derive(Debug)]
+pub struct Output {
+    /// How much progress to print.
+    pub mode: Mode,
+    /// The file for a Markdown summary.
+    pub summary: Option<PathBuf>,
+    /// The file for a JUnit report.
+    pub junit: Option<PathBuf>,
+}
+
+impl Batch {
+    fn new(plan: Plan, strategy: impl Strategy + 'static, time_limit: Option<Duration>) -> Self {
+        let mut results = Results::new(plan);
+        if results.plan.partition.of > 1 {
+            let part = results.plan.partition;
+            let note = format!("This is part {part}. `quorate report --batch` merges the parts.");
+            results.notes.push(note);
+        }
+        Self {
+            strategy: Box::new(strategy),
+            results,
+            store: None,
+            time_limit,
+            baselines: Baselines::default(),
+            jobs: 1,
+        }
+    }
+
+    /// The distinct scenarios of the batch. A comparison has one for each variant.
+    pub fn specs(&self) -> Vec<&RunSpec> {
+        self.strategy.specs()
+    }
+
+    /// The name of the variant with this index, if the batch compares variants.
+    pub fn variant(&self, index: usize) -> Option<&str> {
+        self.results.plan.variant(index)
+    }
+
+    /// Allows up to `requested` runs at a time, or by default as many as suit this host. If the runs
+    /// cannot overlap although that was requested, prints the reason.
+    pub fn parallelize(&mut self, requested: Option<NonZeroUsize>) {
+        match self.strategy.parallelize(requested) {
+            Ok(jobs) => self.jobs = jobs,
+            Err(reason) if requested > Some(NonZeroUsize::MIN) => {
+                say(&format!("running one scenario at a time, because {reason}"));
+            }
+            Err(_) => {}
+        }
+    }
+
+    /// Creates the batch's directory, unless it has only one run.
+    fn open(&mut self) -> Result<(), Box<dyn Error>> {
+        let plan = &self.results.plan;
+        self.store = plan
+            .has_several_runs()
+            .then(|| Store::create(plan))
+            .transpose()?;
+        Ok(())
+    }
+
+    /// The next run, unless the batch is complete or its time is up.
+    fn next_run(
+        &mut self,
+        reusable: Option<&Scenario>,
+    ) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>> {
+        if self.time_limit.is_some_and(|limit| self.spent() >= limit) {
+            return Ok(None);
+        }
+        self.strategy.next(&Context {
+            done: &self.results.done,
+            reusable,
+            folder: self.store.as_ref().map(Store::folder),
+        })
+    }
+
+    /// Records and announces the run in `folder`. If runs overlap, returns a label for its progress.
+    fn start(
+        &mut self,
+        task: &Task,
+        scenario: &str,
+        folder: &Path,
+    ) -> Result<Option<String>, String> {
+        let Some(store) = &mut self.store else {
+            return Ok(None);
+        };
+        let number = store.add_run(folder, task)?;
+        let title = match task {
+            Task::Listed => scenario.to_owned(),
+            Task::Variant(index) => self.variant(*index).unwrap_or_default().to_owned(),
+            Task::Schedule(schedule) => schedule.to_string(),
+        };
+        say(&format!("\nrun {number}{}: {title}", self.outlook()));
+        Ok((self.jobs > 1).then(|| format!("{number:>2} {scenario:<22} ")))
+    }
+
+    /// Records a finished run, and updates the report.
+    fn finish(&mut self, task: Task, run: Finished) -> Result<(), Box<dyn Error>> {
+        self.results.done.push(CompletedTask { task, run });
+        self.write_page().map(drop)
+    }
+
+    fn spent(&self) -> Duration {
+        self.results
+            .runs()
+            .map(|run| run.summary.run.duration)
+            .sum()
+    }
+
+    /// The total number of runs and the remaining time, as far as they are known.
+    fn outlook(&self) -> String {
+        let minutes = |time: Duration| (time.as_secs_f64() / 60.0).ceil();
+        let done = self.results.done.len();
+        match (self.results.plan.runs(), self.time_limit) {
+            (Some(total), _) if done == 0 => format!(" of {total}"),
+            (Some(total), _) => {
+                let ratio = total.saturating_sub(done) as f64 / (done * self.jobs) as f64;
+                let left = minutes(self.spent().mul_f64(ratio));
+                format!(" of {total}, about {left} min left")
+            }
+            (None, Some(limit)) => {
+                let left = minutes(limit.saturating_sub(self.spent()));
+                format!(", up to {left} min left")
+            }
+            (None, None) => String::new(),
+        }
+    }
+
+    /// Writes the report, and returns it with its directory. Does nothing for a single run.
+    fn write_page(&self) -> Result<Option<(Page, &Path)>, Box<dyn Error>> {
+        let Some(folder) = self.store.as_ref().map(Store::folder) else {
+            return Ok(None);
+        };
+        let page = Page::of(&self.results, folder);
+        Page::forget_findings(folder)?;
+        page.write(folder)?;
+        Ok(Some((page, folder)))
+    }
+
+    /// Compares the runs with their baselines, writes and prints the reports, and returns the exit code.
+    fn conclude(&mut self, output: &Output, is_interrupted: bool) -> Result<u8, Box<dyn Error>> {
+        let runs = self.results.done.iter_mut().map(|done| &mut done.run);
+        self.results.comparisons = self.baselines.compare(runs)?;
+        let results = &self.results;
+        let page = self.write_page()?;
+        if let Some(path) = &output.summary {
+            let overview = page.as_ref().map(|(page, _)| page.markdown());
+            std::fs::write(path, results.markdown(overview)?)?;
+        }
+        if let Some(path) = &output.junit {
+            results.junit(File::create(path)?)?;
+        }
+        if let Some((page, folder)) = &page {
+            say(&format!("\n{}", page.lines(Some(folder)).join("\n")));
+            say(&format!("\nthe page: {}", folder.join(PAGE).display()));
+            self.suggest_baseline();
+        }
+        for comparison in &results.comparisons {
+            if output.mode == Mode::Quiet {
+                for line in regression::verdict(comparison) {
+                    say(&format!("{}: {line}", comparison.scenario));
+                }
+            } else {
+                say(&format!("\n{}", regression::lines(comparison).join("\n")));
+            }
+        }
+        // An interrupt between two runs appears in neither of them.
+        if is_interrupted && page.is_some() {
+            return Ok(Verdict::Interrupted.exit_code());
+        }
+        Ok(Conclusion::of(results.runs(), &results.comparisons).exit_code())
+    }
+
+    /// Prints the command that saves the runs as baselines, if they repeat their scenarios.
+    fn suggest_baseline(&self) {
+        let summaries = self.results.runs().map(|run| &run.summary);
+        let (scenarios, ids): (BTreeSet<_>, Vec<_>) = summaries
+            .filter(|summary| summary.verdict == Verdict::Passed)
+            .map(|summary| (&summary.run.scenario, summary.run.id.as_str()))
+            .unzip();
+        let is_list = matches!(self.results.plan.goal, Goal::List(_));
+        if is_list && self.results.comparisons.is_empty() && ids.len() > scenarios.len() {
+            let ids = ids.join(" ");
+            say(&format!(
+                "to save these runs as a baseline: quorate compare --save baselines/ {ids}"
+            ));
+        }
+    }
+
+    /// Deletes old runs other than those of this batch, and the batches that have no runs left.
+    fn delete_old_runs(&self, retention: Retention) -> Result<(), Box<dyn Error>> {
+        let own = Vec::from_iter(self.results.runs().map(|run| run.folder.clone()));
+        retention.apply(&own)?;
+        Ok(store::tidy()?)
+    }
+}

@@ -1,0 +1,58 @@
+//! Runs the variants in turn, each time on a new cluster.
+
+use std::error::Error;
+use std::time::Duration;
+
+use super::Batch;
+use super::strategy::{Context, RunSpec, Strategy, fingerprint};
+use crate::plan::{Goal, Partition, Plan, Task, by_variant};
+use crate::variants::Variants;
+
+/// The time limit of a comparison without a fixed number of runs.
+const TIME_LIMIT: Duration = Duration::from_secs(2 * 60 * 60);
+
+impl Batch {
+    /// Plans a comparison of two or more variants, given as one name and one spec for each. Every
+    /// variant runs `count` times, or by default until the answer is clear.
+    pub fn variants(
+        names: Vec<String>,
+        specs: Vec<RunSpec>,
+        count: Option<usize>,
+        partition: Partition,
+    ) -> Self {
+        let variants = Variants {
+            scenario: specs[0].scenario.name.clone(),
+            names,
+            count,
+        };
+        let plan = Plan {
+            goal: Goal::Variants(variants.clone()),
+            partition,
+            fingerprint: fingerprint(&specs),
+            skipped: Vec::new(),
+        };
+        Self::new(
+            plan,
+            Turns { variants, specs },
+            count.is_none().then_some(TIME_LIMIT),
+        )
+    }
+}
+
+struct Turns {
+    variants: Variants,
+    specs: Vec<RunSpec>,
+}
+
+impl Strategy for Turns {
+    fn specs(&self) -> Vec<&RunSpec> {
+        self.specs.iter().collect()
+    }
+
+    fn next(&mut self, context: &Context<'_>) -> Result<Option<(Task, RunSpec)>, Box<dyn Error>> {
+        let next = self
+            .variants
+            .next(&by_variant(&self.variants, context.done));
+        Ok(next.map(|index| (Task::Variant(index), self.specs[index].clone())))
+    }
+}

@@ -1,0 +1,80 @@
+//! The finished runs of a batch, from which all of its reports are computed.
+
+use std::error::Error;
+use std::io::Write;
+
+use quorate_model::comparison::Comparison;
+use quorate_model::event::Verdict;
+use quorate_reports::report::{junit, regression};
+use quorate_runner::results::Finished;
+
+use crate::plan::{CompletedTask, Goal, Plan, Task};
+
+/// The plan of a batch and the runs that have finished.
+#[derive(Debug)]
+pub struct Results {
+    pub(crate) plan: Plan,
+    pub(crate) done: Vec<CompletedTask>,
+    /// The comparisons with baselines.
+    pub(crate) comparisons: Vec<Comparison>,
+    /// Remarks about the parts of the batch, one sentence each.
+    pub(crate) notes: Vec<String>,
+}
+
+impl Results {
+    pub(crate) fn new(plan: Plan) -> Self {
+        Self {
+            plan,
+            done: Vec::new(),
+            comparisons: Vec::new(),
+            notes: Vec::new(),
+        }
+    }
+
+    pub(crate) fn runs(&self) -> impl Iterator<Item = &Finished> {
+        self.done.iter().map(|done| &done.run)
+    }
+
+    /// The scenario name of each listed run that has not finished.
+    pub(crate) fn missing(&self) -> Vec<String> {
+        let Goal::List(names) = &self.plan.goal else {
+            return Vec::new();
+        };
+        // The names in event logs are masked.
+        let mut missing = quorate_model::secret::masked(names);
+        for run in self.runs() {
+            let name = &run.summary.run.scenario;
+            if let Some(index) = missing.iter().position(|planned| planned == name) {
+                missing.remove(index);
+            }
+        }
+        missing
+    }
+
+    /// The Markdown summary for a CI job: `overview`, followed by the reports of the listed runs that
+    /// did not pass. Without an overview, it has the report of every run.
+    ///
+    /// # Errors
+    /// If an event log can no longer be read.
+    pub fn markdown(&self, overview: Option<String>) -> Result<String, Box<dyn Error>> {
+        let Some(mut text) = overview else {
+            return self.runs().map(Finished::markdown).collect();
+        };
+        text.extend(self.comparisons.iter().map(regression::markdown));
+        for CompletedTask { task, run } in &self.done {
+            let has_passed =
+                run.summary.verdict == Verdict::Passed && run.summary.known_failure.is_none();
+            if *task == Task::Listed && !has_passed {
+                text += &run.markdown()?;
+            }
+        }
+        Ok(text)
+    }
+
+    /// Writes a JUnit report with one test suite for each run. Fails if writing fails.
+    pub fn junit(&self, to: impl Write) -> Result<(), Box<dyn Error>> {
+        let runs = Vec::from_iter(self.runs().map(|run| (&run.summary, run.folder.as_path())));
+        let missing = self.missing().len();
+        Ok(junit::write_batch(&runs, &self.plan.skipped, missing, to)?)
+    }
+}
