@@ -26,6 +26,11 @@ jobs:
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        # Each part runs a share of the scenarios. Add numbers to finish sooner.
+        part: [1, 2]
     env:
       QUORATE_PROVIDER: docker
     steps:
@@ -37,15 +42,44 @@ jobs:
           curl --fail --location "${QUORATE_RELEASE:?set it in this workflow}/quorate-x86_64-unknown-linux-gnu.tar.gz" |
             sudo tar --extract --gzip --directory /usr/local/bin quorate
           quorate setup --yes
-      - run: quorate run failover/scenarios/*.yaml --summary "$GITHUB_STEP_SUMMARY"
+      - run: quorate run failover/scenarios/*.yaml --partition "$PART"
+        env:
+          PART: ${{ matrix.part }}/${{ strategy.job-total }}
       - uses: actions/upload-artifact@v7
         if: always()
         with:
-          name: reports
+          name: part-${{ matrix.part }}
+          overwrite: true
           path: |
             quorate-state
             !quorate-state/runs/*/credentials
             !quorate-state/runs/*/ssh
+
+  # Merges the parts into one summary, and into report.html in the artifact `reports`.
+  report:
+    needs: containers
+    if: always() && needs.containers.result != 'skipped'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - name: Install Quorate
+        run: |
+          curl --fail --location "${QUORATE_RELEASE:?set it in this workflow}/quorate-x86_64-unknown-linux-gnu.tar.gz" |
+            sudo tar --extract --gzip --directory /usr/local/bin quorate
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: part-*
+          path: reports
+      - run: quorate report --batch reports --out reports --format markdown >> "$GITHUB_STEP_SUMMARY"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: reports
+          path: reports
+          overwrite: true
+      # With this step, a branch protection rule needs only this job, however many parts there are.
+      - name: Fail unless all parts have passed
+        if: needs.containers.result != 'success'
+        run: exit 1
 
   # Needs no root. Prepare the runner as described in failover/README.md, then set the repository variable
   # QUORATE_NIGHTLY to `true`.

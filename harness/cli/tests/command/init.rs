@@ -117,6 +117,7 @@ fn workflow_jobs_run_the_scenarios_with_a_pinned_provider_and_version() {
         let printed = duct::cmd!("bash", "-c", script, env!("CARGO_BIN_EXE_quorate"))
             .dir(repository.path())
             .env("GITHUB_STEP_SUMMARY", "summary.md")
+            .env("PART", "1/2")
             .env("QUORATE_PROVIDER", provider)
             .env("QUORATE_KUBERNETES_VERSION", version)
             .read()

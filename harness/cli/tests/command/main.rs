@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod batch;
 mod bombs;
 mod circles;
 mod cluster;

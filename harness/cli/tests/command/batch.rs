@@ -1,0 +1,190 @@
+//! Tests parallel and sharded batches on hosts where no cluster can start.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use duct::Expression;
+use serde_json::Value;
+
+use crate::common;
+
+/// Writes one scenario for each number of minutes, named `hold-MINUTES`, and returns their files.
+fn write_scenarios(folder: &Path, minutes: &[u32]) -> Vec<String> {
+    let write = |minutes: &u32| {
+        let file = folder.join(format!("hold-{minutes}.yaml"));
+        let text = format!("name: hold-{minutes}\ntopology: single\nsteps: [hold: {minutes}m]\n");
+        fs::write(&file, text).unwrap();
+        file.display().to_string()
+    };
+    minutes.iter().map(write).collect()
+}
+
+/// `quorate run` with these options on three scenarios, with only the programs in `path`.
+fn run(folder: &Path, path: &str, options: &[&str]) -> Expression {
+    let mut args = write_scenarios(folder, &[1, 3, 2]);
+    args.insert(0, "run".to_owned());
+    args.extend(options.iter().map(|option| (*option).to_owned()));
+    common::command_with_path(path, args)
+        .env("QUORATE_STATE", folder.join("state"))
+        .env("QUORATE_PROVIDER", "docker")
+        .env_remove("QUORATE_NETWORK")
+}
+
+fn read_json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+}
+
+/// `NAME VERDICT` for each run in the report of a batch, sorted.
+fn rows(report: &Value) -> Vec<String> {
+    let text = |row: &Value, key: &str| row[key].as_str().unwrap().to_owned();
+    let rows = report["rows"].as_array().unwrap().iter();
+    let mut rows = Vec::from_iter(rows.map(|row| text(row, "name") + " " + &text(row, "verdict")));
+    rows.sort();
+    rows
+}
+
+/// The rows of the only batch in the state directory below `folder`.
+fn rows_of_batch(folder: &Path) -> Vec<String> {
+    let mut batches = fs::read_dir(folder.join("state/batches")).unwrap();
+    let batch = batches.next().unwrap().unwrap().path();
+    rows(&read_json(&batch.join("report.json")))
+}
+
+#[test]
+fn parallel_runs_are_labelled_and_end_in_one_report() {
+    for (options, is_parallel) in [
+        (&["--jobs", "2"][..], true),
+        (&["--jobs", "2", "--network", "172.27.99.0/24"], false),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let output = run(folder.path(), "/nonexistent", options).run().unwrap();
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{printed}");
+        assert_eq!(
+            rows_of_batch(folder.path()),
+            ["hold-1 broken", "hold-2 broken", "hold-3 broken"]
+        );
+        let has_label = printed.lines().any(|line| line.starts_with(" 3 hold-"));
+        assert_eq!(has_label, is_parallel, "{printed}");
+        assert_eq!(
+            printed.contains("one scenario at a time"),
+            !is_parallel,
+            "{printed}"
+        );
+    }
+}
+
+#[test]
+fn ctrl_c_interrupts_all_runs_in_flight_and_starts_no_more() {
+    let folder = tempfile::tempdir().unwrap();
+    let hang = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stand-ins/hang");
+    for program in ["docker", "ip", "ssh", "ssh-keygen", "vagrant"] {
+        symlink(&hang, folder.path().join(program)).unwrap();
+    }
+    let path = format!(
+        "{}:{}",
+        folder.path().display(),
+        std::env::var("PATH").unwrap()
+    );
+    let quorate = run(folder.path(), &path, &["--jobs", "2"]).start().unwrap();
+    let started = Instant::now();
+    while fs::read_dir(folder.path().join("state/runs")).map_or(0, Iterator::count) < 2 {
+        if started.elapsed() > Duration::from_secs(60) {
+            quorate.kill().unwrap();
+            panic!("two runs did not start: {:?}", quorate.wait());
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    let interrupt = format!("kill -INT {}", quorate.pids()[0]);
+    duct::cmd!("sh", "-c", interrupt).run().unwrap();
+    let output = quorate.wait().unwrap();
+    assert_eq!(output.status.code(), Some(130), "{output:?}");
+    assert_eq!(
+        rows_of_batch(folder.path()),
+        ["hold-2 interrupted", "hold-3 interrupted"]
+    );
+}
+
+/// A repository after `quorate init`, in which the commands of its workflow can run.
+struct Repository(tempfile::TempDir);
+
+impl Repository {
+    fn init() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let output = common::command(["init"]).dir(folder.path()).run().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        symlink(env!("CARGO_BIN_EXE_quorate"), folder.path().join("quorate")).unwrap();
+        Self(folder)
+    }
+
+    /// Runs the `quorate` step of a job, with no other programs, and returns its exit code.
+    fn run_job(&self, job: &str, part: usize) -> Option<i32> {
+        let folder = self.0.path();
+        let workflow = fs::read_to_string(folder.join(".github/workflows/failover.yml")).unwrap();
+        let workflow: Value = serde_saphyr::from_str(&workflow).unwrap();
+        let steps = workflow["jobs"][job]["steps"].as_array().unwrap().iter();
+        let mut scripts = steps.filter_map(|step| step["run"].as_str());
+        let script = scripts
+            .find(|script| script.starts_with("quorate "))
+            .unwrap();
+        // The job `report` downloads the state directory of each part to this place.
+        let state = folder.join(format!("reports/part-{part}"));
+        let output = duct::cmd!("/bin/sh", "-c", script)
+            .dir(folder)
+            .env("PATH", folder)
+            .env("PART", format!("{part}/2"))
+            .env("QUORATE_PROVIDER", "docker")
+            .env("QUORATE_STATE", state)
+            .env("GITHUB_STEP_SUMMARY", "summary.md")
+            .stdin_null()
+            .unchecked();
+        output.run().unwrap().status.code()
+    }
+
+    fn merge(&self) -> Value {
+        assert_eq!(self.run_job("report", 0), Some(0));
+        read_json(&self.0.path().join("reports/report.json"))
+    }
+}
+
+fn mentions_missing_part(report: &Value) -> bool {
+    report["notes"].to_string().contains("Part 2 of 2")
+}
+
+#[test]
+fn workflow_runs_each_scenario_in_one_part_and_merges_the_parts() {
+    let repository = Repository::init();
+    let folder = repository.0.path();
+    write_scenarios(&folder.join("failover/scenarios"), &[20, 30]);
+
+    assert_eq!(repository.run_job("containers", 1), Some(2));
+    let report = repository.merge();
+    assert_eq!(rows(&report), ["hold-30 broken", "kill-one-master broken"]);
+    assert!(mentions_missing_part(&report), "{report}");
+
+    assert_eq!(repository.run_job("containers", 2), Some(2));
+    let report = repository.merge();
+    assert_eq!(
+        rows(&report),
+        ["hold-20 broken", "hold-30 broken", "kill-one-master broken"]
+    );
+    assert!(!mentions_missing_part(&report), "{report}");
+    let summary = fs::read_to_string(folder.join("summary.md")).unwrap();
+    for row in report["rows"].as_array().unwrap() {
+        let link = row["link"].as_str().unwrap();
+        assert!(folder.join("reports").join(link).is_file(), "{link}");
+        assert!(summary.contains(link), "{summary}");
+    }
+}
+
+#[test]
+fn workflow_accepts_more_parts_than_scenarios() {
+    let repository = Repository::init();
+    assert_eq!(repository.run_job("containers", 1), Some(2));
+    assert_eq!(repository.run_job("containers", 2), Some(0));
+    let report = repository.merge();
+    assert_eq!(rows(&report), ["kill-one-master broken"]);
+    assert!(!mentions_missing_part(&report), "{report}");
+}
