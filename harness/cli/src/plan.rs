@@ -32,18 +32,18 @@ const FENCE_OF_VMS: &str = ". Virtual machines have this fence only inside: it i
                             `nft flush ruleset` removes it, and network plugins that use eBPF can bypass it";
 
 pub(crate) async fn run(Args { run: args }: Args) -> Exit {
-    let Some(work) = args.work(false).await? else {
+    let Some(batch) = args.batch().await? else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
     let mut versions = BTreeSet::new();
-    for (index, spec) in work.batch.specs().into_iter().enumerate() {
+    for (index, spec) in batch.specs().into_iter().enumerate() {
         let mut scenario = spec.scenario.clone();
         let disposable = scenario.cluster.disposable;
         let outline = outline(&mut scenario, args.common.build.provider.as_deref()).await?;
         if disposable {
             versions.insert(outline.kubernetes_version());
         }
-        match work.batch.variant(index) {
+        match batch.variant(index) {
             Some(name) => crate::print_text(&format!("{name}: {outline}\n")),
             None => crate::print_text(&format!("{outline}\n")),
         }?;

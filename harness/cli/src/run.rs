@@ -1,7 +1,6 @@
 //! `quorate run`: runs scenarios, or one scenario on several variants of a cluster.
 
 use std::error::Error;
-use std::io::Write;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -10,9 +9,9 @@ use quorate_batch::{Batch, List, RunSpec, Suite};
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::plan;
 use quorate_engine::scenario::{Scenario, ShippedScenario, StepSource};
+use quorate_model::KubernetesVersion;
 use quorate_model::event::Verdict;
 use quorate_model::problem::Problem;
-use quorate_model::{KubernetesVersion, output};
 use quorate_runner::{Ending, Options};
 use quorate_syntax::overrides::Override;
 
@@ -106,13 +105,6 @@ pub(crate) struct Args {
     pub(super) common: driver::Args,
 }
 
-/// The runs that `quorate run` executes and `quorate plan` shows.
-pub(super) struct Work {
-    pub(super) batch: Batch,
-    /// Suite scenarios that are skipped because a download failed.
-    failed_downloads: Vec<&'static str>,
-}
-
 /// A cluster that scenarios run on.
 struct Variant {
     name: String,
@@ -121,15 +113,13 @@ struct Variant {
 
 impl Args {
     /// The runs that the command line asks for. `None` after printing the errors in their files.
-    ///
-    /// With `may_download`, the suite downloads software to find out which scenarios can run.
-    pub(super) async fn work(&self, may_download: bool) -> Result<Option<Work>, Box<dyn Error>> {
+    pub(super) async fn batch(&self) -> Result<Option<Batch>, Box<dyn Error>> {
         if self.scenarios.is_empty() && !self.suite {
             let fix = "`quorate run kill-one-master` cuts the power to a master, and `quorate scenarios` lists all others";
             return Err(Problem::new("which scenario?", fix).into());
         }
         match &self.variants()?[..] {
-            [only] => list(self, &only.load, may_download).await,
+            [only] => list(self, &only.load).await,
             variants => comparison(self, variants),
         }
     }
@@ -218,41 +208,22 @@ fn count(text: &str) -> Result<usize, &'static str> {
 
 pub(crate) async fn run(args: Args) -> Exit {
     args.common.clean_up().await?;
-    let Some(mut work) = args.work(true).await? else {
+    let Some(mut batch) = args.batch().await? else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };
-    work.batch.parallelize(args.jobs);
-    let code = args.common.run(work.batch, &args.selection()).await?;
-    for scenario in &work.failed_downloads {
-        let _ = writeln!(
-            output::stderr(),
-            "error: {scenario} did not run because a download failed"
-        );
-    }
-    Ok(exit_code(code, &work.failed_downloads))
-}
-
-/// A failed download makes the suite incomplete, which outranks the results of its other scenarios.
-fn exit_code(of_runs: ExitCode, failed_downloads: &[&str]) -> ExitCode {
-    if failed_downloads.is_empty() || of_runs == ExitCode::from(Verdict::Interrupted.exit_code()) {
-        return of_runs;
-    }
-    ExitCode::from(Verdict::Broken.exit_code())
+    batch.parallelize(args.jobs);
+    args.common.run(batch, &args.selection()).await
 }
 
 /// The named scenarios or the suite, on one kind of cluster.
-async fn list(
-    args: &Args,
-    load: &LoadOptions,
-    may_download: bool,
-) -> Result<Option<Work>, Box<dyn Error>> {
+async fn list(args: &Args, load: &LoadOptions) -> Result<Option<Batch>, Box<dyn Error>> {
     let options = Options {
         // A baseline is about new clusters.
         uses_standing: !args.fresh && args.baseline.is_none(),
         ..args.options(load)?
     };
     let suite = if args.suite {
-        Suite::select(load, may_download.then_some(&options.sources)).await?
+        Suite::select(load).await?
     } else {
         Suite::default()
     };
@@ -278,14 +249,11 @@ async fn list(
         partition: args.common.partition,
         skipped: suite.skipped,
     })?;
-    Ok(Some(Work {
-        batch,
-        failed_downloads: suite.failed_downloads,
-    }))
+    Ok(Some(batch))
 }
 
 /// One scenario on each variant in turn, every time on a new cluster.
-fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Work>, Box<dyn Error>> {
+fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Batch>, Box<dyn Error>> {
     let is_plain = !args.console && args.baseline.is_none();
     let ([file], true) = (&args.scenarios[..], is_plain) else {
         return Err(Problem::new(
@@ -306,10 +274,8 @@ fn comparison(args: &Args, variants: &[Variant]) -> Result<Option<Work>, Box<dyn
         .iter()
         .map(|variant| variant.name.clone())
         .collect();
-    Ok(Some(Work {
-        batch: Batch::variants(names, specs, args.count, args.common.partition),
-        failed_downloads: Vec::new(),
-    }))
+    let partition = args.common.partition;
+    Ok(Some(Batch::variants(names, specs, args.count, partition)))
 }
 
 /// Loads all files before giving up, to report all problems at once.
@@ -339,21 +305,4 @@ pub(super) fn load(file: &Path, options: &LoadOptions) -> Option<Scenario> {
     }
     print_problems(&problems);
     loaded
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn exit_code_is_2_after_a_failed_download_unless_interrupted() {
-        for (of_runs, expected) in [(0, 2), (1, 2), (3, 2), (130, 130)] {
-            let of_runs = ExitCode::from(of_runs);
-            assert_eq!(exit_code(of_runs, &[]), of_runs);
-            assert_eq!(
-                exit_code(of_runs, &["original-recipe"]),
-                ExitCode::from(expected)
-            );
-        }
-    }
 }

@@ -182,23 +182,23 @@ fn a_name_never_hides_a_file_of_the_user() {
 fn the_suite_ignores_files_of_the_user_and_says_what_it_skips() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("kill-one-master.yaml"), "mine").unwrap();
-    for (options, expected) in [
-        (
-            &[][..],
-            "skipped original-recipe: Calico cannot be downloaded\nerror: several scenarios need a folder",
-        ),
-        (&["--source", "calico=folder:none"], "no source has Calico"),
-    ] {
+    for (options, skips_calico) in [(&[][..], false), (&["--topology", "stacked-3"], true)] {
         // `--baseline` stops the command after it has read all scenarios.
         let output = common::command([&["run", "--suite", "--baseline", "none"], options].concat())
-            .env("QUORATE_UPSTREAM", "http://127.0.0.1:1")
-            .env("QUORATE_CACHE", folder.path().join("cache"))
             .env("QUORATE_STATE", folder.path().join("state"))
             .dir(folder.path())
             .run()
             .unwrap();
         let printed = String::from_utf8_lossy(&output.stderr);
-        assert!(printed.contains(expected), "{printed}");
+        assert!(
+            printed.contains("several scenarios need a folder"),
+            "{printed}"
+        );
+        assert_eq!(
+            printed.contains("skipped original-recipe"),
+            skips_calico,
+            "{printed}"
+        );
     }
 }
 

@@ -176,7 +176,10 @@ impl SoftwareRequest {
             programs::coredns(&kubernetes, &self.sources.coredns, self.dns, context).await?;
         let crictl = programs::crictl(&kubernetes, &self.sources.crictl, context).await?;
         let calico = match &self.calico {
-            Some(release) => Some(obtain_calico(release, &self.sources, context).await?),
+            Some(release) => {
+                let default = [SoftwareSource::Cache, SoftwareSource::Upstream];
+                Some(obtain(release, or_default(&self.sources.calico, &default), context).await?)
+            }
             None => None,
         };
         Ok(Software {
@@ -187,31 +190,6 @@ impl SoftwareRequest {
             crictl,
             calico,
         })
-    }
-}
-
-async fn obtain_calico(
-    release: &CalicoRelease,
-    sources: &Sources,
-    context: &Context,
-) -> Result<Calico> {
-    let default = [SoftwareSource::Cache, SoftwareSource::Upstream];
-    obtain(release, or_default(&sources.calico, &default), context).await
-}
-
-/// Downloads Calico unless this host has it. Returns false if the default sources do not have it, and
-/// fails if those that the user has named do not.
-pub async fn try_to_get_calico(release: &CalicoRelease, sources: &Sources) -> Result<bool> {
-    let context = Context::new(
-        Cache::of_user()?.create()?,
-        &Recorder::unwritten(),
-        &CancellationToken::new(),
-    );
-    match obtain_calico(release, sources, &context).await {
-        Err(ArtifactError::Unavailable(_)) if sources.calico.is_empty() => Ok(false),
-        // The run tries again, and is broken if that fails too.
-        Err(ArtifactError::Temporary(_)) => Ok(true),
-        result => result.map(|_| true),
     }
 }
 
