@@ -4,9 +4,10 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use quorate_model::output;
+use quorate_runner::cluster::clean_up_killed_consoles;
 use quorate_runner::cluster::persistent::Standing;
 
-use crate::{Exit, driver};
+use crate::Exit;
 
 /// Remove the cluster of `up`
 ///
@@ -15,7 +16,7 @@ use crate::{Exit, driver};
 pub(crate) struct Args {}
 
 pub(crate) async fn run() -> Exit {
-    driver::clean_up_after_consoles().await;
+    clean_up_killed_consoles().await;
     match Standing::find()? {
         Some(standing) => {
             standing.hold(say).await?.remove().await?;

@@ -188,7 +188,7 @@ pub struct Run {
 
 impl Run {
     /// When its last event was recorded.
-    pub(crate) fn last_event(&self) -> Moment {
+    pub fn last_event(&self) -> Moment {
         Moment::START + self.duration
     }
 }
