@@ -91,16 +91,17 @@ pub(super) async fn runtimes(
 }
 
 /// Waits until no connection between etcd members is stuck.
-pub(super) async fn peers(Testbed { fleet, .. }: &Testbed) -> Result<()> {
+///
+/// TCP's backoff can delay the next retry by a minute after a fault has ended. The first fault of a
+/// run must not meet such a connection. After the last step, only its ability to recover matters.
+pub(super) async fn peers(testbed: &Testbed) -> Result<()> {
+    let fleet = &testbed.fleet;
     let script = ("peers.sh", include_str!("peers.sh"));
-    join_all(
-        fleet
-            .members()
-            .map(|machine| run(fleet, machine, script, Vec::new())),
-    )
-    .await
-    .into_iter()
-    .collect()
+    let args = Vec::from_iter(testbed.was_healthy().then_some("--or-reachable"));
+    let each = fleet
+        .members()
+        .map(|machine| run(fleet, machine, script, args.clone()));
+    join_all(each).await.into_iter().collect()
 }
 
 /// Fails unless the DNS has all its pods. A cluster has none if CoreDNS could not be downloaded.

@@ -14,11 +14,19 @@ const IDLE: &str = "0      0      172.27.11.20:33240 172.27.11.10:2380  timer:(k
 const WAITING: &str = "0      41     172.27.11.20:33244 172.27.11.10:2380  timer:(on,204ms,0)";
 /// A connection that has sent the same data seven times without an answer.
 const STUCK: &str = "0      1362   172.27.11.20:2380  172.27.11.30:39456 timer:(on,22sec,7)";
+/// The other end of that connection.
+const PEER: &str = "172.27.11.30";
 
-/// Runs the script. The first `stuck` calls of `ss` print a stuck connection. Also returns the
-/// number of calls.
-fn peers(stuck: usize) -> (Output, usize) {
+/// Runs the script. The first `stuck` calls of `ss` print a stuck connection. `reachable` is
+/// the only address that accepts new connections. Also returns the number of calls.
+fn peers(stuck: usize, args: &[&str], reachable: &str) -> (Output, usize) {
     let folder = tempfile::tempdir().unwrap();
+    // The script connects under `timeout`, so this stub keeps the test off the network.
+    let timeout = folder.path().join("timeout");
+    let connect =
+        format!("#!/bin/sh\ncase $4 in */dev/tcp/{reachable}/2380) ;; *) exit 1 ;; esac\n");
+    std::fs::write(&timeout, connect).unwrap();
+    std::fs::set_permissions(&timeout, std::fs::Permissions::from_mode(0o755)).unwrap();
     let ss = folder.path().join("ss");
     let calls = folder.path().join("calls");
     let print_connections = format!(
@@ -34,21 +42,24 @@ fn peers(stuck: usize) -> (Output, usize) {
     )
     .unwrap();
     std::fs::set_permissions(&ss, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let output = run(folder.path());
+    let output = run(folder.path(), args);
     (
         output,
         std::fs::read_to_string(calls).unwrap().lines().count(),
     )
 }
 
-fn run(folder: &Path) -> Output {
+fn run(folder: &Path, args: &[&str]) -> Output {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/execute/peers.sh");
-    common::bash([script], folder).run().unwrap()
+    let arguments = [script.to_str().unwrap()]
+        .into_iter()
+        .chain(args.iter().copied());
+    common::bash(arguments, folder).run().unwrap()
 }
 
 #[test]
 fn idle_connections_and_first_attempts_are_healthy() {
-    let (output, calls) = peers(0);
+    let (output, calls) = peers(0, &[], PEER);
     assert!(output.status.success() && calls == 1, "{calls}: {output:?}");
 }
 
@@ -58,7 +69,7 @@ fn a_failing_ss_is_an_error() {
     let ss = folder.path().join("ss");
     std::fs::write(&ss, "#!/bin/sh\necho 'ss: cannot' >&2\nexit 1\n").unwrap();
     std::fs::set_permissions(&ss, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let output = run(folder.path());
+    let output = run(folder.path(), &[]);
     assert!(
         !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("ss: cannot"),
         "{output:?}"
@@ -67,6 +78,15 @@ fn a_failing_ss_is_an_error() {
 
 #[test]
 fn the_script_waits_while_a_connection_is_stuck() {
-    let (output, calls) = peers(3);
+    let (output, calls) = peers(3, &[], PEER);
     assert!(output.status.success() && calls == 4, "{calls}: {output:?}");
+}
+
+#[test]
+fn or_reachable_accepts_a_stuck_connection_only_if_its_peer_answers() {
+    for (reachable, expected_calls) in [(PEER, 1), ("172.27.11.10", 4)] {
+        let (output, calls) = peers(3, &["--or-reachable"], reachable);
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(calls, expected_calls, "{reachable}");
+    }
 }
