@@ -150,17 +150,22 @@ impl<'a> DisposableCluster<'a> {
         let fleet = &testbed.fleet;
         let span = testbed.recorder.span(Phase::BringUp, "reuse the cluster");
         let work = async {
-            try_join(
-                self.machines.restore_fence(),
-                fleet.connect(&testbed.cancel),
-            )
-            .await
-            .map_err(broken)?;
-            forget_restarts(testbed).await?;
-            let client = testbed.access.through_balancer().await.map_err(broken)?;
-            clear_until_done(client, ClearScope::Writes, |error| span.progress(error))
+            let machines = async {
+                try_join(
+                    self.machines.restore_fence(),
+                    fleet.connect(&testbed.cancel),
+                )
                 .await
-                .map_err(broken)
+                .map_err(broken)?;
+                forget_restarts(testbed).await
+            };
+            let objects = async {
+                let client = testbed.access.through_balancer().await.map_err(broken)?;
+                clear_until_done(client, ClearScope::Writes, |error| span.progress(error))
+                    .await
+                    .map_err(broken)
+            };
+            try_join(machines, objects).await.map(drop)
         };
         end(
             &span,

@@ -112,7 +112,10 @@ impl<'a> Execution<'a> {
     /// fault could not be reverted.
     pub(crate) async fn wind_down(&self, ended: &Result<()>) -> Result<()> {
         let reverted = world::wind_down(self.testbed, ended).await;
-        if self.testbed.scenario.steps_from != StepSource::Nowhere || ended.is_err() {
+        if self.testbed.standing.is_some() && ended.is_ok() && reverted.is_ok() {
+            // A persistent cluster keeps its logs. The output of commands must still be masked.
+            secrets::learn(self.testbed).await;
+        } else if self.testbed.scenario.steps_from != StepSource::Nowhere || ended.is_err() {
             logs::collect(self.testbed).await;
         }
         reverted

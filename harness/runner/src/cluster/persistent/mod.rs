@@ -17,6 +17,7 @@ mod update;
 use std::time::Duration;
 
 pub(super) use borrow::{find, run};
+use futures::future::try_join_all;
 use quorate_model::State;
 use quorate_model::problem::{Error, Problem};
 use quorate_remote::fleet::Fleet;
@@ -183,8 +184,11 @@ impl BorrowedCluster {
 /// Fails if a machine is not running, for example because the host has rebooted.
 async fn require_running(fleet: &Fleet) -> Result<(), Error> {
     let cancel = CancellationToken::new();
-    for machine in fleet.machines() {
-        let state = fleet.state(&machine.name, &cancel).await?.state;
+    let each = fleet
+        .machines()
+        .map(|machine| fleet.state(&machine.name, &cancel));
+    for (machine, report) in fleet.machines().zip(try_join_all(each).await?) {
+        let state = report.state;
         if state != State::Running {
             let problem = format!("{} of the persistent cluster is {state}", machine.name);
             return Err(Problem::new(problem, REBUILD).into());
