@@ -26,6 +26,7 @@ mod attach;
 mod baseline;
 mod boxes;
 mod caretaker;
+mod check;
 mod clean;
 mod cluster;
 mod compare;
@@ -65,6 +66,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    Check(check::Args),
     Scenarios(scenarios::Args),
     Run(Box<run::Args>),
     Explore(Box<explore::Args>),
@@ -128,6 +130,7 @@ pub fn main() -> ExitCode {
         return fail(problem);
     }
     let exit = match cli.command {
+        Command::Check(args) => block_on(check::run(args)),
         Command::Scenarios(args) => scenarios::run(&args),
         Command::Run(args) => block_on(run::run(*args)),
         Command::Explore(args) => block_on(explore::run(*args)),

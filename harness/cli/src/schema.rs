@@ -4,6 +4,7 @@ use clap::ValueEnum;
 use quorate_builder::topology::schema as topology_schema;
 use quorate_engine::scenario;
 use quorate_reports::compare::baseline::Baseline;
+use quorate_reports::forecast::CheckReport;
 use quorate_reports::report::Summary;
 use quorate_reports::report::json::Report;
 use quorate_syntax::cluster_file::CLUSTER;
@@ -21,6 +22,8 @@ pub(crate) enum SchemaKind {
     Baseline,
     /// report.json of a batch of runs
     Batch,
+    /// The output of `quorate check --format json`
+    Check,
 }
 
 impl SchemaKind {
@@ -30,6 +33,7 @@ impl SchemaKind {
             Self::Topology => topology_schema(),
             Self::Cluster => CLUSTER.schema(),
             Self::Report => derived::<Report<Summary>>(),
+            Self::Check => derived::<CheckReport>(),
             Self::Baseline => derived::<Baseline>(),
             Self::Batch => derived::<quorate_batch::Page>(),
         };

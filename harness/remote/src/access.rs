@@ -363,8 +363,15 @@ async fn connector(kubeconfig: Kubeconfig) -> Result<Connector, AccessError> {
 }
 
 async fn client(kubeconfig: Kubeconfig) -> Result<Client, AccessError> {
-    let mut config =
-        Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+    client_for(Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?)
+}
+
+/// Creates a client that never retries, and connects without a proxy.
+///
+/// # Errors
+/// Fails if the credentials are invalid, or if their exec plugin fails.
+pub fn client_for(mut config: Config) -> Result<Client, AccessError> {
+    quorate_connector::choose_crypto_provider();
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.read_timeout = Some(READ_TIMEOUT);
     config.default_retry = false;

@@ -10,7 +10,7 @@
 //!
 //! [`state`] keeps the directory and the ledger of each run. [`attach`] writes the cluster file of an
 //! existing cluster, [`support`] finds the steps that the machines cannot take, and [`outline`]
-//! describes a run without starting it. [`jobs`] decides how many runs fit on this host.
+//! describes a run without starting it. [`check`] reads a cluster for `quorate check`. [`jobs`] decides how many runs fit on this host.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
@@ -21,6 +21,7 @@
 
 mod artifacts;
 pub mod attach;
+pub mod check;
 pub mod cluster;
 mod execute;
 pub mod jobs;

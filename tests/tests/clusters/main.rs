@@ -12,6 +12,7 @@ mod bugs;
 mod by_hand;
 mod calico;
 mod case;
+mod check;
 mod client_trait;
 mod clients;
 mod evidence;
@@ -42,6 +43,7 @@ fn main() {
         bugs::cases(),
         by_hand::cases(),
         calico::cases(),
+        check::cases(),
         client_trait::cases(),
         clients::cases(),
         evidence::cases(),

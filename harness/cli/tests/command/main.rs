@@ -4,6 +4,7 @@
 
 mod batch;
 mod bombs;
+mod check;
 mod circles;
 mod cluster;
 mod common;

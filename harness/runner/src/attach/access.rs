@@ -53,7 +53,11 @@ pub(super) async fn kubeconfig(
 }
 
 /// Reads a small file. The limit is for one that never ends.
-async fn read(fleet: &Fleet, machine: &MachineName, path: &str) -> Result<String, Error> {
+pub(crate) async fn read(
+    fleet: &Fleet,
+    machine: &MachineName,
+    path: &str,
+) -> Result<String, Error> {
     let read = fleet
         .ssh(machine)?
         .command(["head", "-c", "1048576", path])

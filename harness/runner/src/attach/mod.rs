@@ -10,7 +10,7 @@ pub(crate) mod lacks;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-pub(crate) use access::{api, credentials};
+pub(crate) use access::{api, credentials, read};
 use facts::{MachineInfo, NAT};
 pub(crate) use file::{DiscoveredCluster, FoundMachine};
 use indexmap::IndexMap;
@@ -167,7 +167,11 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
 }
 
 /// Machines to look at. Their connections need the empty folder `temp`.
-fn visited(attached: AttachedMachines, cluster: &Cluster, temp: &Path) -> std::io::Result<Fleet> {
+pub(crate) fn visited(
+    attached: AttachedMachines,
+    cluster: &Cluster,
+    temp: &Path,
+) -> std::io::Result<Fleet> {
     let sockets = temp.join("s");
     for folder in [&sockets, &temp.join("ssh")] {
         std::fs::create_dir(folder)?;

@@ -14,12 +14,13 @@ mod leftovers;
 mod record;
 mod update;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 pub(super) use borrow::{find, run};
 use futures::future::try_join_all;
-use quorate_model::State;
 use quorate_model::problem::{Error, Problem};
+use quorate_model::{Cluster, State};
 use quorate_remote::fleet::Fleet;
 pub use record::ClusterRecord;
 use tokio_util::sync::CancellationToken;
@@ -76,6 +77,14 @@ impl Standing {
     /// What it was built from. `None` if Kubernetes could not be installed on its machines.
     pub fn record(&self) -> Option<ClusterRecord> {
         ClusterRecord::read(&self.folder)
+    }
+
+    /// Returns its machines, its kubeconfig, and the directory with its ssh configurations, without
+    /// taking its lock.
+    pub(crate) fn for_reading(&self) -> Option<(Cluster, PathBuf, PathBuf)> {
+        let cluster = self.record()?.cluster().ok()?;
+        let kubeconfig = ClusterRecord::access(&self.folder).identity();
+        Some((cluster, kubeconfig, self.folder.path().join("ssh")))
     }
 
     /// Waits until no other command uses it. Says so if that takes a while.

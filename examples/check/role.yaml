@@ -1,0 +1,31 @@
+# Read-only access for `quorate check`. To use it with the ServiceAccount below:
+#
+#   kubectl apply --filename role.yaml
+#   kubectl --namespace kube-system create token quorate-check
+#
+# With only this role, Quorate reports admission of replacement pods as not checked. See dry-run.yaml.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: quorate-check }
+rules:
+  # Quorate reads the content of only one ConfigMap, kube-system/kube-proxy, and the names of the others.
+  - apiGroups: [""]
+    resources: [configmaps, endpoints, namespaces, nodes, persistentvolumes, pods, services]
+    verbs: [list]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [list]
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
+    verbs: [list]
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: { name: quorate-check, namespace: kube-system }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: quorate-check }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: quorate-check }
+subjects:
+  - { kind: ServiceAccount, name: quorate-check, namespace: kube-system }

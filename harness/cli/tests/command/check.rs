@@ -1,0 +1,279 @@
+//! Runs `quorate check` against a fake API server on the loopback interface.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::process::Output;
+use std::sync::{Arc, Mutex};
+use std::{fs, thread};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::common::command;
+
+const TOKEN: &str = "fake-token";
+const PASSWORD: &str = "planted-value";
+
+/// What the user of the fake API may do.
+#[derive(Clone, Copy, PartialEq)]
+enum Access {
+    Administrator,
+    /// Only what examples/check/role.yaml grants.
+    ReadOnly,
+}
+
+/// A cluster with two nodes and a hidden control plane. The Deployment `web` has one pod, and a
+/// policy rejects new ones. The Deployment `cart` has a pod on each node.
+struct FakeApi {
+    url: String,
+    /// The method and the target of each request.
+    requests: Arc<Mutex<Vec<String>>>,
+    directory: TempDir,
+}
+
+impl FakeApi {
+    fn start(access: Access) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let log = Arc::clone(&requests);
+        thread::spawn(move || {
+            for stream in listener.incoming() {
+                serve(&stream.unwrap(), access, &log);
+            }
+        });
+        let directory = tempfile::tempdir().unwrap();
+        let credential = json!({
+            "apiVersion": "client.authentication.k8s.io/v1",
+            "kind": "ExecCredential",
+            "status": { "token": TOKEN },
+        });
+        let plugin = json!({
+            "apiVersion": "client.authentication.k8s.io/v1",
+            "command": "echo",
+            "args": [credential.to_string()],
+            "interactiveMode": "Never",
+        });
+        let contexts = ["token", "plugin", "expired"]
+            .map(|name| json!({ "name": name, "context": { "cluster": "fake", "user": name } }));
+        let kubeconfig = json!({
+            "clusters": [{ "name": "fake", "cluster": { "server": url } }],
+            "users": [
+                { "name": "token", "user": { "token": TOKEN } },
+                { "name": "plugin", "user": { "exec": plugin } },
+                { "name": "expired", "user": { "token": "old" } },
+            ],
+            "contexts": contexts,
+            "current-context": "token",
+        });
+        fs::write(directory.path().join("kubeconfig"), kubeconfig.to_string()).unwrap();
+        Self {
+            url,
+            requests,
+            directory,
+        }
+    }
+
+    fn check(&self, args: &[&str]) -> Output {
+        let directory = self.directory.path();
+        command(["check"].iter().chain(args))
+            .dir(directory)
+            .env("KUBECONFIG", directory.join("kubeconfig"))
+            .env("QUORATE_STATE", directory.join("state"))
+            .run()
+            .unwrap()
+    }
+
+    /// Returns the exit code and the JSON report.
+    fn json(&self, args: &[&str]) -> (i32, Value) {
+        let output = self.check(&[&["--format", "json"][..], args].concat());
+        let report = serde_json::from_slice(&output.stdout);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let report = report.unwrap_or_else(|error| panic!("{error}: {stderr}"));
+        (output.status.code().unwrap(), report)
+    }
+}
+
+fn serve(mut stream: &TcpStream, access: Access, log: &Mutex<Vec<String>>) {
+    let mut reader = BufReader::new(stream);
+    let lines = (&mut reader).lines().map_while(Result::ok);
+    let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+    let Some((request, _)) = head.first().and_then(|line| line.rsplit_once(' ')) else {
+        return;
+    };
+    let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
+    let length = header("content-length: ").map_or(0, |length| length.parse().unwrap());
+    let mut body = vec![0; length];
+    reader.read_exact(&mut body).unwrap();
+    log.lock().unwrap().push(request.to_owned());
+
+    let (code, answer) = if header("authorization: Bearer ") == Some(TOKEN) {
+        answer(request, &String::from_utf8(body).unwrap(), access)
+    } else {
+        failure(401, "Unauthorized")
+    };
+    let answer = answer.to_string();
+    let length = answer.len();
+    let head =
+        format!("HTTP/1.1 {code} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n");
+    stream.write_all((head + &answer).as_bytes()).unwrap();
+}
+
+fn failure(code: u16, message: &str) -> (u16, Value) {
+    (
+        code,
+        json!({ "status": "Failure", "code": code, "message": message }),
+    )
+}
+
+fn answer(request: &str, body: &str, access: Access) -> (u16, Value) {
+    let (path, query) = request.split_once('?').unwrap();
+    let resource = path.rsplit('/').next().unwrap();
+    let list = |items: Value, next: &str| {
+        let metadata = json!({ "continue": next });
+        (
+            200,
+            json!({ "apiVersion": "v1", "kind": "List", "metadata": metadata, "items": items }),
+        )
+    };
+    match (request.starts_with("POST"), resource) {
+        (true, "selfsubjectaccessreviews") => (
+            201,
+            json!({ "status": { "allowed": access == Access::Administrator } }),
+        ),
+        (true, _) if body.contains("web-dry-run") => {
+            failure(403, &format!("violates PodSecurity: PASSWORD={PASSWORD}"))
+        }
+        (true, _) => (201, json!({})),
+        _ if access == Access::ReadOnly && !role_allows(resource) => failure(403, "forbidden"),
+        (_, "nodes") => list(json!(["a", "b"].map(node)), ""),
+        (_, "deployments") => list(json!(["web", "cart"].map(deployment)), ""),
+        (_, "pods") if query.contains("continue=page2") => list(json!([pod("cart", "b")]), ""),
+        (_, "pods") => list(json!([pod("web", "a"), pod("cart", "a")]), "page2"),
+        _ => list(json!([]), ""),
+    }
+}
+
+fn role_allows(resource: &str) -> bool {
+    let role = fs::read_to_string("../../examples/check/role.yaml").unwrap();
+    let lists = role.lines().filter(|line| line.contains("resources: ["));
+    let mut words = lists.flat_map(|line| line.split(['[', ']', ',', ' ']));
+    words.any(|word| word == resource)
+}
+
+fn node(name: &str) -> Value {
+    json!({
+        "metadata": { "name": name },
+        "status": { "conditions": [{ "type": "Ready", "status": "True" }] },
+    })
+}
+
+fn containers() -> Value {
+    json!([{ "name": "app", "env": [{ "name": "PASSWORD", "value": PASSWORD }] }])
+}
+
+fn deployment(name: &str) -> Value {
+    json!({
+        "metadata": { "name": name, "namespace": "shop" },
+        "spec": { "replicas": 1, "template": { "spec": { "containers": containers() } } },
+    })
+}
+
+fn pod(deployment: &str, node: &str) -> Value {
+    let set = format!("{deployment}-5d8");
+    let toleration =
+        json!({ "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 300 });
+    json!({
+        "metadata": {
+            "name": format!("{set}-{node}"),
+            "namespace": "shop",
+            "labels": { "pod-template-hash": "5d8" },
+            "ownerReferences": [{ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": set, "uid": "" }],
+        },
+        "spec": { "nodeName": node, "containers": containers(), "tolerations": [toleration] },
+        "status": { "phase": "Running", "conditions": [{ "type": "Ready", "status": "True" }] },
+    })
+}
+
+/// Returns the only finding of a report.
+#[track_caller]
+fn finding(report: &Value) -> &Value {
+    assert_eq!(
+        report["findings"].as_array().unwrap().len(),
+        1,
+        "{report:#}"
+    );
+    &report["findings"][0]
+}
+
+#[test]
+fn check_finds_a_pod_that_cannot_be_recreated_and_sends_only_lists_and_dry_runs() {
+    let api = FakeApi::start(Access::Administrator);
+    let (code, report) = api.json(&["--save", "saved.json"]);
+    assert_eq!((code, &report["pods"]), (1, &json!(3)));
+    let finding = finding(&report);
+    assert_eq!(finding["rule"], "not-replaced");
+    assert_eq!(finding["subject"]["owner"], "deployment/shop/web");
+    assert_eq!(finding["machines"], json!(["a"]));
+
+    for request in api.requests.lock().unwrap().iter() {
+        let is_list = request.starts_with("GET ") && request.contains("limit=");
+        let is_dry_run = request.starts_with("POST ") && request.contains("dryRun=All");
+        assert!(
+            (is_list || is_dry_run) && !request.contains("secrets"),
+            "{request}"
+        );
+    }
+    let saved = fs::read_to_string(api.directory.path().join("saved.json")).unwrap();
+    assert!(
+        !saved.contains(PASSWORD) && !saved.contains(TOKEN),
+        "{saved}"
+    );
+    assert!(!api.directory.path().join("state").exists());
+    assert_eq!(api.json(&["--load", "saved.json"]), (code, report));
+
+    let text = String::from_utf8(api.check(&[]).stdout).unwrap();
+    insta::assert_snapshot!("check", text.replace(&api.url, "URL"));
+}
+
+#[test]
+fn check_works_with_the_read_only_role_and_reports_the_dry_run_as_not_checked() {
+    let api = FakeApi::start(Access::ReadOnly);
+    let (code, report) = api.json(&[]);
+    assert_eq!(code, 0);
+    assert_eq!(finding(&report)["downtime-seconds"], 355);
+    let requests = api.requests.lock().unwrap().clone();
+    assert!(
+        !requests
+            .iter()
+            .any(|request| request.contains("/shop/pods"))
+    );
+
+    let (_, complete) = FakeApi::start(Access::Administrator).json(&[]);
+    let unknowns = |report: &Value| report["not-checked"].as_array().unwrap().len();
+    assert_eq!(unknowns(&report), unknowns(&complete) + 1, "{report:#}");
+    assert_eq!(api.json(&["--fail-on", "warning"]).0, 1);
+}
+
+#[test]
+fn check_accepts_an_exec_plugin_and_fails_with_expired_credentials() {
+    let api = FakeApi::start(Access::ReadOnly);
+    let (code, report) = api.json(&["--context", "plugin"]);
+    assert_eq!((code, &report["nodes"]), (0, &json!(2)));
+
+    let (code, report) = api.json(&["--context", "expired"]);
+    assert_eq!((code, &report["findings"]), (2, &json!([])));
+    let mut unknowns = report["not-checked"].as_array().unwrap().iter();
+    assert!(unknowns.any(|unknown| unknown["what"] == "pods"));
+}
+
+#[test]
+fn check_rejects_bad_input_before_sending_any_request() {
+    let api = FakeApi::start(Access::Administrator);
+    for option in ["--context", "--kubeconfig", "--cluster", "--load"] {
+        let output = api.check(&[option, "missing"]);
+        assert_eq!(output.status.code(), Some(2), "{option}");
+        assert!(output.stdout.is_empty(), "{option}");
+    }
+    assert!(api.requests.lock().unwrap().is_empty());
+}

@@ -1,0 +1,66 @@
+//! Measures the rules of `quorate check` on 200 nodes and 5,000 pods. They must take less than 2 s and
+//! 200 MB: `cargo run --release --package quorate-diagnosis --example large_cluster`.
+
+#![allow(clippy::print_stdout, reason = "it is a program")]
+
+use std::time::Instant;
+
+use quorate_diagnosis::predict::predict;
+use quorate_model::snapshot::{
+    MachineSnapshot, NodeSnapshot, PodSnapshot, ServiceSnapshot, Snapshot, UnitSnapshot,
+};
+
+const NODES: usize = 200;
+const PODS: usize = 5000;
+
+fn main() {
+    let snapshot = snapshot();
+    let started = Instant::now();
+    let findings = predict(&snapshot).findings.len();
+    println!("{findings} findings in {:?}", started.elapsed());
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    println!("peak memory: {}", peak.unwrap_or("unknown").trim());
+}
+
+/// The worst case: each pod is a Deployment with its own Service, and no kubelet starts at boot.
+fn snapshot() -> Snapshot {
+    let mut snapshot = Snapshot::default();
+    for index in 0..NODES {
+        let name = format!("node{index}");
+        let address = format!("192.0.2.{index}");
+        let kubelet = UnitSnapshot {
+            state: "active".to_owned(),
+            at_boot: "disabled".to_owned(),
+        };
+        let machine = MachineSnapshot {
+            units: [("kubelet".to_owned(), kubelet)].into(),
+            ..MachineSnapshot::default()
+        };
+        snapshot.machines.insert(name.clone(), machine);
+        snapshot.addresses.insert(name.clone(), address.clone());
+        snapshot.nodes.push(NodeSnapshot {
+            name,
+            addresses: vec![address],
+            ready: true,
+            ..NodeSnapshot::default()
+        });
+    }
+    for index in 0..PODS {
+        let name = format!("shop/app{index}");
+        snapshot.pods.push(PodSnapshot {
+            owner: format!("deployment/{name}"),
+            node: format!("node{}", index % NODES),
+            ready: true,
+            toleration_seconds: Some(300),
+            services: vec![name.clone()],
+            ..PodSnapshot::default()
+        });
+        snapshot.services.push(ServiceSnapshot {
+            name,
+            has_selector: true,
+            ..ServiceSnapshot::default()
+        });
+    }
+    snapshot
+}

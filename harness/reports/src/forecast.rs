@@ -1,0 +1,257 @@
+//! The report of `quorate check`, as text and as JSON.
+
+use std::collections::BTreeMap;
+
+use anstyle::AnsiColor;
+use quorate_diagnosis::predict::{Forecast, Prediction, Severity, Trigger, predict};
+use quorate_model::snapshot::Snapshot;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::report::paint::bold;
+
+/// The version of the JSON format. It changes if readers of the old version would misread the new one.
+const SCHEMA: &str = "quorate-check/1";
+/// How many findings of one kind the short text shows.
+const MOST_SIMILAR: usize = 5;
+/// How many machines a heading of the short text names.
+const MOST_MACHINES: usize = 4;
+
+/// The result of `quorate check`.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub struct CheckReport {
+    /// The version of this format: `quorate-check/1`.
+    schema: &'static str,
+    /// The URL of the API. Empty if the cluster has no single URL.
+    api: String,
+    /// The number of nodes that were read.
+    nodes: usize,
+    /// The number of pods that were read.
+    pods: usize,
+    /// The number of machines that were read over ssh.
+    machines: usize,
+    #[serde(flatten)]
+    forecast: Forecast,
+}
+
+impl CheckReport {
+    /// Applies all rules to a snapshot.
+    pub fn of(snapshot: &Snapshot) -> Self {
+        Self {
+            schema: SCHEMA,
+            api: snapshot.api.clone(),
+            nodes: snapshot.nodes.len(),
+            pods: snapshot.pods.len(),
+            machines: snapshot.machines.len(),
+            forecast: predict(snapshot),
+        }
+    }
+
+    /// Returns the number of critical findings.
+    pub fn critical(&self) -> usize {
+        let findings = self.forecast.findings.iter();
+        findings
+            .filter(|finding| finding.severity == Severity::Critical)
+            .count()
+    }
+
+    /// Returns the number of warnings.
+    pub fn warnings(&self) -> usize {
+        self.forecast.findings.len() - self.critical()
+    }
+
+    /// Returns the report for a terminal. Unless `shows_all` is set, it abbreviates long lists of
+    /// machines and of similar findings.
+    pub fn text(&self, shows_all: bool) -> String {
+        let mut lines = vec![self.scope(), String::new()];
+        let shown = self.shown(shows_all);
+        for (trigger, machines, findings) in sections(&shown) {
+            lines.push(bold(&heading(trigger, machines, shows_all)));
+            lines.extend(findings.into_iter().flat_map(finding_lines));
+            lines.push(String::new());
+        }
+        let hidden = self.forecast.findings.len() - shown.len();
+        if hidden > 0 {
+            let hidden = counted(hidden, "similar finding");
+            lines.extend([
+                format!("Not shown: {hidden}; `--all` lists them"),
+                String::new(),
+            ]);
+        }
+        lines.extend(self.not_checked());
+        lines.push(format!(
+            "{} and {} in what was checked",
+            counted(self.critical(), "critical finding"),
+            counted(self.warnings(), "warning")
+        ));
+        lines.push(
+            "To confirm on a disposable cluster: quorate run kill-each-master --cluster cluster.yaml"
+                .to_owned(),
+        );
+        lines.join("\n") + "\n"
+    }
+
+    fn scope(&self) -> String {
+        let api = if self.api.is_empty() {
+            "the API"
+        } else {
+            &self.api
+        };
+        format!(
+            "Read {} and {} from {api}, and {} over ssh",
+            counted(self.nodes, "node"),
+            counted(self.pods, "pod"),
+            counted(self.machines, "machine")
+        )
+    }
+
+    fn shown(&self, shows_all: bool) -> Vec<&Prediction> {
+        let mut counts = BTreeMap::new();
+        let mut findings = Vec::from_iter(&self.forecast.findings);
+        findings.retain(|&finding| {
+            let kind = (
+                finding.severity,
+                finding.rule,
+                finding.subject.component(),
+                &finding.fix,
+            );
+            let count: &mut usize = counts.entry(kind).or_default();
+            *count += 1;
+            shows_all || *count <= MOST_SIMILAR
+        });
+        findings
+    }
+
+    /// Lists the unknown parts, with one line for each reason.
+    fn not_checked(&self) -> Vec<String> {
+        let mut by_reason: Vec<(&str, Vec<&str>)> = Vec::new();
+        for unknown in &self.forecast.not_checked {
+            match by_reason
+                .iter_mut()
+                .find(|(reason, _)| *reason == unknown.reason)
+            {
+                Some((_, parts)) => parts.push(&unknown.what),
+                None => by_reason.push((unknown.reason.as_str(), vec![unknown.what.as_str()])),
+            }
+        }
+        if by_reason.is_empty() {
+            return Vec::new();
+        }
+        let mut lines = vec![bold("Not checked")];
+        let each = by_reason.iter();
+        lines.extend(each.map(|(reason, parts)| format!("  {} ({reason})", parts.join("; "))));
+        lines.push(String::new());
+        lines
+    }
+}
+
+/// A trigger, its machines, and its findings.
+type Section<'a> = (&'a Trigger, &'a [String], Vec<&'a Prediction>);
+
+/// Groups findings by their triggers. Sections with critical findings come first.
+fn sections<'a>(findings: &[&'a Prediction]) -> Vec<Section<'a>> {
+    let mut groups: BTreeMap<_, Vec<&Prediction>> = BTreeMap::new();
+    for &finding in findings {
+        let key = (&finding.trigger, finding.machines.as_slice());
+        groups.entry(key).or_default().push(finding);
+    }
+    let each = groups.into_iter();
+    let mut sections =
+        Vec::from_iter(each.map(|((trigger, machines), all)| (trigger, machines, all)));
+    sections.sort_by_key(|(_, _, all)| all[0].severity);
+    sections
+}
+
+fn heading(trigger: &Trigger, machines: &[String], shows_all: bool) -> String {
+    let conjunction = if *trigger == Trigger::Now {
+        "and"
+    } else {
+        "or"
+    };
+    let machines = match machines {
+        [] => return "Now".to_owned(),
+        [one] => one.clone(),
+        many if many.len() > MOST_MACHINES && !shows_all => {
+            let (named, others) = many.split_at(MOST_MACHINES - 1);
+            let quantifier = if *trigger == Trigger::Now {
+                ""
+            } else {
+                "any of "
+            };
+            format!(
+                "{} {conjunction} {quantifier}{} other machines",
+                named.join(", "),
+                others.len()
+            )
+        }
+        [others @ .., last] => format!("{} {conjunction} {last}", others.join(", ")),
+    };
+    match trigger {
+        Trigger::Now => format!("Now, on {machines}"),
+        Trigger::Fails => format!("If {machines} fails"),
+        Trigger::ServiceStops { service } => format!("If {service} stops on {machines}"),
+        Trigger::Reboots => format!("If {machines} reboots"),
+    }
+}
+
+fn finding_lines(finding: &Prediction) -> Vec<String> {
+    let (label, color) = match finding.severity {
+        Severity::Critical => ("critical", AnsiColor::Red),
+        Severity::Warning => ("warning", AnsiColor::Yellow),
+    };
+    let style = color.on_default();
+    let mut lines = vec![format!("  {style}{label:<8}{style:#}  {}", finding.summary)];
+    let fix = format!("fix: {}", finding.fix);
+    let details = finding.evidence.iter().chain([&fix]);
+    lines.extend(details.map(|detail| format!("{:12}{detail}", "")));
+    lines
+}
+
+fn counted(number: usize, noun: &str) -> String {
+    let ending = if number == 1 { "" } else { "s" };
+    format!("{number} {noun}{ending}")
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::snapshot::PodSnapshot;
+
+    use super::*;
+
+    /// Each node has one Deployment of its own.
+    fn report(nodes: usize) -> CheckReport {
+        let pods = (0..nodes).map(|index| PodSnapshot {
+            owner: format!("deployment/app{index}"),
+            node: format!("node{index}"),
+            ready: true,
+            toleration_seconds: Some(300),
+            ..PodSnapshot::default()
+        });
+        CheckReport::of(&Snapshot {
+            pods: pods.collect(),
+            ..Snapshot::default()
+        })
+    }
+
+    #[test]
+    fn text_does_not_grow_with_similar_findings_unless_all_are_requested() {
+        let lines = |nodes: usize, shows_all: bool| report(nodes).text(shows_all).lines().count();
+        assert_eq!(report(200).warnings(), 200);
+        assert_eq!(lines(200, false), lines(10, false));
+        assert!(lines(200, true) > 200);
+    }
+
+    #[test]
+    fn heading_abbreviates_long_lists_of_machines() {
+        let machines = Vec::from_iter((0..200).map(|index| format!("node{index}")));
+        let names = |count: usize, shows_all: bool| {
+            let heading = heading(&Trigger::Reboots, &machines[..count], shows_all);
+            heading.matches("node").count()
+        };
+        assert_eq!(
+            [names(4, false), names(200, false), names(200, true)],
+            [4, 3, 200]
+        );
+    }
+}

@@ -1,0 +1,264 @@
+//! Connects to a cluster for `quorate check`, and reads its snapshot.
+//!
+//! This takes no lock, creates no run, and writes only to a temporary directory on this host.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::future::join_all;
+use kube::Config;
+use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+use quorate_inspect::{ApiServers, Inspection, Machines};
+use quorate_model::problem::{Error, Problem};
+use quorate_model::slowness::slowness;
+use quorate_model::snapshot::{Snapshot, Unknown};
+use quorate_model::{Attachment, Cluster, Layout, Machine};
+use quorate_providers::machine::attached::AttachedMachines;
+use quorate_remote::access::{client_for, only_certificates};
+use quorate_remote::fleet::Fleet;
+use quorate_remote::ssh::Ssh;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::attach;
+use crate::cluster::persistent::Standing;
+
+/// The time limit for one API request. It exceeds the default timeout of admission webhooks.
+const API_TIMEOUT: Duration = Duration::from_secs(12);
+/// The time limit for reading all machines.
+const MACHINES_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Machines with their connections, and the layout of their files.
+type Connections<'a> = (Vec<(&'a Machine, Option<Ssh>)>, &'static Layout);
+
+/// The user's choice of a kubeconfig and a context. By default, both are chosen as kubectl would.
+#[derive(Debug, Default)]
+pub struct Credentials {
+    /// The path of the kubeconfig.
+    pub kubeconfig: Option<PathBuf>,
+    /// The name of the context.
+    pub context: Option<String>,
+}
+
+impl Credentials {
+    fn is_explicit(&self) -> bool {
+        self.kubeconfig.is_some() || self.context.is_some()
+    }
+
+    async fn load(&self) -> Result<Config, KubeconfigError> {
+        let kubeconfig = match &self.kubeconfig {
+            Some(path) => Kubeconfig::read_from(path)?,
+            None => Kubeconfig::read()?,
+        };
+        let options = KubeConfigOptions {
+            context: self.context.clone(),
+            ..KubeConfigOptions::default()
+        };
+        Config::from_custom_kubeconfig(kubeconfig, &options).await
+    }
+}
+
+async fn load_file(path: &Path) -> Result<Config, KubeconfigError> {
+    let kubeconfig = Kubeconfig::read_from(path)?;
+    Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await
+}
+
+/// Reads the cluster of a kubeconfig. If that is the persistent cluster, this also reads its machines.
+/// Without any kubeconfig, it reads the cluster that this process runs in, or the persistent cluster.
+///
+/// # Errors
+/// Fails if there are no usable credentials. Failed requests are listed in the snapshot instead.
+pub async fn with_kubeconfig(credentials: &Credentials) -> Result<Snapshot, Error> {
+    let persistent = Standing::find().ok().flatten();
+    let persistent = persistent.and_then(|cluster| cluster.for_reading());
+    let persistent_config = match &persistent {
+        Some((_, kubeconfig, _)) => load_file(kubeconfig).await.ok(),
+        None => None,
+    };
+    let is_chosen = credentials.is_explicit() || std::env::var_os("KUBECONFIG").is_some();
+    let config = match credentials.load().await {
+        Err(error) if !is_chosen && is_missing(&error) => {
+            let fallback = Config::incluster()
+                .ok()
+                .or_else(|| persistent_config.clone());
+            fallback.ok_or(error)
+        }
+        loaded => loaded,
+    };
+    let config = config.map_err(|error| unusable(&error))?;
+
+    let is_persistent = persistent_config.is_some_and(|other| other.root_cert == config.root_cert);
+    let Some((cluster, _, logins)) = persistent.filter(|_| is_persistent) else {
+        return read(config, None).await;
+    };
+    let sockets = tempfile::tempdir()?;
+    let connect = |machine: &Machine| Ssh::new(machine.name.as_str(), &logins, sockets.path());
+    let connections = Vec::from_iter(cluster.machines.values().map(connect));
+    let machines = cluster
+        .machines
+        .values()
+        .zip(connections.iter().cloned().map(Some));
+    let snapshot = read(config, Some((machines.collect(), cluster.layout))).await;
+    join_all(connections.iter().map(Ssh::close)).await;
+    snapshot
+}
+
+/// Reads the machines of a cluster file over ssh, and the cluster's API. Unless `credentials` names a
+/// kubeconfig or a context, the credentials come from the cluster file or from a master.
+///
+/// # Errors
+/// Fails if there are no usable credentials, or if they belong to another cluster.
+pub async fn with_cluster_file(
+    cluster: &Cluster,
+    credentials: &Credentials,
+) -> Result<Snapshot, Error> {
+    let attachment = cluster.attachment().ok_or("this is not a cluster file")?;
+    let temp = tempfile::tempdir()?;
+    let machines = AttachedMachines::new(attachment, cluster.network)?;
+    let fleet = attach::visited(machines, cluster, temp.path())?;
+    let snapshot = read_fleet(&fleet, attachment, credentials).await;
+    fleet.close().await;
+    snapshot
+}
+
+async fn read_fleet(
+    fleet: &Fleet,
+    attachment: &Attachment,
+    credentials: &Credentials,
+) -> Result<Snapshot, Error> {
+    let cancel = CancellationToken::new();
+    let logins = fleet
+        .machines()
+        .map(|machine| fleet.connect_to(&machine.name, Duration::ZERO, &cancel));
+    let logins = join_all(logins).await;
+    let first_error = logins.iter().find_map(|login| login.as_ref().err());
+    let first_error = first_error.map(ToString::to_string);
+
+    let config = if credentials.is_explicit() {
+        credentials.load().await.map_err(|error| unusable(&error))?
+    } else {
+        let config = config_of_file(fleet, attachment).await?;
+        config.ok_or_else(|| first_error.clone().unwrap_or_default())?
+    };
+    let machines = fleet.machines().zip(logins.into_iter().map(Result::ok));
+    let mut snapshot = read(config, Some((machines.collect(), fleet.cluster().layout))).await?;
+    if !credentials.is_explicit() && attachment.api.is_none() {
+        // Quorate picked this master, so its address says nothing about the cluster's clients.
+        snapshot.api.clear();
+    }
+    let reason = first_error
+        .as_deref()
+        .and_then(|error| error.lines().next());
+    snapshot
+        .unknown
+        .extend(reason.map(|reason| Unknown::new("unreachable machines", reason)));
+    require_same_cluster(&snapshot)?;
+    Ok(snapshot)
+}
+
+/// Returns `None` if the credentials must come from a master, and no master accepts ssh connections.
+async fn config_of_file(fleet: &Fleet, attachment: &Attachment) -> Result<Option<Config>, Error> {
+    let cluster = fleet.cluster();
+    let reachable = cluster
+        .masters()
+        .find(|master| fleet.ssh(&master.name).is_ok());
+    let mut config = match (&attachment.kubeconfig, reachable) {
+        (Some(path), _) => load_file(path).await.map_err(|error| unusable(&error))?,
+        (None, Some(master)) => {
+            let text = attach::read(fleet, &master.name, cluster.layout.kubeconfig).await?;
+            let kubeconfig = Kubeconfig::from_yaml(&only_certificates(&text)?)?;
+            Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?
+        }
+        (None, None) => return Ok(None),
+    };
+    let direct = reachable.map(|master| format!("https://{}:{}", master.ip, cluster.api_port));
+    if let Some(url) = attachment.api.clone().or(direct) {
+        config.cluster_url = url.parse()?;
+    }
+    Ok(Some(config))
+}
+
+async fn read(config: Config, machines: Option<Connections<'_>>) -> Result<Snapshot, Error> {
+    let cancel = CancellationToken::new();
+    let url = config.cluster_url.to_string();
+    // An exec plugin may wait for the user, so this comes before any deadline starts.
+    let client = client_for(config)?;
+    let inspection = Inspection {
+        url: url.trim_end_matches('/').to_owned(),
+        api: ApiServers::new(vec![client], API_TIMEOUT * slowness()),
+        namespaces: BTreeSet::new(),
+        machines: machines.map(|(all, layout)| Machines {
+            all,
+            layout,
+            activity: None,
+            deadline: Instant::now() + MACHINES_TIMEOUT * slowness(),
+            cancel: &cancel,
+        }),
+    };
+    Ok(inspection.read_with_dry_runs().await)
+}
+
+/// Rules would draw wrong conclusions from the machines of one cluster and the objects of another.
+fn require_same_cluster(snapshot: &Snapshot) -> Result<(), Problem> {
+    let mut addresses = snapshot.nodes.iter().flat_map(|node| &node.addresses);
+    let is_known = |address: &String| {
+        snapshot.addresses.contains_key(address)
+            || snapshot.addresses.values().any(|known| known == address)
+    };
+    let mut names = snapshot.nodes.iter().map(|node| &node.name);
+    if snapshot.nodes.is_empty() || names.any(is_known) || addresses.any(is_known) {
+        return Ok(());
+    }
+    Err(Problem::new(
+        "none of the nodes in the API is a machine of the cluster file",
+        "use the kubeconfig and the context of the cluster that the file describes",
+    ))
+}
+
+fn is_missing(error: &KubeconfigError) -> bool {
+    match error {
+        KubeconfigError::ReadConfig(cause, _) => cause.kind() == ErrorKind::NotFound,
+        other => matches!(other, KubeconfigError::FindPath),
+    }
+}
+
+fn unusable(error: &KubeconfigError) -> Problem {
+    // The later lines of a syntax error quote the file, including its keys.
+    let text = error.to_string();
+    Problem::new(
+        format!(
+            "cannot use the kubeconfig: {}",
+            text.lines().next().unwrap_or_default()
+        ),
+        "pass `--kubeconfig FILE` and `--context NAME` as for kubectl, or `--cluster FILE`",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_model::snapshot::NodeSnapshot;
+
+    use super::*;
+
+    #[test]
+    fn require_same_cluster_matches_nodes_by_name_or_address() {
+        for (name, address, is_same) in [
+            ("master1", "198.51.100.1", true),
+            ("other", "192.0.2.1", true),
+            ("other", "198.51.100.1", false),
+        ] {
+            let snapshot = Snapshot {
+                addresses: [("master1".to_owned(), "192.0.2.1".to_owned())].into(),
+                nodes: vec![NodeSnapshot {
+                    name: name.to_owned(),
+                    addresses: vec![address.to_owned()],
+                    ..NodeSnapshot::default()
+                }],
+                ..Snapshot::default()
+            };
+            assert_eq!(require_same_cluster(&snapshot).is_ok(), is_same);
+        }
+    }
+}
