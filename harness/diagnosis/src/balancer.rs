@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::SymptomKind;
 use quorate_model::snapshot::MachineSnapshot;
 
-use crate::case::{Case, endpoints, settings};
+use crate::case::{Case, endpoints, lines, settings};
 use crate::finding::list;
 use crate::requests::loses_requests;
 use crate::{Finding, FindingKind};
@@ -141,7 +141,12 @@ fn proxy(
         .find(|(unit, _)| machine.runs(unit))?
         .1;
     let servers = settings(machine, file, &["server "])?;
-    let listed = Vec::from_iter(endpoints(&servers).filter_map(|(host, _)| case.machine_at(host)));
+    let server_lines = lines(machine, file).filter(|line| line.contains("server "));
+    let listed = Vec::from_iter(
+        server_lines
+            .flat_map(|line| endpoints(line))
+            .filter_map(|(host, _)| case.machine_at(host)),
+    );
     let status = |master: &str| {
         let mut backends = machine.backends.iter();
         backends

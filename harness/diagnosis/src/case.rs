@@ -178,12 +178,24 @@ impl<'a> Case<'a> {
 
     /// A flag of a static pod on the survivors, as evidence.
     pub(crate) fn flag(&self, program: &str, name: &str) -> Option<String> {
+        self.flag_if(program, name, |_| true)
+    }
+
+    /// The same, if the flag's value meets a condition.
+    pub(crate) fn flag_if(
+        &self,
+        program: &str,
+        name: &str,
+        condition: impl Fn(&str) -> bool,
+    ) -> Option<String> {
+        let file = format!("{program}.yaml");
+        let flag = format!("--{name}=");
         self.survivors().find_map(|(_, machine)| {
-            settings(
-                machine,
-                &format!("{program}.yaml"),
-                &[&format!("--{name}=")],
-            )
+            let mut values =
+                lines(machine, &file).filter_map(|line| Some(line.split_once(&flag)?.1));
+            values
+                .any(&condition)
+                .then(|| settings(machine, &file, &[&flag]))?
         })
     }
 }
@@ -203,6 +215,15 @@ pub(crate) fn lost(history: &History, machine: &str) -> Periods {
 
 pub(crate) fn is_dns(service: &ServiceSnapshot) -> bool {
     service.name.starts_with("kube-system/") && service.name.ends_with("dns")
+}
+
+/// The lines of a file. `file` is the end of its path.
+pub(crate) fn lines<'a>(
+    machine: &'a MachineSnapshot,
+    file: &str,
+) -> impl Iterator<Item = &'a String> + use<'a> {
+    let found = machine.files.iter().find(|(path, _)| path.ends_with(file));
+    found.into_iter().flat_map(|(_, lines)| lines)
 }
 
 /// The lines of a file that have one of these phrases, as evidence. `file` is the end of its path.

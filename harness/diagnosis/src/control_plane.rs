@@ -204,10 +204,9 @@ pub(crate) fn not_noticed(case: &Case<'_>, node: &str) -> Option<Finding> {
         "it was still Ready after {}",
         time(case.at - lost.start)
     )]);
-    if let Some(controllers) = case
-        .flag(CONTROLLER_MANAGER, "controllers")
-        .filter(|it| it.contains("-node"))
-    {
+    if let Some(controllers) = case.flag_if(CONTROLLER_MANAGER, "controllers", |value| {
+        value.contains("-node")
+    }) {
         return Some(
             finding
                 .seen([controllers])

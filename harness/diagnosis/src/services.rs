@@ -32,12 +32,12 @@ fn stale_endpoints(case: &Case<'_>, service: &ServiceSnapshot) -> Option<Finding
     )
     .seen([&seen]);
     if service.name == "default/kubernetes" {
-        let reconciler = case
-            .flag("kube-apiserver", "endpoint-reconciler-type")
-            .filter(|it| !it.contains("=lease"));
-        let advertised = case
-            .flag("kube-apiserver", "advertise-address")
-            .filter(|it| it.contains(&format!("={address}`")));
+        let reconciler = case.flag_if("kube-apiserver", "endpoint-reconciler-type", |value| {
+            value != "lease"
+        });
+        let advertised = case.flag_if("kube-apiserver", "advertise-address", |value| {
+            value == address
+        });
         return Some(match (reconciler, advertised) {
             (Some(flag), _) => finding.seen([flag]).change(
                 "remove that flag. The default, `lease`, drops a dead API server after 15 s",

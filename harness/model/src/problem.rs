@@ -6,9 +6,12 @@ use std::fmt::Display;
 /// Any error, where nobody needs to tell one kind from another.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
+/// Separates a problem from its fix.
+const FIX: &str = "\n  fix: ";
+
 /// Something that the user can fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{what}\n  fix: {fix}")]
+#[error("{what}{}{fix}", FIX)]
 pub struct Problem {
     /// What is wrong, including the error that caused it.
     pub what: String,
@@ -23,6 +26,13 @@ impl Problem {
             what: what.to_string(),
             fix: fix.to_string(),
         }
+    }
+
+    /// The inverse of `to_string`. `None` if the message has no fix.
+    pub fn parse(message: &str) -> Option<Self> {
+        message
+            .split_once(FIX)
+            .map(|(what, fix)| Self::new(what, fix))
     }
 }
 

@@ -95,7 +95,8 @@ impl PowerCutBarrier {
 pub struct PowerReport {
     /// The state of the machine.
     pub state: State,
-    /// The provider's own words.
+    /// The provider's own words. They must differ between two boots, for example by a start time,
+    /// because that is how restarts are detected.
     pub proof: String,
     /// When the state began, by the host's clock, if the provider reports it.
     pub since: Option<Timestamp>,

@@ -176,7 +176,7 @@ fn unknown_key(entry: &MapEntry, what: &str, known: &[Field], problems: &mut Pro
         _ if entry.key.replace('_', "-") == known_failure::KEY => {
             "write `known-failure: LINK` below the step or invariant that fails, indented like its first key".to_owned()
         }
-        _ if entry.key == "namespace" && what == "a check" => {
+        _ if entry.key == "namespace" && names.clone().any(|name| ["deployment", "statefulset", "daemonset"].contains(&name)) => {
             "put it before the name, for example `deployment: shop/web`".to_owned()
         }
         _ if entry.key == "except" => {

@@ -7,6 +7,8 @@ set -euo pipefail
 process=/proc/1 resolv_conf=''
 
 fail() { echo "$1" >&2 && exit 1; }
+# session.rs recognizes this exit status.
+no_pod() { echo "$1" >&2 && exit 66; }
 
 find_observer() {
   local file
@@ -15,7 +17,7 @@ find_observer() {
     # The first process of a container has the id 1 there. Its children may end at any time.
     if grep -qs '^NSpid:.*[[:space:]]1$' "$process/status" && exec 9< "$process/ns/net"; then return; fi
   done < <(grep -lsxz QUORATE_OBSERVER=1 /proc/[0-9]*/environ)
-  fail 'no pod of the DaemonSet quorate-observer runs here'
+  no_pod 'no pod of the DaemonSet quorate-observer runs here'
 }
 
 # Only the pod's own network namespace has its address as a local one. A process may end at any time, but an open namespace stays.
@@ -24,7 +26,7 @@ find_pod() {
   while read -r file; do
     if exec 9< "${file%/net/fib_trie}/ns/net"; then return; fi
   done < <(grep -lszE -- "-- ${1//./\\.}[[:space:]]+/32 host LOCAL" /proc/[0-9]*/net/fib_trie)
-  fail "no pod here has the address $1"
+  no_pod "no pod here has the address $1"
 }
 
 for program in grep nsenter perl; do command -v "$program" > /dev/null || fail "the program $program is missing"; done
@@ -34,7 +36,7 @@ pod) find_pod "$3" ;;
 observer)
   find_observer
   # Names are looked up as in a pod of the namespace `default`.
-  resolv_conf=$(sed 's/^search [^. ]*\.svc\./search default.svc./' "$process/root/etc/resolv.conf") || fail 'no pod is there any more'
+  resolv_conf=$(sed 's/^search [^. ]*\.svc\./search default.svc./' "$process/root/etc/resolv.conf") || no_pod 'no pod is there any more'
   ;;
 esac
 relay=(nsenter --net=/proc/self/fd/9 perl -e "$1" "$process")

@@ -4,10 +4,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorate_model::slowness::slowness;
+use quorate_model::{Doubt, Obstacle};
 
 /// A relay that sends no heartbeat for this long is frozen, or cut off from this host.
 const LONGEST_SILENCE: Duration = Duration::from_millis(1250);
-const SILENT: &str = "the machine does not answer";
+
+fn silent() -> Doubt {
+    Doubt::new(Obstacle::Quorate, "the machine does not answer")
+}
 
 #[derive(Default)]
 pub(super) struct Health(Mutex<Signs>);
@@ -17,7 +21,7 @@ struct Signs {
     /// When the last frame arrived, if the relay runs.
     heard: Option<Instant>,
     /// The latest problem, and when it was last seen.
-    problem: Option<(Instant, String)>,
+    problem: Option<(Instant, Doubt)>,
 }
 
 impl Health {
@@ -26,7 +30,7 @@ impl Health {
         self.signs().heard = Some(Instant::now());
     }
 
-    pub(super) fn end(&self, reason: String) {
+    pub(super) fn end(&self, reason: Doubt) {
         *self.signs() = Signs {
             heard: None,
             problem: Some((Instant::now(), reason)),
@@ -37,15 +41,15 @@ impl Health {
     pub(super) fn note(&self, problem: String) {
         let mut signs = self.signs();
         if signs.heard.is_some() {
-            signs.problem = Some((Instant::now(), problem));
+            signs.problem = Some((Instant::now(), Doubt::new(Obstacle::Quorate, problem)));
         }
     }
 
-    pub(super) fn problem_since(&self, start: Instant) -> Option<String> {
+    pub(super) fn problem_since(&self, start: Instant) -> Option<Doubt> {
         let Signs { heard, problem } = &*self.signs();
         match problem {
             Some((seen, problem)) => (heard.is_none() || *seen >= start).then(|| problem.clone()),
-            None => heard.is_none().then(|| SILENT.to_owned()),
+            None => heard.is_none().then(silent),
         }
     }
 
@@ -55,7 +59,7 @@ impl Health {
             .heard
             .is_some_and(|it| it.elapsed() > LONGEST_SILENCE * slowness())
         {
-            signs.problem = Some((Instant::now(), SILENT.to_owned()));
+            signs.problem = Some((Instant::now(), silent()));
         }
         signs
     }
@@ -76,9 +80,9 @@ mod tests {
             heard: Some(before),
             problem: None,
         }));
-        assert_eq!(health.problem_since(before).as_deref(), Some(SILENT));
+        assert_eq!(health.problem_since(before), Some(silent()));
         health.hear();
-        assert_eq!(health.problem_since(before).as_deref(), Some(SILENT));
+        assert_eq!(health.problem_since(before), Some(silent()));
         assert_eq!(
             health.problem_since(Instant::now() + Duration::from_millis(1)),
             None

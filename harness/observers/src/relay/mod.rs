@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use quorate_connector::{Connector, Stream};
-use quorate_model::{Doubt, MachineName, Obstacle};
+use quorate_model::{Doubt, MachineName};
 use quorate_remote::fleet::Fleet;
 use quorate_remote::process::Command;
 use tokio::io::AsyncReadExt;
@@ -103,19 +103,12 @@ impl Relay {
 
     /// Why a request that began at this time says nothing about its server, if the relay is the reason.
     pub(crate) fn doubt_since(&self, start: Instant) -> Option<Doubt> {
-        let problem = self.health.problem_since(start)?;
-        let obstacle = if problem.starts_with("no pod") {
-            Obstacle::Cluster
-        } else {
-            Obstacle::Quorate
-        };
-        Some(Doubt::new(
-            obstacle,
-            format!(
-                "Quorate cannot send requests from {}: {problem}",
-                self.place
-            ),
-        ))
+        let doubt = self.health.problem_since(start)?;
+        let reason = format!(
+            "Quorate cannot send requests from {}: {}",
+            self.place, doubt.reason
+        );
+        Some(Doubt { reason, ..doubt })
     }
 
     /// Notes that the requests that are under way say nothing about their servers.

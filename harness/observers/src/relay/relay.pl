@@ -24,7 +24,12 @@ END { kill 'KILL', keys %children }
 serve();
 
 # A pod that has ended has lost its network, so its errors say nothing about a server.
-sub require_pod { -e "$process/root" or die "no pod is there any more\n" }
+# session.rs recognizes the exit status.
+sub require_pod {
+    return if -e "$process/root";
+    warn "no pod is there any more\n";
+    exit 66;
+}
 
 sub send_frame {
     my ($kind, $data) = @_;

@@ -12,7 +12,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use bytes::{BufMut, Bytes};
-use quorate_remote::process::Command;
+use quorate_model::{Doubt, Obstacle};
+use quorate_remote::process::{Command, ProcessError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, ReadBuf};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -26,6 +27,9 @@ const DATA: u8 = b'=';
 const CLOSE: u8 = b'.';
 /// Ends a channel with an `errno` or a message.
 const ERROR: u8 = b'!';
+
+/// The exit status of enter.sh and relay.pl if their pod does not exist.
+const NO_POD: i32 = 66;
 
 /// The kind and the data of a frame.
 type Frame = (u8, Bytes);
@@ -65,9 +69,9 @@ impl Session {
         lock(&channels).starting = Some(starting.clone().drop_guard());
         let shared = Arc::clone(&channels);
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
-            let Err(error) = run(command, frames, &shared, &health).await;
+            let reason = run(command, frames, &shared, &health).await;
             // Nobody must see the end of a channel before its reason is known.
-            health.end(error.to_string());
+            health.end(reason);
             *lock(&shared) = Channels {
                 has_ended: true,
                 ..Channels::default()
@@ -114,14 +118,17 @@ impl Session {
     }
 }
 
-/// Passes frames in both directions. The error says why the relay has ended.
+/// Passes frames in both directions. Returns why the relay has ended.
 async fn run(
     command: io::Result<Command>,
     frames: UnboundedReceiver<(u32, Frame)>,
     channels: &Mutex<Channels>,
     health: &Health,
-) -> io::Result<Infallible> {
-    let (command, socket) = command?.connected()?;
+) -> Doubt {
+    let (command, socket) = match command.and_then(Command::connected) {
+        Ok(connected) => connected,
+        Err(error) => return Doubt::new(Obstacle::Quorate, error.to_string()),
+    };
     let (reader, writer) = socket.into_split();
     let passing = async {
         // The program has the better explanation for any error here.
@@ -135,8 +142,14 @@ async fn run(
         result = command.output() => result,
         never = passing => never,
     };
-    let last_line = result.err().and_then(|it| it.tail().last().cloned());
-    Err(last_line.map_or_else(ended, io::Error::other))
+    let obstacle = match &result {
+        Err(ProcessError::Status { status, .. }) if status.code() == Some(NO_POD) => {
+            Obstacle::Cluster
+        }
+        _ => Obstacle::Quorate,
+    };
+    let last_line = result.err().and_then(|error| error.tail().last().cloned());
+    Doubt::new(obstacle, last_line.unwrap_or_else(|| ended().to_string()))
 }
 
 async fn read_frames(

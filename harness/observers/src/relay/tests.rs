@@ -1,5 +1,6 @@
 use std::io::ErrorKind;
 
+use quorate_model::Obstacle;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -60,9 +61,13 @@ async fn only_a_relay_that_works_can_report_that_nothing_listens() {
     };
     for (relay, kind, obstacle) in [
         (Relay::on_host(), ErrorKind::ConnectionRefused, None),
-        (failing("false"), ErrorKind::Other, Some(Obstacle::Quorate)),
         (
             failing("echo no pod runs >&2; false"),
+            ErrorKind::Other,
+            Some(Obstacle::Quorate),
+        ),
+        (
+            failing("exit 66"),
             ErrorKind::Other,
             Some(Obstacle::Cluster),
         ),

@@ -24,7 +24,7 @@ pub enum ArtifactError {
     #[error("{0}")]
     Temporary(String),
     /// A build needs root, which is not available without a password. Holds sudo's error message.
-    #[error("cannot become root: {0}\n  fix: {fix}", fix = NEEDS_ROOT)]
+    #[error("{}", Problem::new(format!("cannot become root: {}", .0), NEEDS_ROOT))]
     NeedsRoot(String),
     /// Anything else: what is wrong, and how to fix it.
     #[error("{0}")]

@@ -65,7 +65,8 @@ impl Provider for Docker {
     }
 
     async fn state(&self, id: &str) -> Result<PowerReport, MachineError> {
-        let format = "{{.State.Status}}, exit code {{.State.ExitCode}}, started {{.State.StartedAt}}, finished {{.State.FinishedAt}}";
+        let format =
+            "{{.State.Status}} {{.State.ExitCode}} {{.State.StartedAt}} {{.State.FinishedAt}}";
         match docker(["inspect", "--type", "container", "--format", format, id])
             .output()
             .await
@@ -215,24 +216,22 @@ fn address(settings: &str, network: &str) -> Option<Ipv4Addr> {
         .ok()
 }
 
-/// Parses the state of a container. Docker does not report when it was paused.
-fn observed(status: &str) -> PowerReport {
-    let time = |of: &str| {
-        status
-            .split(", ")
-            .find_map(|part| part.strip_prefix(of)?.trim().parse().ok())
+/// Parses `STATUS EXIT_CODE STARTED FINISHED`. Docker does not report when a container was paused.
+fn observed(inspected: &str) -> PowerReport {
+    let mut fields = inspected.split_whitespace();
+    let [status, code, started, finished] = [(); 4].map(|()| fields.next().unwrap_or_default());
+    let (state, since) = match status {
+        "running" => (State::Running, started.parse().ok()),
+        "paused" => (State::Paused, None),
+        _ => (State::Stopped, finished.parse().ok()),
     };
-    let (state, since) = match status.split(',').next() {
-        Some("running") => (State::Running, time("started ")),
-        Some("paused") => (State::Paused, None),
-        _ => (State::Stopped, time("finished ")),
-    };
-    let killed = state == State::Stopped && status.split(", ").any(|part| part == "exit code 137");
     PowerReport {
         state,
-        proof: format!("status of its container: {status}"),
+        proof: format!(
+            "status of its container: {status}, exit code {code}, started {started}, finished {finished}"
+        ),
         since,
-        killed,
+        killed: state == State::Stopped && code == "137",
     }
 }
 
@@ -292,15 +291,17 @@ mod tests {
             ("exited", State::Stopped, Some("2026-11-23T16:47:46.174Z")),
             ("created", State::Stopped, Some("2026-11-23T16:47:46.174Z")),
         ] {
-            let said = format!(
-                "{status}, exit code 137, started 2026-11-23T16:46:16.963Z, finished 2026-11-23T16:47:46.174Z"
-            );
+            let said = format!("{status} 137 2026-11-23T16:46:16.963Z 2026-11-23T16:47:46.174Z");
             let observed = observed(&said);
             assert_eq!(
                 (observed.state, observed.since),
                 (state, since.map(|time| time.parse().unwrap()))
             );
-            assert_eq!(observed.proof, format!("status of its container: {said}"));
+            assert_eq!(observed.killed, state == State::Stopped);
+            assert!(
+                observed.proof.contains("2026-11-23T16:46:16.963Z"),
+                "the proof must identify the boot"
+            );
         }
     }
 }

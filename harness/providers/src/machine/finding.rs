@@ -82,10 +82,9 @@ impl Finding {
     /// An error that keeps a run from choosing its Kubernetes.
     pub fn downloads(error: &ArtifactError) -> Self {
         let message = error.to_string();
-        let (found, fix) = message
-            .split_once("\n  fix: ")
-            .unwrap_or((&message, "try again"));
-        Self::new("downloads", Status::Unusable, found, fix)
+        let Problem { what, fix } =
+            Problem::parse(&message).unwrap_or_else(|| Problem::new(&message, "try again"));
+        Self::new("downloads", Status::Unusable, what, fix)
     }
 
     /// Whether no machine can be created until this is fixed.

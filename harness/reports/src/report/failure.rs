@@ -25,9 +25,6 @@ const STOPS: usize = 8;
 /// kubelet reports these whenever its machine starts, so they explain nothing.
 const ROUTINE_WARNINGS: [&str; 2] = ["CgroupV1", "InvalidDiskCapacity"];
 
-/// The label of the line about a known failure.
-pub(super) const KNOWN_BUG: &str = "known bug";
-
 impl Failure {
     /// Why the run did not pass, if it did not.
     pub(super) fn of(events: &[Event], summary: &Summary) -> Option<Self> {
@@ -201,7 +198,7 @@ pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
         parts.extend(texts.iter().map(|text| (label, text.clone())));
     };
     if let Some(known) = &summary.known_failure {
-        add(KNOWN_BUG, &[known.explanation()]);
+        add("known bug", &[known.explanation()]);
     }
     if let Some(failure) = &summary.failure {
         let (expected, instead) = match summary.verdict {

@@ -8,7 +8,7 @@ use quorate_model::history::Log;
 use quorate_model::text::time;
 
 use super::describe::highlights;
-use super::failure::{KNOWN_BUG, explanation, next_steps};
+use super::failure::{explanation, next_steps};
 use super::question::question;
 use super::rows::{about, numbers, restarts};
 use super::table::aligned;
@@ -104,7 +104,7 @@ pub fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
         .initial_indent(label)
         .subsequent_indent(&indent);
     // A link must stay whole, so that it can be opened.
-    if label.contains(KNOWN_BUG) {
+    if text.contains("://") {
         options = options
             .break_words(false)
             .word_separator(textwrap::WordSeparator::AsciiSpace)

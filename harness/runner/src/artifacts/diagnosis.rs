@@ -12,7 +12,7 @@ use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result};
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
 use quorate_model::problem::Error;
-use quorate_model::{MachineName, Object, State};
+use quorate_model::{MachineName, Moment, Object, State};
 use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 

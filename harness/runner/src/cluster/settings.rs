@@ -64,6 +64,7 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
         taints,
     } in cluster.machines.values()
     {
+        // Reports and the second judge read the role from the first of these comma-separated fields.
         set(
             &format!("machines.{name}"),
             format!("{role}, {cpus} CPUs, {}", format_size(*memory)),

@@ -4,6 +4,7 @@
 //! It looks at the whole cluster, because operators and commands create objects that no manifest has.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 use futures::future::try_join_all;
@@ -16,6 +17,7 @@ use quorate_engine::failure::{Result, broken};
 use quorate_model::Object;
 use quorate_model::event::EventKind;
 use quorate_observers::probe;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
@@ -100,24 +102,8 @@ pub(crate) fn forget(testbed: &Testbed, objects: &[Object]) -> Result<()> {
     };
     installed
         .0
-        .retain(|description, _| !objects.iter().any(|it| is_about(description, it)));
+        .retain(|item, _| !objects.iter().any(|object| item.belongs_to(object)));
     installed.save(&file(testbed))
-}
-
-fn is_about(description: &str, object: &Object) -> bool {
-    let Object {
-        kind,
-        namespace,
-        name,
-        ..
-    } = object;
-    let replica_set = format!("a pod of the ReplicaSet `{}-", object.qualified_name());
-    let hash = description
-        .strip_prefix(&replica_set)
-        .and_then(|it| it.split('`').next());
-    description == format!("the {kind} `{namespace}/{name}`")
-        || description.contains(&object.to_string())
-        || kind == "Deployment" && hash.is_some_and(|it| !it.contains('-'))
 }
 
 /// Fails unless the workload is as it was installed.
@@ -143,18 +129,73 @@ fn file(testbed: &Testbed) -> PathBuf {
     testbed.access.identity().with_file_name("workload.json")
 }
 
-/// Digests of what a run must leave as it is, by description. Several pods can have the same one.
+/// Something that a run must leave as it is.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum Item {
+    Object(Name),
+    /// The pods of this controller on this node. A pod without a controller is its own.
+    Pods(Name, String),
+    /// The file with this path on this machine.
+    File(String, String),
+}
+
+/// The kind and the name of an object. The name starts with `NAMESPACE/` if the object has one.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Name {
+    kind: String,
+    name: String,
+}
+
+impl Item {
+    fn object(kind: &str, name: String) -> Self {
+        Self::Object(Name {
+            kind: kind.to_owned(),
+            name,
+        })
+    }
+
+    /// Whether it is this object, or some of its pods.
+    fn belongs_to(&self, object: &Object) -> bool {
+        let (Self::Object(Name { kind, name }) | Self::Pods(Name { kind, name }, _)) = self else {
+            return false;
+        };
+        let full_name = format!("{}/{}", object.namespace, object.name);
+        match (kind.as_str(), object.kind.as_str()) {
+            ("ReplicaSet", "Deployment") => name
+                .rsplit_once('-')
+                .is_some_and(|(deployment, _hash)| deployment == full_name),
+            (kind, wanted) => kind == wanted && (*name == full_name || *name == object.name),
+        }
+    }
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Object(Name { kind, name }) => write!(f, "the {kind} `{name}`"),
+            Self::Pods(Name { kind, name }, node) => {
+                let name = name.strip_prefix("default/").unwrap_or(name);
+                let of = if kind == "Pod" { "" } else { "a pod of " };
+                write!(f, "{of}the {kind} `{name}` on {node}")
+            }
+            Self::File(path, machine) => write!(f, "{path} on {machine}"),
+        }
+    }
+}
+
+/// The digests of each item. Several pods can belong to one item.
 #[derive(Debug, Default)]
-struct Versions(BTreeMap<String, Vec<String>>);
+struct Versions(BTreeMap<Item, Vec<String>>);
 
 impl Versions {
     fn load(path: &Path) -> Result<Self> {
         let json = std::fs::read(path).map_err(broken)?;
-        serde_json::from_slice(&json).map(Self).map_err(broken)
+        let entries: Vec<(Item, Vec<String>)> = serde_json::from_slice(&json).map_err(broken)?;
+        Ok(Self(entries.into_iter().collect()))
     }
 
     fn save(&self, path: &Path) -> Result<()> {
-        std::fs::write(path, json!(self.0).to_string()).map_err(broken)
+        std::fs::write(path, json!(Vec::from_iter(&self.0)).to_string()).map_err(broken)
     }
 
     async fn current(testbed: &Testbed, client: &Client) -> Result<Self> {
@@ -173,7 +214,7 @@ impl Versions {
         });
         for (machine, sums) in try_join_all(each).await? {
             for (sum, file) in sums.lines().filter_map(|it| it.split_once("  ")) {
-                versions.add(format!("{file} on {machine}"), sum.into());
+                versions.add(Item::File(file.to_owned(), machine.to_string()), sum.into());
             }
         }
         Ok(versions)
@@ -181,10 +222,10 @@ impl Versions {
 
     /// Takes over what has changed from one state to another, and nothing else.
     fn follow(&mut self, before: &Self, after: &Self) {
-        for description in after.changed(before) {
-            match after.0.get(description) {
-                Some(digests) => self.0.insert(description.clone(), digests.clone()),
-                None => self.0.remove(description),
+        for item in after.changed(before) {
+            match after.0.get(item) {
+                Some(digests) => self.0.insert(item.clone(), digests.clone()),
+                None => self.0.remove(item),
             };
         }
     }
@@ -233,7 +274,7 @@ impl Versions {
         }
         let namespace = object.namespace().map(|it| it + "/").unwrap_or_default();
         self.add(
-            format!("the {kind} `{namespace}{}`", object.name_any()),
+            Item::object(kind, namespace + &object.name_any()),
             json!([
                 object.uid(),
                 object.labels(),
@@ -251,12 +292,16 @@ impl Versions {
         }
         let Some(spec) = &pod.spec else { return };
         let node = spec.node_name.as_deref().unwrap_or("no node");
-        let description = match objects::controller(pod) {
-            Some(controller) => format!("a pod of {controller} on {node}"),
-            None => format!("{} on {node}", objects::of_pod(pod)),
+        let owner = objects::controller(pod).unwrap_or_else(|| objects::of_pod(pod));
+        let name = Name {
+            name: format!("{}/{}", owner.namespace, owner.name),
+            kind: owner.kind,
         };
         let images: Vec<_> = spec.containers.iter().map(|it| &it.image).collect();
-        self.add(description, json!([pod.labels(), images]));
+        self.add(
+            Item::Pods(name, node.to_owned()),
+            json!([pod.labels(), images]),
+        );
     }
 
     fn add_node(&mut self, mut node: Node) {
@@ -267,20 +312,20 @@ impl Versions {
             it.key != "node.kubernetes.io/not-ready" && it.key != "node.kubernetes.io/unreachable"
         });
         self.add(
-            format!("the Node `{}`", node.name_any()),
+            Item::object("Node", node.name_any()),
             json!([node.labels(), taints, spec.unschedulable == Some(true)]),
         );
     }
 
-    fn add(&mut self, description: String, mut content: Json) {
+    fn add(&mut self, item: Item, mut content: Json) {
         content.sort_all_objects();
-        let digests = self.0.entry(description).or_default();
+        let digests = self.0.entry(item).or_default();
         digests.push(format!("{:x}", Sha256::digest(content.to_string())));
         digests.sort();
     }
 
-    /// The descriptions of all that differs from an earlier state.
-    fn changed<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a String> {
+    /// The items that differ from an earlier state.
+    fn changed<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a Item> {
         let new = self.0.keys().filter(|it| !earlier.0.contains_key(*it));
         earlier
             .0
@@ -410,6 +455,23 @@ mod tests {
         ] {
             assert!(difference(field, value).is_some(), "{field}");
         }
+    }
+
+    #[test]
+    fn pods_belong_to_their_deployment_only() {
+        let pods = |name: &str| {
+            Item::Pods(
+                Name {
+                    kind: "ReplicaSet".to_owned(),
+                    name: name.to_owned(),
+                },
+                "master2".to_owned(),
+            )
+        };
+        let web = Object::core("Deployment", "shop", "web");
+        assert!(pods("shop/web-5d8f").belongs_to(&web));
+        assert!(!pods("shop/web-admin-5d8f").belongs_to(&web));
+        assert!(!pods("default/web-5d8f").belongs_to(&web));
     }
 
     #[test]

@@ -71,7 +71,7 @@ accept_everything() {
     chain outgoing { type filter hook postrouting priority -400; accept; }
   }'
 }
-dropped='dropped [1-9][0-9]* packets'
+dropped='@result dropped-packets=[1-9]'
 pod=app/uid/10.244.1.2
 
 partition() {
@@ -164,7 +164,7 @@ END
 
 changed_rules() {
   expect 0 '' network block 192.0.2.1 both 2380
-  expect 0 'dropped 0 packets' network restore 192.0.2.1 block
+  expect 0 '@result dropped-packets=0' network restore 192.0.2.1 block
   expect 0 '' network block 192.0.2.1 both 2380
   on m1 nft flush chain netdev quorate-block incoming
   expect 6 'some rules' network restore 192.0.2.1 block

@@ -269,23 +269,9 @@ fn limits_schema(table: &Table) -> Json {
 
 /// Reads `always`.
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
-    let mut all: Vec<Always> = Vec::new();
+    let mut all = Vec::new();
     for item in list(node, problems)? {
-        for always in decode_entry(item, scope, problems).unwrap_or_default() {
-            let mut twins = all
-                .iter()
-                .filter(|it| it.known_failure.is_some() != always.known_failure.is_some());
-            if let Some(twin) = twins.find(|it| it.to_string() == always.to_string()) {
-                let problem = format!(
-                    "line {} has the same invariant, and only one of them is a known failure",
-                    twin.line
-                );
-                problems
-                    .error(&item.place, problem)
-                    .fix("remove one of them");
-            }
-            all.push(always);
-        }
+        all.extend(decode_entry(item, scope, problems).unwrap_or_default());
     }
     Some(all)
 }

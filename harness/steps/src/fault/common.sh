@@ -30,6 +30,9 @@ fail() {
   exit 1
 }
 
+# Reports a result of a revert, which `RevertResults` in inject.rs reads. All other output is only for people.
+result() { echo "@result $1=$2"; } # KEY VALUE
+
 interface_of() { # ADDRESS
   local interface
   interface=$(ip -o -4 address show to "$1" | awk '{ print $2; exit }')

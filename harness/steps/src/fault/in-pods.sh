@@ -212,7 +212,11 @@ if [ "$fault" = restore ]; then
   if [[ -n $lapsed && -n $was_active && -n $has_pods ]]; then partly_gone "$lapsed"; fi
   [ -z "$lapsed" ] || gone "$lapsed"
   ended=${replaced:+; some of them or their processes had ended meanwhile}
-  [ -n "$has_pods" ] || ended='; all of them had ended or restarted meanwhile'
+  if [ -z "$has_pods" ]; then
+    ended='; all of them had ended or restarted meanwhile'
+    result pods-remaining 0
+  fi
+  [ -z "$dropped" ] || result dropped-packets "$dropped"
   echo "ended the fault in the pods${dropped:+, which dropped $dropped packets}$ended"
   exit
 fi

@@ -27,10 +27,6 @@ use super::rules::conflict;
 use super::tools::{FaultTools, LIMIT};
 use super::{inverse, restore, spec};
 
-/// What the scripts of network faults print at their revert if they have had no effect.
-const DROPPED_NOTHING: &str = "dropped 0 packets";
-/// What the script of a fault in pods prints at its revert if the fault has ended with these pods.
-const PODS_ENDED: &str = "all of them had ended";
 const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit of runtime.sh, which gives the runtime 10 s.
 const RUNTIME_TIMEOUT: Duration = Duration::from_secs(20);
@@ -50,6 +46,34 @@ fn or_problem(result: Result<Confirmation>) -> Result<(Confirmation, Result<()>)
     };
     let proof = error.to_string();
     Ok((Confirmation { begun, proof }, Err(error)))
+}
+
+/// The results that a revert script reports with `result KEY VALUE` from common.sh.
+#[derive(Debug, Default, PartialEq)]
+struct RevertResults {
+    /// A network fault has had no effect.
+    dropped_nothing: bool,
+    /// A fault in pods had already ended with those pods.
+    pods_ended: bool,
+}
+
+impl RevertResults {
+    /// Splits the output of a script into its results and the text for people.
+    fn parse(output: &str) -> (Self, String) {
+        let mut results = Self::default();
+        let mut text = Vec::new();
+        for line in output.lines() {
+            match line
+                .strip_prefix("@result ")
+                .and_then(|result| result.split_once('='))
+            {
+                Some(("dropped-packets", count)) => results.dropped_nothing = count == "0",
+                Some(("pods-remaining", count)) => results.pods_ended = count == "0",
+                _ => text.push(line),
+            }
+        }
+        (results, text.join("\n"))
+    }
 }
 
 /// What has become of a fault that `restore` has ended.
@@ -261,11 +285,17 @@ impl FaultContext<'_> {
         let (done, problem) = or_problem(self.act(self.tools(), machine, fault, true).await)?;
         self.active.forget(machine, fault);
         self.end_lease(machine, fault).await;
-        let has_missed =
-            self.active
-                .has_missed_everywhere(machine, fault, done.proof.contains(DROPPED_NOTHING));
-        let had_healed = done.proof.contains(PODS_ENDED);
-        self.record(machine, &restore(), vec![fault.clone()], done);
+        let (results, proof) = RevertResults::parse(&done.proof);
+        let has_missed = self
+            .active
+            .has_missed_everywhere(machine, fault, results.dropped_nothing);
+        let had_healed = results.pods_ended;
+        self.record(
+            machine,
+            &restore(),
+            vec![fault.clone()],
+            Confirmation { proof, ..done },
+        );
         self.active.touch([machine].into_iter(), false);
         problem?;
         let missed = has_missed.then(|| {

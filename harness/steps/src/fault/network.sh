@@ -118,6 +118,7 @@ restore() { # PEER...
   rm -f "$injected"
   [[ $found == *'jump lose_'* ]] || gone "the rules of $kind were changed or removed"
   [ "$found" = "$expected" ] || partly_gone "some rules of $kind were changed or removed"
+  result dropped-packets "$count"
   echo "removed the rules of $kind, which dropped $count packets${*:+; pinged $*; answers now: $(answering "$@")}"
 }
 

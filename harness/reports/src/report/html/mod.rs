@@ -72,6 +72,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let variables = context! {
         summary => value(&summary),
         headline => summary.headline(),
+        violated_label => super::invariants::VIOLATED,
         counts_as => summary.counts_as().as_str(),
         explanation => value(&[question(&summary), explanation(&summary)].concat()),
         // The page may be read somewhere else, so it names no folders.

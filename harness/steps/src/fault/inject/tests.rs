@@ -184,3 +184,25 @@ fn an_error_of_a_script_is_a_refusal_only_before_its_first_change() {
         );
     }
 }
+
+#[test]
+fn revert_results_come_only_from_result_lines() {
+    for (output, dropped_nothing, pods_ended) in [
+        ("@result dropped-packets=0\nreverted", true, false),
+        (
+            "@result pods-remaining=0\n@result dropped-packets=10\nreverted",
+            false,
+            true,
+        ),
+        ("reverted", false, false),
+    ] {
+        let expected = super::RevertResults {
+            dropped_nothing,
+            pods_ended,
+        };
+        assert_eq!(
+            super::RevertResults::parse(output),
+            (expected, "reverted".to_owned())
+        );
+    }
+}
