@@ -1,6 +1,7 @@
 # bug: [kubernetes#132826](https://github.com/kubernetes/kubernetes/issues/132826): a pod with `restartPolicy: Never` never starts if its sidecar crashes before passing its startup probe
 # vary: kubernetes.version=1.34.0,1.34.3
-# reason: pod/job has \.status\.phase=Pending
+# reason: Pending
+# failure: .failure.step == 7
 name: kubernetes-132826
 description: A sidecar crashes while it starts. Once it is healthy, the main container must start.
 topology: { extends: single, kubernetes: { version: 1.34.3 } }

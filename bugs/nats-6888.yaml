@@ -1,6 +1,6 @@
 # bug: [nats-server#6888](https://github.com/nats-io/nats-server/issues/6888): a stream disappears with all its messages after the servers are killed
 # vary: workload.set.version=2.10.22,2.10.23
-# reason: [0-9]+ lost of [0-9]+ acknowledged writes to nats \(write 1, write 2,
+# failure: .failure.symptoms == ["data-lost"] and ([.applications[]."read-back".losses[]?.start] | min) < .window.from
 name: nats-6888
 description: All three servers of a stream are killed. The stream must survive. If it is gone, the client creates an empty one.
 topology: one-node

@@ -1,6 +1,6 @@
 # bug: [nats-server#7564](https://github.com/nats-io/nats-server/issues/7564): a power cut loses acknowledged messages, because JetStream syncs only every two minutes by default
 # vary: workload.set.sync=2m,always
-# reason: [0-9]+ lost of [0-9]+ acknowledged writes to nats
+# failure: .failure.symptoms == ["data-lost"]
 name: nats-7564
 description: All three servers of a stream lose power at once. No acknowledged message may be lost.
 topology: one-node

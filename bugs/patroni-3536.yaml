@@ -1,6 +1,6 @@
 # bug: [patroni#3536](https://github.com/patroni/patroni/issues/3536): the primary steps down as soon as the Kubernetes API answers 403, instead of retrying
 # vary: workload.set.version=4.1.0,4.1.1
-# reason: acknowledged for 12s.*the last write of the client of db on master1 was not acknowledged
+# failure: .failure.step == 1 and .failure.symptoms == ["requests-failed"]
 name: patroni-3536
 description: Patroni loses its permissions for less than `retry_timeout`, which is 30 s. The primary must keep accepting writes.
 topology: one-node

@@ -12,11 +12,12 @@ run=$!
 trap 'kill "$run" 2> /dev/null || true; wait; rm "$said"' EXIT
 is_running() { kill -0 "$run" 2> /dev/null; }
 
-until grep -q '== Scenario' "$said"; do
+folder=''
+until [[ -n $folder ]] && grep -q '"phase":"scenario"' "$folder/events.jsonl"; do
+  folder=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$said")
   is_running || { cat "$said" >&2; exit 1; }
   sleep 0.2
 done
-folder=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$said")
 
 # Runs on the master, so it ends with it. Its input is Quorate's certificate and key.
 # shellcheck disable=SC2317,SC2329 # `declare` sends it there

@@ -24,7 +24,7 @@ finish() {
 trap finish EXIT
 
 events=''
-until [[ -n $events ]] && grep -q '"kind":"span-started".*"title":"hold for' "$events"; do
+until [[ -n $events ]] && grep -q '"kind":"span-started".*"step":1[,}]' "$events"; do
   kill -0 "$run" || { cat "$scratch/said" >&2; exit 1; }
   events=$(find "$QUORATE_STATE/runs" -name events.jsonl 2> /dev/null | head -n 1 || true)
   sleep 0.2

@@ -11,7 +11,9 @@ flock 9
 [[ -d $folder && $(< "$folder/borrower") == "$borrower" ]] || exit 0
 
 export QUORATE_STATE=$folder/state
-if ! left=$("$quorate" down 2>&1 9<&- && "$quorate" runs --machines 2>&1 9<&-) || ! grep --quiet ^nothing <<< "$left"; then
+# `runs --machines` prints a line that starts with the ID of each run that still has machines.
+if ! left=$("$quorate" down 2>&1 9<&- && "$quorate" runs --machines 2>&1 9<&-) ||
+  grep --quiet --extended-regexp '^[0-9]{8}-[0-9a-z-]+  ' <<< "$left"; then
   printf 'the shared cluster in %s was not removed:\n%s\n' "$folder" "$left" >&2
   exec "$quorate" clean --kept 9<&-
 fi

@@ -1,0 +1,9 @@
+# Prints the explanation in a JSON report, one statement per line, the most important first.
+def statements: .because, .seen[], .change // empty;
+.summary
+| if .failure == null then
+    .weaknesses[]? | statements
+  else
+    (select(.verdict != "failed") | .failure.instead),
+    (.failure | (.diagnosis | (.findings[] | statements), .differences[]?, ."also-seen"[]?), .crashes[]?)
+  end
