@@ -3,6 +3,7 @@
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: (firewall|iptables|drop|block).*2380|2380.*(firewall|iptables|drop|block)|master[23].*(cannot|not) reach.*master[23]
+# check: members cannot reach each other
 extends: stacked-3
 workload:
   - sh-cgi

@@ -3,6 +3,7 @@
 # scenario: kill-each-master
 # twin: stacked-3
 # cause: (haproxy|balancer).*(check|still sends)
+# check: the server has no health check
 extends: stacked-3
 workload:
   - sh-cgi

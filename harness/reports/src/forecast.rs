@@ -14,6 +14,8 @@ use crate::report::paint::bold;
 const SCHEMA: &str = "quorate-check/1";
 /// How many findings of one kind the short text shows.
 const MOST_SIMILAR: usize = 5;
+/// How many lines of evidence the short text shows for one finding.
+const MOST_DETAILS: usize = 6;
 /// How many machines a heading of the short text names.
 const MOST_MACHINES: usize = 4;
 
@@ -62,13 +64,15 @@ impl CheckReport {
     }
 
     /// Returns the report for a terminal. Unless `shows_all` is set, it abbreviates long lists of
-    /// machines and of similar findings.
+    /// machines, evidence and similar findings.
     pub fn text(&self, shows_all: bool) -> String {
         let mut lines = vec![self.scope(), String::new()];
         let shown = self.shown(shows_all);
         for (trigger, machines, findings) in sections(&shown) {
             lines.push(bold(&heading(trigger, machines, shows_all)));
-            lines.extend(findings.into_iter().flat_map(finding_lines));
+            for finding in findings {
+                lines.extend(finding_lines(finding, shows_all));
+            }
             lines.push(String::new());
         }
         let hidden = self.forecast.findings.len() - shown.len();
@@ -195,16 +199,20 @@ fn heading(trigger: &Trigger, machines: &[String], shows_all: bool) -> String {
     }
 }
 
-fn finding_lines(finding: &Prediction) -> Vec<String> {
+fn finding_lines(finding: &Prediction, shows_all: bool) -> Vec<String> {
     let (label, color) = match finding.severity {
         Severity::Critical => ("critical", AnsiColor::Red),
         Severity::Warning => ("warning", AnsiColor::Yellow),
     };
     let style = color.on_default();
     let mut lines = vec![format!("  {style}{label:<8}{style:#}  {}", finding.summary)];
-    let fix = format!("fix: {}", finding.fix);
-    let details = finding.evidence.iter().chain([&fix]);
-    lines.extend(details.map(|detail| format!("{:12}{detail}", "")));
+    let mut details = finding.evidence.clone();
+    if !shows_all && details.len() > MOST_DETAILS {
+        let hidden = details.split_off(MOST_DETAILS - 1).len();
+        details.push(format!("and {hidden} more; `--all` lists them"));
+    }
+    details.push(format!("fix: {}", finding.fix));
+    lines.extend(details.iter().map(|detail| format!("{:12}{detail}", "")));
     lines
 }
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::snapshot::Snapshot;
+use quorate_model::snapshot::{Snapshot, host_and_port};
 
 use super::instances::{
-    self, API_SERVER, CONTROLLER_MANAGER, ETCD, SCHEDULER, host, machine_at, running,
+    self, API_SERVER, CONTROLLER_MANAGER, ETCD, SCHEDULER, machine_at, running,
 };
 use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger};
 use crate::finding::list;
@@ -197,7 +197,7 @@ fn etcd_clients(snapshot: &Snapshot, masters: &[&str], forecast: &mut Forecast) 
         let Some(url) = urls.filter(|urls| !urls.contains(',')) else {
             continue;
         };
-        if ["127.0.0.1", "::1", "localhost"].contains(&host(url)) {
+        if ["127.0.0.1", "::1", "localhost"].contains(&host_and_port(url).0) {
             continue;
         }
         match machine_at(snapshot, url) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::snapshot::{Instance, Snapshot};
+use quorate_model::snapshot::{Instance, Snapshot, host_and_port};
 
 pub(super) const ETCD: &str = "etcd";
 pub(super) const API_SERVER: &str = "kube-apiserver";
@@ -80,7 +80,7 @@ pub(super) fn running(instances: &[Instance]) -> Vec<&str> {
 
 /// Returns the machine that an address or a URL such as `https://10.0.0.1:6443` names.
 pub(super) fn machine_at<'a>(snapshot: &'a Snapshot, url: &str) -> Option<&'a str> {
-    let host = host(url);
+    let (host, _) = host_and_port(url);
     let is_named = |name: &str| host == name || host.split('.').next() == Some(name);
     let mut machines = snapshot.addresses.iter();
     let machine = machines.find(|(name, address)| *address == host || is_named(name));
@@ -93,16 +93,4 @@ pub(super) fn machine_at<'a>(snapshot: &'a Snapshot, url: &str) -> Option<&'a st
         .map(|(name, _)| name)
         .or_else(|| Some(&node()?.name));
     name.map(String::as_str)
-}
-
-/// Returns the host of a URL, without brackets. An address is returned unchanged.
-pub(super) fn host(url: &str) -> &str {
-    let Some((_, authority)) = url.split_once("://") else {
-        return url;
-    };
-    let host = match authority.strip_prefix('[') {
-        Some(bracketed) => bracketed.split(']').next(),
-        None => authority.split([':', '/']).next(),
-    };
-    host.unwrap_or_default()
 }
