@@ -26,8 +26,6 @@ pub(crate) enum Command {
     Continue,
     /// Starts a client that sends requests. This is the step that waits for its first success.
     Probe(Node),
-    /// Starts clients that write. This is the value of `clients`.
-    Clients(Node),
     Step(Node),
 }
 
@@ -72,7 +70,13 @@ impl Command {
             ));
         };
         Ok(match first.key.as_str() {
-            "clients" => Self::Clients(first.value.clone()),
+            "clients" => {
+                let fix = "add them to a scenario, and run `quorate console FILE`";
+                return Err(error(
+                    "clients that write cannot be added during a session",
+                    fix,
+                ));
+            }
             key if PROBES.contains(&key) => {
                 let client = flow::item(&node);
                 Self::Probe(yaml(

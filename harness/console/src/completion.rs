@@ -30,7 +30,7 @@ impl Completer {
         let scenario = &SCENARIO.schema()["properties"];
         let steps = &scenario["steps"]["items"];
         let checks = below(&alternatives(steps), "expect");
-        let mut clients = json!({ "clients": scenario["clients"] });
+        let mut clients = json!({});
         for key in PROBES {
             clients[key] = json!({ "anyOf": below(&checks, key) });
         }
@@ -192,7 +192,6 @@ mod tests {
             ("expect: { nodes: ready, w", "ithin: "),
             ("stop-service: { service: kube-s", "cheduler"),
             ("http: { url: http://a/, con", "nection: "),
-            ("clients: { db: { pos", "tgres: "),
             ("hold: mas", ""),
             ("}} ü", ""),
         ] {

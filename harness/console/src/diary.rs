@@ -7,15 +7,11 @@ use quorate_engine::scenario::{Action, Step};
 use quorate_model::event::Ready;
 use quorate_model::history::History;
 use quorate_model::{ChoiceRule, MachineName, Moment};
-use quorate_syntax::{MapEntry, Node, Scope};
+use quorate_syntax::{Node, Scope};
 
 #[derive(Debug, Default)]
 pub(crate) struct Diary {
     pub(crate) entries: Vec<Entry>,
-    /// The entries of `clients` that were added.
-    pub(crate) clients: Vec<MapEntry>,
-    /// Whether one of them was added after a `run` step.
-    pub(crate) clients_follow_command: bool,
 }
 
 impl Diary {

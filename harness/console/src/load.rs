@@ -8,8 +8,6 @@ use quorate_engine::scenario::{
     read,
 };
 use quorate_model::source::Source;
-use quorate_observers::client::ClientSpec;
-use quorate_steps::clients;
 use quorate_syntax::{
     Node, Problems, Resolver, Scope, Value, cluster_file, finish, foreign, overrides, yaml,
 };
@@ -76,24 +74,6 @@ pub(crate) fn parse_line(line: &str, folder: &Path) -> Result<Node, Problems> {
     let line = line.strip_prefix("- ").unwrap_or(line);
     let source = Source::new(Path::new("<console>"), line).in_folder(folder);
     Ok(finish(|problems| yaml::parse(&source, problems))?.0)
-}
-
-/// Reads the value of `clients` during a run. `scope` learns about them.
-pub(crate) fn added_clients(node: &Node, scope: &mut Scope) -> Result<Vec<ClientSpec>, Problems> {
-    let decoded = finish(|problems| {
-        let mut pods = Vec::new();
-        let specs = clients::decode(node, scope, &mut pods, problems);
-        if !pods.is_empty() {
-            problems
-                .error(
-                    &node.place,
-                    "a client in an image must be installed with the workload",
-                )
-                .fix("put it into a scenario, and run `quorate console FILE`");
-        }
-        specs
-    });
-    Ok(decoded?.0)
 }
 
 /// Reads the steps of a scenario again, because the user may have edited its file.

@@ -17,7 +17,7 @@ use quorate_syntax::{Node, Problems, Rendering, Scope};
 use crate::command::{Command, error, yaml};
 use crate::diary::{Diary, Entry};
 use crate::frontend::Frontend;
-use crate::load::{added_clients, steps_on_disk};
+use crate::load::steps_on_disk;
 use crate::save;
 
 /// After this long without a line, the console ends its faults on a cluster of the user's.
@@ -160,7 +160,6 @@ impl<'a> Session<'a> {
             Command::Save(path) => self.save(&path)?,
             Command::Retry(number) => self.retry(number).await?,
             Command::Continue => self.go_on().await?,
-            Command::Clients(node) => self.add_clients(&node).await?,
             Command::Probe(node) => self.take(node, "").await?.adds_client = true,
             Command::Step(node) => _ = self.take(node, "").await?,
         }
@@ -219,25 +218,6 @@ impl<'a> Session<'a> {
             done = self.controls.run(step, title, &stop) => done,
             never = interruptions => match never {},
         }
-    }
-
-    async fn add_clients(&mut self, node: &Node) -> Result<(), Refusal> {
-        let mut scope = self.scope.clone();
-        let specs = added_clients(node, &mut scope).map_err(shown)?;
-        tokio::select! {
-            added = self.controls.add_clients(&specs) => added.map_err(refused)?,
-            () = self.frontend.interruption() => return Ok(()),
-        }
-        self.scope = scope;
-        self.diary.clients_follow_command |= self
-            .diary
-            .entries
-            .iter()
-            .any(|it| matches!(it.step.action, Action::Run(_)));
-        self.diary
-            .clients
-            .extend_from_slice(node.entries().unwrap_or_default());
-        Ok(())
     }
 
     fn save(&mut self, path: &Path) -> Result<(), Refusal> {

@@ -252,16 +252,6 @@ fn neither_a_hangup_nor_a_known_failure_excuses_a_false_check() {
 }
 
 #[test]
-fn the_writes_of_added_clients_must_not_be_lost() {
-    let mut scenario = cluster();
-    scenario.always.clear();
-    let add = (1, "clients: { db: { redis: 'redis://master1' } }");
-    assert_eq!(Typist::new(&[add]).works_on(&scenario, &[]).verdict, Passed);
-    let summary = Typist::new(&[add]).works_on(&scenario, &[(0.0..999.0, WriteLost)]);
-    assert_eq!(summary.reason, "db has lost 1 acknowledged writes");
-}
-
-#[test]
 fn why_names_what_is_broken_now() {
     for (fault, answer) in [
         ("hold: 1s", "no cause found"),

@@ -7,7 +7,6 @@ use quorate_diagnosis::Diagnosis;
 use quorate_model::MachineName;
 use quorate_model::event::{EventKind, NO_LINE};
 use quorate_model::record::Recorder;
-use quorate_observers::client::ClientSpec;
 use quorate_syntax::{Node, Problems, Scope};
 use tokio_util::sync::CancellationToken;
 
@@ -95,17 +94,6 @@ impl<'a> Controls<'a> {
         let result = Box::pin(work).await;
         engine.stop.replace(outer_stop);
         (heading.index, result)
-    }
-
-    /// Starts more clients. The run fails at its end if one of their acknowledged writes is lost.
-    ///
-    /// # Errors
-    /// A client cannot start, or cannot complete its first write.
-    pub async fn add_clients(&self, specs: &[ClientSpec]) -> Result<()> {
-        self.engine.world.add_clients(specs).await?;
-        let names = specs.iter().map(|spec| spec.name.clone());
-        self.engine.added.borrow_mut().extend(names);
-        Ok(())
     }
 
     /// Diagnoses the current state of the cluster.

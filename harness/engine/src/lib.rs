@@ -86,8 +86,6 @@ pub struct Engine<'a> {
     is_by_hand: Cell<bool>,
     /// Whether the invariants are no longer watched.
     is_closed: Cell<bool>,
-    /// The applications whose clients were added in the console. None may lose a write.
-    added: RefCell<Vec<String>>,
     /// How many steps have been recorded.
     planned: Cell<usize>,
     /// The index of the latest step of the file that has begun.
@@ -204,7 +202,6 @@ impl<'a> Engine<'a> {
             console: None,
             is_by_hand: Cell::default(),
             is_closed: Cell::default(),
-            added: RefCell::default(),
             planned: Cell::new(scenario.planned_steps().len()),
             position: Cell::default(),
             seed,

@@ -190,14 +190,6 @@ impl Engine<'_> {
             Unread::new()
         });
         let mut reasons = Vec::new();
-        for name in self
-            .added
-            .take()
-            .iter()
-            .filter(|_| has_verdict(&closing.ended))
-        {
-            reasons.extend(self.read_back_added(name, &closing.span).await);
-        }
         for (index, watched) in self.invariants.iter().enumerate() {
             let is_first = closing.ended.as_ref().err() == watched.failure().as_ref()
                 && closing.ended.is_err();
@@ -262,34 +254,6 @@ impl Engine<'_> {
             .run_until_cancelled(read)
             .await
             .unwrap_or(Err(Failure::Interrupted))
-    }
-
-    /// Reads back the writes to an application that was added in the console, which has no invariant.
-    async fn read_back_added(&self, name: &str, span: &Span) -> Option<(Rank, Failure)> {
-        match self
-            .cancel
-            .run_until_cancelled(self.audit(Some(name), span))
-            .await
-        {
-            None => Some((Rank::NotJudged, Failure::Interrupted)),
-            Some(Err(doubt)) => Some((
-                Rank::NotJudged,
-                unseen(&format!("cannot read back the writes to {name}"), doubt),
-            )),
-            Some(Ok(())) => {
-                let lost = self.monitor.history().audit(Some(name))?.lost;
-                (lost > 0).then(|| {
-                    (
-                        Rank::LostWrites,
-                        failed(
-                            SymptomKind::DataLost,
-                            format!("{name} has lost {lost} acknowledged writes"),
-                        )
-                        .with(Subject::Client(App::Client(name.to_owned(), None))),
-                    )
-                })
-            }
-        }
     }
 
     /// Gives the API time to come back. Until then, the watch cannot deliver the last writes.

@@ -4,7 +4,6 @@
 use async_trait::async_trait;
 use quorate_model::history::History;
 use quorate_model::{App, Doubt, FaultAction, MachineName, Selector, SymptomKind};
-use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::RevertedFaults;
@@ -25,9 +24,6 @@ pub trait World {
 
     /// Waits until the requests that these clients have sent so far are recorded.
     async fn await_requests(&self, clients: &[App]);
-
-    /// Starts clients that the scenario does not have, and waits until each has written.
-    async fn add_clients(&self, clients: &[ClientSpec]) -> Result<()>;
 
     /// Accepts a step that arrives during the run. Fails if the cluster does not support it.
     async fn admit(&self, step: &Step) -> Result<()>;

@@ -5,28 +5,23 @@ use std::path::{Path, PathBuf};
 use quorate_engine::scenario::Scenario;
 use quorate_syntax::{Node, Problems, Value, command, flow};
 
-use crate::diary::Diary;
-
 /// The lines for a scenario in `folder`.
-pub(super) fn text(scenario: &Scenario, diary: &Diary, folder: &Path) -> String {
+pub(super) fn text(scenario: &Scenario, folder: &Path) -> String {
     let mut text = String::new();
-    for key in ["topology", "workload", "images", "load", "finally"] {
+    for key in [
+        "topology", "workload", "images", "clients", "load", "finally",
+    ] {
         let Some(mut node) = scenario.written.get(key).cloned() else {
             continue;
         };
         if key == "topology" {
             add_options(&mut node, scenario);
         }
-        move_paths(key, &mut node, folder);
+        if key != "clients" {
+            move_paths(key, &mut node, folder);
+        }
         move_commands(&mut node, scenario.folder(), folder);
         text += &format!("{key}: {}\n", flow::value(&node));
-    }
-    let written = scenario.written.get("clients").and_then(Node::entries);
-    let clients = [written.unwrap_or_default(), &diary.clients].concat();
-    text.extend((!clients.is_empty()).then_some("clients:\n"));
-    for mut client in clients {
-        move_commands(&mut client.value, scenario.folder(), folder);
-        text += &format!("  {}\n", flow::entry(&client));
     }
     text
 }

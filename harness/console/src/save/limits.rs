@@ -47,17 +47,6 @@ pub(super) fn propose<'a>(
     for entry in early.filter(|it| it.adds_client && it.result.is_ok()) {
         items.extend(measurer.of_probe(entry));
     }
-    for name in diary.clients.iter().map(|it| &it.key) {
-        items.push(Item::new(
-            &format!("writes: {{ of: {name}, none-lost: true }}"),
-            "",
-        ));
-        let felt = measurer.worst(history.clients(name)).map(|it| Felt {
-            percent: None,
-            ..it
-        });
-        items.extend(felt.map(|it| it.limit("writes", vec![format!("of: {name}")])));
-    }
     let written = scenario
         .written
         .get("always")

@@ -87,9 +87,6 @@ pub(crate) fn write(
     if secret::mask(&text) != text {
         warnings += "warning: the file has your secrets in clear text.\n";
     }
-    if diary.clients_follow_command {
-        warnings += "warning: its clients start before the first step. If they need what a `run` step has created, move that to `workload`.\n";
-    }
     let existing = scenario.cluster.attachment();
     let option = existing.map(|attachment| format!(" --cluster {}", attachment.file.display()));
     match plan::load(path, scenario.resolver.as_ref()) {
@@ -117,7 +114,7 @@ fn text(path: &Path, scenario: &Scenario, diary: &Diary, history: &History) -> S
         name(path),
         flow::scalar(&description(diary))
     );
-    text += &head::text(scenario, diary, folder);
+    text += &head::text(scenario, folder);
     text += &format!("{}\nalways:\n", limits::MARGIN);
     text.extend(always.iter().map(Item::line));
     text.extend(choices.map(|it| format!("# {it}\n")));

@@ -22,11 +22,7 @@ pub(super) fn align(
     diary: &Diary,
 ) -> Option<&'static str> {
     let referring = with_references(steps, diary);
-    let clients = diary
-        .clients
-        .iter()
-        .map(|it| &it.value)
-        .chain(scenario.written.get("clients"));
+    let clients = scenario.written.get("clients");
     let all = referring
         .iter()
         .chain(always.iter().map(|it| &it.node))

@@ -906,10 +906,6 @@ fn script_error() -> Doubt {
 
 #[async_trait(?Send)]
 impl World for Script<'_> {
-    async fn add_clients(&self, _: &[quorate_observers::client::ClientSpec]) -> Result<()> {
-        Ok(())
-    }
-
     async fn admit(&self, _: &Step) -> Result<()> {
         Ok(())
     }

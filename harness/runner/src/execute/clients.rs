@@ -54,17 +54,12 @@ impl Applications {
 }
 
 /// Starts clients, and waits until each has written.
-pub(super) async fn start(
-    testbed: &Testbed,
-    api: &Client,
-    specs: &[ClientSpec],
-    phase: Phase,
-    started: &Applications,
-) -> Result<()> {
+pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Applications) -> Result<()> {
+    let specs = &testbed.scenario.clients;
     if specs.is_empty() {
         return Ok(());
     }
-    let span = testbed.recorder.span(phase, "start the clients");
+    let span = testbed.recorder.span(Phase::BringUp, "start the clients");
     let work = async {
         let mut applications = Vec::new();
         for spec in specs {
@@ -90,20 +85,10 @@ pub(super) async fn start(
                 .with_new_clients(must_have_one_primary(testbed, spec)),
             ));
         }
-        // In the console, an earlier attempt with the same name may have failed.
-        let replaced = Vec::from_iter(
-            started
-                .all
-                .borrow_mut()
-                .extract_if(.., |it| specs.iter().any(|spec| spec.name == it.name)),
-        );
         started
             .all
             .borrow_mut()
             .extend(applications.iter().cloned());
-        for application in replaced {
-            application.stop().await;
-        }
         for application in applications {
             let start = application.start(testbed.folder.path(), &span);
             start.await.map_err(broken)?;

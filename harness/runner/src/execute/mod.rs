@@ -148,8 +148,7 @@ async fn set_up(world: &RealWorld<'_>) -> Result<()> {
     let inventory = testbed.monitor.follow(install).await?;
     world.inventory.get_or_init(|| inventory);
     testbed.monitor.follow(flush(testbed)).await?;
-    let specs = &testbed.scenario.clients;
-    let start = clients::start(testbed, api, specs, Phase::BringUp, world.applications);
+    let start = clients::start(testbed, api, world.applications);
     testbed.monitor.follow(start).await
 }
 

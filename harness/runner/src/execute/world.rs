@@ -82,17 +82,6 @@ impl World for RealWorld<'_> {
         self.observers.await_requests(clients).await;
     }
 
-    async fn add_clients(&self, specs: &[ClientSpec]) -> Result<()> {
-        clients::start(
-            self.testbed,
-            self.observers.balancer(),
-            specs,
-            Phase::Scenario,
-            self.applications,
-        )
-        .await
-    }
-
     async fn admit(&self, step: &Step) -> Result<()> {
         // A mistake after a failure must not change the verdict.
         if self.testbed.scenario.steps_from != StepSource::FileThenConsole {
