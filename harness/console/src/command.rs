@@ -8,7 +8,7 @@ use quorate_syntax::{Node, Rendering, flow};
 use crate::load::parse_line;
 
 /// The words that are not steps.
-pub(crate) const COMMANDS: [&str; 6] = ["continue", "help", "quit", "retry", "save", "why"];
+pub(crate) const COMMANDS: [&str; 4] = ["help", "quit", "save", "why"];
 /// The keys that add a client which sends requests.
 pub(crate) const PROBES: [&str; 4] = ["api", "http", "lookup", "tcp"];
 
@@ -20,10 +20,6 @@ pub(crate) enum Command {
     /// Says what is broken now.
     Why,
     Save(PathBuf),
-    /// Takes a step of the file again: the one with this number, or else the latest one.
-    Retry(Option<usize>),
-    /// Takes the rest of the file's steps.
-    Continue,
     /// Starts a client that sends requests. This is the step that waits for its first success.
     Probe(Node),
     Step(Node),
@@ -40,19 +36,8 @@ impl Command {
             ("help" | "?", _) => Self::Help,
             ("quit" | "exit", "") => Self::Quit,
             ("why", "") => Self::Why,
-            ("continue", "") => Self::Continue,
             ("save", "") => return Err(error("`save` needs a file", "write `save my-test.yaml`")),
             ("save", file) => Self::Save(path(file)),
-            ("retry", "") => Self::Retry(None),
-            ("retry", number) => match number.parse() {
-                Ok(number) => Self::Retry(Some(number)),
-                Err(_) => {
-                    return Err(error(
-                        "`retry` takes the number of a step",
-                        "write `retry 3`",
-                    ));
-                }
-            },
             ("kubectl" | "helm", _) => {
                 let fix = format!("use another terminal, or write `run: {{ command: {line} }}`");
                 return Err(error("this is not a shell", &fix));

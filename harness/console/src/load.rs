@@ -4,12 +4,11 @@
 use std::path::Path;
 
 use quorate_engine::scenario::{
-    LoadedScenario, SCENARIO, Scenario, ShippedScenario, StepSource, decode_scenario, is_topology,
-    read,
+    LoadedScenario, Scenario, ShippedScenario, StepSource, decode_scenario, is_topology, read,
 };
 use quorate_model::source::Source;
 use quorate_syntax::{
-    Node, Problems, Resolver, Scope, Value, cluster_file, finish, foreign, overrides, yaml,
+    Node, Problems, Resolver, Value, cluster_file, finish, foreign, overrides, yaml,
 };
 
 /// The scenario around a topology. Its step stands for those that will be typed.
@@ -74,15 +73,4 @@ pub(crate) fn parse_line(line: &str, folder: &Path) -> Result<Node, Problems> {
     let line = line.strip_prefix("- ").unwrap_or(line);
     let source = Source::new(Path::new("<console>"), line).in_folder(folder);
     Ok(finish(|problems| yaml::parse(&source, problems))?.0)
-}
-
-/// Reads the steps of a scenario again, because the user may have edited its file.
-pub(crate) fn steps_on_disk(scenario: &Scenario) -> Result<Vec<Node>, Problems> {
-    let steps = finish(|problems| {
-        let source = read(&scenario.written.place.source.path, problems)?;
-        let node = yaml::parse(&source, problems)?;
-        let fields = SCENARIO.open(&node, problems)?;
-        Some(quorate_syntax::list(fields.get("steps")?, problems)?.to_vec())
-    });
-    Ok(steps?.0)
 }

@@ -17,7 +17,6 @@ use quorate_syntax::{Node, Problems, Rendering, Scope};
 use crate::command::{Command, error, yaml};
 use crate::diary::{Diary, Entry};
 use crate::frontend::Frontend;
-use crate::load::steps_on_disk;
 use crate::save;
 
 /// After this long without a line, the console ends its faults on a cluster of the user's.
@@ -46,9 +45,8 @@ impl<F: Frontend> Console for Interpreter<F> {
     async fn after_failure(&self, controls: Controls<'_>, failure: &Failure) {
         let mut session = Session::new(controls, &self.0);
         let greeting = format!(
-            "The run has stopped: {}\nIts faults are still active. {}",
-            failure.reason(),
-            session.ways_on()
+            "The run has stopped: {}\nIts faults are still active. Type steps, `why` or `quit`.",
+            failure.reason()
         );
         if let Err(Failure::Broken(problem)) = session.run(&greeting).await {
             controls.recorder.notice(problem);
@@ -76,8 +74,6 @@ struct Session<'a> {
     frontend: &'a dyn Frontend,
     scope: Scope,
     diary: Diary,
-    /// The position in the scenario file: the number of its latest step that has started.
-    steps_begun: usize,
     /// The files that `save` has written. It replaces no others.
     saved: Vec<PathBuf>,
     /// The first failure.
@@ -95,7 +91,6 @@ impl<'a> Session<'a> {
                 ..controls.scenario.scope.clone()
             },
             diary: Diary::default(),
-            steps_begun: controls.steps_begun(),
             saved: Vec::new(),
             result: Ok(()),
             is_over: false,
@@ -158,10 +153,8 @@ impl<'a> Session<'a> {
                 }
             }
             Command::Save(path) => self.save(&path)?,
-            Command::Retry(number) => self.retry(number).await?,
-            Command::Continue => self.go_on().await?,
-            Command::Probe(node) => self.take(node, "").await?.adds_client = true,
-            Command::Step(node) => _ = self.take(node, "").await?,
+            Command::Probe(node) => self.take(node).await?.adds_client = true,
+            Command::Step(node) => _ = self.take(node).await?,
         }
         Ok(())
     }
@@ -179,8 +172,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Takes a step, unless it cannot work. `origin` is added to its title.
-    async fn take(&mut self, node: Node, origin: &str) -> Result<&mut Entry, Refusal> {
+    /// Takes a step, unless it cannot work.
+    async fn take(&mut self, node: Node) -> Result<&mut Entry, Refusal> {
         let controls = self.controls;
         let (step, warnings) = controls.parse(&node, &mut self.scope).map_err(shown)?;
         if !warnings.is_empty() {
@@ -188,7 +181,7 @@ impl<'a> Session<'a> {
         }
         controls.admit(&step).await.map_err(refused)?;
         let mut entry = Entry::begin(node, step.clone(), &self.scope, controls);
-        let (index, ended) = self.run_step(&step, format!("{step}{origin}")).await;
+        let (index, ended) = self.run_step(&step).await;
         entry.end(index, &ended, &controls.monitor.history());
         if let Err(failure) = ended {
             self.note(failure);
@@ -198,7 +191,7 @@ impl<'a> Session<'a> {
 
     /// Runs a step. One interruption stops a check or a command. A fault is never left half done: it
     /// continues, and a second interruption ends the run, which reverts it.
-    async fn run_step(&self, step: &Step, title: String) -> (usize, Result<Vec<MachineName>>) {
+    async fn run_step(&self, step: &Step) -> (usize, Result<Vec<MachineName>>) {
         let cancel = self.controls.cancel;
         let stop = cancel.child_token();
         let interruptions = pin!(async {
@@ -215,7 +208,7 @@ impl<'a> Session<'a> {
             std::future::pending::<Infallible>().await
         });
         tokio::select! {
-            done = self.controls.run(step, title, &stop) => done,
+            done = self.controls.run(step, &stop) => done,
             never = interruptions => match never {},
         }
     }
@@ -227,7 +220,7 @@ impl<'a> Session<'a> {
         if scenario.steps_from != StepSource::Console {
             return Err(error(
                 "this run has a file already",
-                "add your steps there, and type `retry`",
+                "add your steps to that file",
             ));
         }
         let mut path = path.to_owned();
@@ -248,64 +241,6 @@ impl<'a> Session<'a> {
             &monitor.history(),
         )?);
         Ok(())
-    }
-
-    /// The steps that the file has now, perhaps after a correction.
-    fn steps_of_file(&self) -> Result<Vec<Node>, Refusal> {
-        if self.controls.scenario.steps_from == StepSource::Console {
-            return Err(error(
-                "no run has stopped here",
-                "start one with `quorate run --console FILE`",
-            ));
-        }
-        steps_on_disk(self.controls.scenario).map_err(shown)
-    }
-
-    async fn retry(&mut self, number: Option<usize>) -> Result<(), Refusal> {
-        let steps = self.steps_of_file()?;
-        let number = number.unwrap_or(self.steps_begun.max(1));
-        if !(1..=steps.len()).contains(&number) {
-            return Err(error(
-                &format!("the file has no step {number}"),
-                &format!("write a number from 1 to {}", steps.len()),
-            ));
-        }
-        self.take_from_file(&steps, number - 1).await?;
-        self.frontend.say(&self.ways_on());
-        Ok(())
-    }
-
-    /// Takes the rest of the file's steps. The session ends if all of them pass.
-    async fn go_on(&mut self) -> Result<(), Refusal> {
-        let steps = self.steps_of_file()?;
-        for index in self.steps_begun..steps.len() {
-            if !self.take_from_file(&steps, index).await? {
-                self.frontend.say(&self.ways_on());
-                return Ok(());
-            }
-        }
-        self.is_over = true;
-        Ok(())
-    }
-
-    /// Returns whether the step has passed.
-    async fn take_from_file(&mut self, steps: &[Node], index: usize) -> Result<bool, Refusal> {
-        self.steps_begun = index + 1;
-        let origin = format!(", step {} of the file", index + 1);
-        let has_passed = self
-            .take(steps[index].clone(), &origin)
-            .await?
-            .result
-            .is_ok();
-        flush().await;
-        Ok(has_passed && !self.controls.cancel.is_cancelled())
-    }
-
-    fn ways_on(&self) -> String {
-        let number = self.steps_begun.max(1);
-        format!(
-            "`retry` reads step {number} from the file again, `continue` takes the steps after it, and `quit` ends the run."
-        )
     }
 
     async fn end_forgotten_faults(&mut self) {
@@ -336,7 +271,7 @@ impl<'a> Session<'a> {
             return Ok(());
         }
         let step = yaml("restore: machines", Path::new("")).map_err(broken)?;
-        self.take(step, "").await.map_err(broken)?.result.clone()
+        self.take(step).await.map_err(broken)?.result.clone()
     }
 }
 

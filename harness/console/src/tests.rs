@@ -167,15 +167,18 @@ fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
 }
 
 #[test]
-fn a_corrected_step_passes_but_its_run_stays_failed() {
+fn steps_after_a_failure_run_but_the_run_stays_failed() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("a.yaml");
     let text = "name: a\ntopology: stacked-3\nsteps:\n- kill: one-master\n- expect: { node: chosen, is: not-ready, within: 20s }\n- start: chosen";
     std::fs::write(&file, text).unwrap();
     let mut scenario = plan::load(&file, &LoadOptions::default()).unwrap().scenario;
     scenario.steps_from = StepSource::FileThenConsole;
-    std::fs::write(&file, text.replace("20s", "2m")).unwrap();
-    let summary = Typist::new(&[(1, "retry"), (1, "continue")]).works_on(&scenario, &[]);
+    let summary = Typist::new(&[
+        (1, "expect: { node: chosen, is: not-ready, within: 2m }"),
+        (1, "start: chosen"),
+    ])
+    .works_on(&scenario, &[]);
     let outcomes = Vec::from_iter(summary.steps.iter().map(|it| it.outcome.as_str()));
     assert_eq!(outcomes[3..], ["passed", "passed"], "{outcomes:?}");
     assert_eq!(

@@ -52,11 +52,6 @@ impl<'a> Controls<'a> {
         }
     }
 
-    /// The number of steps from the scenario file that had started when the console opened.
-    pub fn steps_begun(&self) -> usize {
-        self.engine.position.get().map_or(0, |index| index + 1)
-    }
-
     /// Parses a step, and returns it with its warnings. Adds the step's named selectors to `scope`.
     ///
     /// # Errors
@@ -81,12 +76,11 @@ impl<'a> Controls<'a> {
     pub async fn run(
         &self,
         step: &Step,
-        title: String,
         stop: &CancellationToken,
     ) -> (usize, Result<Vec<MachineName>>) {
         let engine = self.engine;
         // The session continues after a failure, so `known-failure` must not excuse one.
-        let heading = engine.plan_step(title, NO_LINE, step.expects(), None);
+        let heading = engine.plan_step(step.to_string(), NO_LINE, step.expects(), None);
         let outer_stop = engine.stop.replace(stop.clone());
         let work = engine.as_step(&heading, async |span| {
             engine.step(heading.index, step, span).await

@@ -88,8 +88,6 @@ pub struct Engine<'a> {
     is_closed: Cell<bool>,
     /// How many steps have been recorded.
     planned: Cell<usize>,
-    /// The index of the latest step of the file that has begun.
-    position: Cell<Option<usize>>,
     /// The seed of random choices.
     seed: u64,
     invariants: Vec<WatchedInvariant<'a>>,
@@ -203,7 +201,6 @@ impl<'a> Engine<'a> {
             is_by_hand: Cell::default(),
             is_closed: Cell::default(),
             planned: Cell::new(scenario.planned_steps().len()),
-            position: Cell::default(),
             seed,
             invariants: scenario
                 .always
@@ -308,7 +305,6 @@ impl<'a> Engine<'a> {
             return console.instead_of_steps(Controls::open(self)).await;
         }
         for (index, step) in self.scenario.planned_steps().iter().enumerate() {
-            self.position.set(Some(index));
             let heading = Heading {
                 index,
                 line: step.line(),

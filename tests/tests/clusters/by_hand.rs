@@ -33,7 +33,7 @@ fn a_cluster_stays_until_down_even_if_its_console_is_killed(bench: Bench) {
 fn a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_reboot(bench: Bench) {
     let registry = Registry::start();
     let desk = Desk::with_shop(bench, &registry);
-    desk.a_failed_run_goes_on_after_a_correction();
+    desk.a_failed_run_opens_the_console();
     desk.faults_end_with_the_console();
     desk.up_asks_for_a_rebuild_after_a_reboot();
     desk.0.down();
@@ -196,7 +196,7 @@ impl Desk {
         assert_eq!(self.changes_seen_by("tests/saved.yaml"), "");
     }
 
-    fn a_failed_run_goes_on_after_a_correction(&self) {
+    fn a_failed_run_opens_the_console(&self) {
         std::fs::copy(self.file("shop.yaml"), self.file("wrong.yaml")).unwrap();
         let steps =
             format!("steps:\n  - {FAULT}\n  - run: {{ command: exit 1 }}\n  - restore: balancer");
@@ -206,10 +206,12 @@ impl Desk {
             .enter("quorate run --console wrong.yaml")
             .shows(PROMPT)
             .shows("FAULTS stop-service");
-        self.edit("wrong.yaml", "exit 1", "exit 0");
-        terminal.enter("retry").shows("✓ step 5 run `exit 0`");
         terminal
-            .enter("continue")
+            .enter("restore: balancer")
+            .shows("✓ step 5")
+            .shows(PROMPT);
+        terminal
+            .enter("quit")
             .shows("exit code 1")
             .shows("went on by hand");
     }
