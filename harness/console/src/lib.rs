@@ -1,7 +1,7 @@
 //! The console: a prompt below a live view of the cluster.
 //!
 //! `session` runs each typed `command` through the engine's [`Controls`](quorate_engine::Controls).
-//! The `diary` records the steps, and `save` turns them into a scenario.
+//! `save` turns the typed steps into a scenario.
 //!
 //! A session talks to a `frontend`: `terminal`, or `pipe` if there is no terminal. In a terminal,
 //! `view` turns the history into lines, and `screen` draws them above the `prompt`, which uses
@@ -11,7 +11,6 @@
 
 mod command;
 mod completion;
-mod diary;
 mod frontend;
 mod load;
 mod pipe;

@@ -9,15 +9,13 @@ use async_trait::async_trait;
 use quorate_engine::failure::{Failure, Result, broken};
 use quorate_engine::scenario::{Action, Step, StepSource};
 use quorate_engine::{Console, Controls};
-use quorate_model::MachineName;
 use quorate_model::event::EventKind;
 use quorate_model::text::format_duration;
 use quorate_syntax::{Node, Problems, Rendering, Scope};
 
 use crate::command::{Command, error, yaml};
-use crate::diary::{Diary, Entry};
 use crate::frontend::Frontend;
-use crate::save;
+use crate::save::{self, TypedStep};
 
 /// After this long without a line, the console ends its faults on a cluster of the user's.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -73,7 +71,7 @@ struct Session<'a> {
     controls: Controls<'a>,
     frontend: &'a dyn Frontend,
     scope: Scope,
-    diary: Diary,
+    typed: Vec<TypedStep>,
     /// The files that `save` has written. It replaces no others.
     saved: Vec<PathBuf>,
     /// The first failure.
@@ -90,7 +88,7 @@ impl<'a> Session<'a> {
                 runs: true,
                 ..controls.scenario.scope.clone()
             },
-            diary: Diary::default(),
+            typed: Vec::new(),
             saved: Vec::new(),
             result: Ok(()),
             is_over: false,
@@ -153,8 +151,8 @@ impl<'a> Session<'a> {
                 }
             }
             Command::Save(path) => self.save(&path)?,
-            Command::Probe(node) => self.take(node).await?.adds_client = true,
-            Command::Step(node) => _ = self.take(node).await?,
+            Command::Probe(node) => _ = self.take(node, true).await?,
+            Command::Step(node) => _ = self.take(node, false).await?,
         }
         Ok(())
     }
@@ -172,26 +170,32 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Takes a step, unless it cannot work.
-    async fn take(&mut self, node: Node) -> Result<&mut Entry, Refusal> {
+    /// Runs a step and returns its result, or refuses a step that cannot work.
+    async fn take(&mut self, node: Node, adds_client: bool) -> Result<Result<()>, Refusal> {
         let controls = self.controls;
         let (step, warnings) = controls.parse(&node, &mut self.scope).map_err(shown)?;
         if !warnings.is_empty() {
             self.frontend.say(shown(warnings).trim_end());
         }
         controls.admit(&step).await.map_err(refused)?;
-        let mut entry = Entry::begin(node, step.clone(), &self.scope, controls);
-        let (index, ended) = self.run_step(&step).await;
-        entry.end(index, &ended, &controls.monitor.history());
-        if let Err(failure) = ended {
-            self.note(failure);
+        let began = controls.recorder.now();
+        let result = self.run_step(&step).await;
+        self.typed.push(TypedStep {
+            node,
+            step,
+            period: began..controls.recorder.now(),
+            has_passed: result.is_ok(),
+            adds_client,
+        });
+        if let Err(failure) = &result {
+            self.note(failure.clone());
         }
-        Ok(self.diary.add(entry))
+        Ok(result)
     }
 
     /// Runs a step. One interruption stops a check or a command. A fault is never left half done: it
     /// continues, and a second interruption ends the run, which reverts it.
-    async fn run_step(&self, step: &Step) -> (usize, Result<Vec<MachineName>>) {
+    async fn run_step(&self, step: &Step) -> Result<()> {
         let cancel = self.controls.cancel;
         let stop = cancel.child_token();
         let interruptions = pin!(async {
@@ -237,7 +241,7 @@ impl<'a> Session<'a> {
         self.frontend.say(&save::write(
             &path,
             scenario,
-            &self.diary,
+            &self.typed,
             &monitor.history(),
         )?);
         Ok(())
@@ -271,7 +275,7 @@ impl<'a> Session<'a> {
             return Ok(());
         }
         let step = yaml("restore: machines", Path::new("")).map_err(broken)?;
-        self.take(step).await.map_err(broken)?.result.clone()
+        self.take(step, false).await.map_err(broken)?
     }
 }
 

@@ -98,22 +98,19 @@ fn cluster() -> Scenario {
         .scenario
 }
 
-/// The scenario that is saved a minute after these lines.
-fn saved(lines: &[(u64, &str)], timeline: &Timeline) -> Scenario {
-    saved_on(&cluster(), lines, timeline)
-}
-
-fn saved_on(cluster: &Scenario, lines: &[(u64, &str)], timeline: &Timeline) -> Scenario {
+/// The scenario that is saved a minute after these lines, and the output of the console.
+fn saved(lines: &[(u64, &str)], timeline: &Timeline) -> (Scenario, String) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("My Test.yaml");
     let typist = Typist::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
-    typist.works_on(cluster, timeline);
+    typist.works_on(&cluster(), timeline);
     assert!(
         !typist.heard.borrow().contains("error:"),
         "{}",
         typist.heard.borrow()
     );
-    plan::load(&file, &LoadOptions::default()).unwrap().scenario
+    let loaded = plan::load(&file, &LoadOptions::default()).unwrap();
+    (loaded.scenario, typist.heard.take())
 }
 
 #[test]
@@ -189,60 +186,49 @@ fn steps_after_a_failure_run_but_the_run_stays_failed() {
 
 #[test]
 fn a_saved_session_passes_on_the_same_cluster_and_fails_on_a_worse_one() {
-    let scenario = saved(
+    let (scenario, output) = saved(
         &[
             (1, "http: http://shop.test/"),
             (9, "kill: etcd-leader"),
-            (400, "start: master1"),
+            (400, "start: chosen"),
         ],
         &[(12.0..15.0, ApiDown)],
     );
+    assert!(!output.contains("a selector picked"), "{output}");
     insta::assert_snapshot!(scenario.text);
     assert_eq!(play(&scenario, &[(2.0..5.0, ApiDown)]).verdict, Passed);
     assert_eq!(play(&scenario, &[(2.0..20.0, ApiDown)]).verdict, Failed);
 }
 
 #[test]
-fn saved_steps_stay_on_the_same_machines_as_each_other() {
-    let sessions: [&[&str]; 3] = [
-        &[
-            "pause: etcd-leader",
-            "restore: chosen",
-            "isolate: one-master",
-        ],
-        &["kill: etcd-leader", "kill: master3", "start: chosen"],
-        &[
-            "kill: master2",
-            "expect: { node: master2, is: not-ready, within: 2m }",
-            "expect: { nodes: ready, within: 20s }",
-        ],
+fn save_omits_failed_steps_and_reverts_active_faults() {
+    let lines = [
+        (1, "kill: master2"),
+        (1, "expect: { api: unreachable, within: 30s }"),
     ];
-    let texts = sessions.map(|lines| {
-        let scenario = saved(&Vec::from_iter(lines.iter().map(|it| (20, *it))), &[]);
-        assert_eq!(
-            play(&scenario, &[]).reason,
-            "all checks passed",
-            "{}",
-            scenario.text
-        );
-        scenario.text
-    });
-    insta::assert_snapshot!(texts.join("---\n"));
+    let (scenario, _) = saved(&lines, &[]);
+    assert!(scenario.steps.iter().all(|step| step.check().is_none()));
+    assert!(
+        scenario
+            .steps
+            .last()
+            .unwrap()
+            .fault()
+            .unwrap()
+            .verb
+            .reverts()
+    );
+    assert_eq!(play(&scenario, &[]).verdict, Passed, "{}", scenario.text);
 }
 
 #[test]
-fn a_saved_session_expects_a_working_cluster_if_the_api_has_survived_a_lost_balancer() {
-    for (topology, is_expected) in [("stacked-3-vip", true), ("stacked-3", false)] {
-        let cluster = load(Path::new(topology), &LoadOptions::default()).unwrap();
-        let balancer = if is_expected { "balancer2" } else { "balancer" };
-        let text = saved_on(
-            &cluster.scenario,
-            &[(20, &format!("kill: {balancer}"))],
-            &[],
-        )
-        .text;
-        assert_eq!(text.contains("cluster: working"), is_expected, "{text}");
-    }
+fn save_warns_if_a_step_names_a_selected_machine() {
+    let lines = [
+        (1, "kill: etcd-leader"),
+        (1, "expect: { node: master1, is: not-ready, within: 2m }"),
+    ];
+    let (_, output) = saved(&lines, &[]);
+    assert!(output.contains("a selector picked"), "{output}");
 }
 
 #[test]

@@ -4,7 +4,6 @@ use std::fmt::Debug;
 
 use async_trait::async_trait;
 use quorate_diagnosis::Diagnosis;
-use quorate_model::MachineName;
 use quorate_model::event::{EventKind, NO_LINE};
 use quorate_model::record::Recorder;
 use quorate_syntax::{Node, Problems, Scope};
@@ -69,15 +68,13 @@ impl<'a> Controls<'a> {
         self.engine.world.admit(step).await
     }
 
-    /// Runs an admitted step. Returns its index in the event log and its result, which for a fault
-    /// lists the affected machines.
+    /// Runs an admitted step.
     ///
     /// `stop` must be a child of [`Self::cancel`]. It aborts a check or a command, but not a fault.
-    pub async fn run(
-        &self,
-        step: &Step,
-        stop: &CancellationToken,
-    ) -> (usize, Result<Vec<MachineName>>) {
+    ///
+    /// # Errors
+    /// The step has failed or was stopped.
+    pub async fn run(&self, step: &Step, stop: &CancellationToken) -> Result<()> {
         let engine = self.engine;
         // The session continues after a failure, so `known-failure` must not excuse one.
         let heading = engine.plan_step(step.to_string(), NO_LINE, step.expects(), None);
@@ -87,7 +84,7 @@ impl<'a> Controls<'a> {
         });
         let result = Box::pin(work).await;
         engine.stop.replace(outer_stop);
-        (heading.index, result)
+        result.map(drop)
     }
 
     /// Diagnoses the current state of the cluster.

@@ -1,57 +1,43 @@
-//! Writes what a person has done in the console as a scenario.
+//! Writes the typed steps as a scenario.
 //!
-//! `replay` replaces the time spent typing with waits for what was seen to happen, and `limits`
-//! proposes limits for what clients saw meanwhile. `targets` keeps the steps on the same machines as
-//! each other, and `head` describes the cluster.
+//! Each pause between steps becomes a `hold`, so a run of the file repeats the session. `thresholds`
+//! proposes outage thresholds from what the clients saw, and `head` describes the cluster.
 
 mod head;
-mod limits;
-mod replay;
-mod targets;
+mod thresholds;
 
+use std::ops::Range;
 use std::path::Path;
+use std::time::Duration;
 
 use quorate_engine::plan;
-use quorate_engine::scenario::Scenario;
+use quorate_engine::scenario::{Action, Scenario, Step};
 use quorate_model::history::History;
-use quorate_model::secret;
+use quorate_model::text::format_duration;
+use quorate_model::{Moment, secret};
 use quorate_syntax::{Node, Rendering, flow};
-use replay::Replay;
 
 use crate::command::error;
-use crate::diary::{Diary, Entry};
-use crate::load::parse_line;
 
-/// Comments begin in this column, unless the line is longer.
-const COMMENT_COLUMN: usize = 60;
+/// Shorter pauses between steps are omitted.
+const SHORTEST_HOLD: Duration = Duration::from_secs(5);
 
-/// An item of `steps` or `always`.
-struct Item<'a> {
-    node: Node,
-    comment: String,
-    /// The step as it was taken, if it was typed.
-    entry: Option<&'a Entry>,
+/// A step that was run in the console.
+#[derive(Debug)]
+pub(crate) struct TypedStep {
+    /// The step as it was typed.
+    pub(crate) node: Node,
+    pub(crate) step: Step,
+    pub(crate) period: Range<Moment>,
+    pub(crate) has_passed: bool,
+    /// Whether its only purpose was to start a client.
+    pub(crate) adds_client: bool,
 }
 
-impl Item<'_> {
-    /// An item that Quorate adds.
-    fn new(yaml: &str, comment: impl Into<String>) -> Self {
-        Self {
-            node: parse_line(yaml, Path::new("")).expect("Quorate writes valid YAML"),
-            comment: comment.into(),
-            entry: None,
-        }
-    }
-
-    fn line(&self) -> String {
-        let item = format!("  - {}", flow::item(&self.node));
-        if self.entry.is_some_and(|it| it.result.is_err()) {
-            format!("  # did not pass in the console: {}\n", item.trim_start())
-        } else if self.comment.is_empty() {
-            item + "\n"
-        } else {
-            format!("{item:COMMENT_COLUMN$} # {}\n", self.comment)
-        }
+impl TypedStep {
+    /// Whether it has changed the cluster.
+    fn is_change(&self) -> bool {
+        self.has_passed && matches!(self.step.action, Action::Fault(_) | Action::Run(_))
     }
 }
 
@@ -59,13 +45,12 @@ impl Item<'_> {
 pub(crate) fn write(
     path: &Path,
     scenario: &Scenario,
-    diary: &Diary,
+    typed: &[TypedStep],
     history: &History,
 ) -> Result<String, String> {
-    if diary
-        .entries
+    if typed
         .iter()
-        .all(|it| it.adds_client || it.result.is_err())
+        .all(|step| step.adds_client || !step.has_passed)
     {
         return Err(error(
             "there is no step to save",
@@ -74,7 +59,7 @@ pub(crate) fn write(
     }
     let name = path.display();
     let folder = path.parent().unwrap_or(path);
-    let text = text(path, scenario, diary, history);
+    let text = text(path, scenario, typed, history);
     std::fs::create_dir_all(folder)
         .and_then(|()| std::fs::write(path, &text))
         .map_err(|cause| {
@@ -86,6 +71,11 @@ pub(crate) fn write(
     let mut warnings = String::new();
     if secret::mask(&text) != text {
         warnings += "warning: the file has your secrets in clear text.\n";
+    }
+    if let Some(machine) = selected_and_named(typed, history) {
+        warnings += &format!(
+            "warning: a selector picked {machine}, and a step names it. The next run may pick another machine, so write `chosen` there.\n"
+        );
     }
     let existing = scenario.cluster.attachment();
     let option = existing.map(|attachment| format!(" --cluster {}", attachment.file.display()));
@@ -101,26 +91,71 @@ pub(crate) fn write(
     }
 }
 
-fn text(path: &Path, scenario: &Scenario, diary: &Diary, history: &History) -> String {
+fn text(path: &Path, scenario: &Scenario, typed: &[TypedStep], history: &History) -> String {
     let folder = path.parent().unwrap_or(path);
-    let mut replay = Replay::of(diary, &scenario.cluster, history);
-    let mut always = limits::propose(scenario, diary, history, &replay.periods);
-    let choices = targets::align(&mut replay.steps, &always, scenario, diary);
-    for item in replay.steps.iter_mut().chain(&mut always) {
-        head::move_commands(&mut item.node, scenario.folder(), folder);
+    let item = |node: &Node| {
+        let mut node = node.clone();
+        head::move_commands(&mut node, scenario.folder(), folder);
+        format!("- {}", flow::item(&node))
+    };
+    let written = scenario.written.get("always").and_then(Node::items);
+    let mut always = thresholds::propose(scenario, typed, history);
+    always.extend(written.unwrap_or_default().iter().map(item));
+    let invariants = scenario.invariants();
+    if !invariants
+        .iter()
+        .any(|invariant| invariant.needs_audit(None))
+    {
+        always.push("- writes: { none-lost: true }".to_owned());
     }
-    let mut text = format!(
-        "name: {}\ndescription: {}\n",
+    format!(
+        "name: {}\ndescription: {}\n{}{}\nalways:\n  {}\nsteps:\n  {}\n",
         name(path),
-        flow::scalar(&description(diary))
-    );
-    text += &head::text(scenario, folder);
-    text += &format!("{}\nalways:\n", limits::MARGIN);
-    text.extend(always.iter().map(Item::line));
-    text.extend(choices.map(|it| format!("# {it}\n")));
-    text += "steps:\n";
-    text.extend(replay.steps.iter().map(Item::line));
-    text
+        flow::scalar(&description(typed)),
+        head::text(scenario, folder),
+        thresholds::COMMENT,
+        always.join("\n  "),
+        steps(typed, history, item).join("\n  "),
+    )
+}
+
+/// The lines of `steps`. `item` formats a typed step.
+fn steps(typed: &[TypedStep], history: &History, item: impl Fn(&Node) -> String) -> Vec<String> {
+    // Pauses only matter once the cluster has been changed.
+    let mut idle_since: Option<Moment> = None;
+    let hold = |since: Option<Moment>, until: Moment| {
+        let pause = Duration::from_secs((until - since?).as_secs());
+        (pause >= SHORTEST_HOLD).then(|| format!("- hold: {}", format_duration(pause)))
+    };
+    let mut lines = Vec::new();
+    for step in typed {
+        if !step.has_passed {
+            lines.push(format!(
+                "# did not pass in the console: {}",
+                item(&step.node)
+            ));
+            continue;
+        }
+        lines.extend(hold(idle_since, step.period.start));
+        lines.push(item(&step.node));
+        if idle_since.is_some() || step.is_change() {
+            idle_since = Some(step.period.end);
+        }
+    }
+    lines.extend(hold(idle_since, history.now));
+    if history.injected().any(|fault| fault.over.is_none()) {
+        lines.push("- restore: machines".to_owned());
+    }
+    lines
+}
+
+/// A machine that a selector has picked, and that a step also names. The next run may pick another.
+fn selected_and_named<'a>(typed: &[TypedStep], history: &'a History) -> Option<&'a String> {
+    let mut selected = history.choices.iter().flat_map(|choice| &choice.machines);
+    selected.find(|machine| {
+        let mut lines = typed.iter().map(|step| flow::item(&step.node));
+        lines.any(|line| line.contains(machine.as_str()))
+    })
 }
 
 /// The name of a file as that of a scenario.
@@ -138,12 +173,12 @@ fn name(path: &Path) -> String {
         .unwrap_or("saved".to_owned())
 }
 
-fn description(diary: &Diary) -> String {
-    let changes = diary
-        .entries
+fn description(typed: &[TypedStep]) -> String {
+    let reverts = |step: &Step| step.fault().is_some_and(|fault| fault.verb.reverts());
+    let changes = typed
         .iter()
-        .filter(|it| it.is_change() && !it.step.fault().is_some_and(|it| it.verb.reverts()));
-    let changes = Vec::from_iter(changes.map(|it| it.step.to_string()));
+        .filter(|typed| typed.is_change() && !reverts(&typed.step));
+    let changes = Vec::from_iter(changes.map(|typed| typed.step.to_string()));
     match changes.as_slice() {
         [] => "The cluster works.".to_owned(),
         _ => format!("The cluster recovers from {}.", changes.join(" and then ")),

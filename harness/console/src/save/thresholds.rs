@@ -1,0 +1,93 @@
+//! Proposes outage thresholds from what the clients saw during the session.
+
+use std::time::Duration;
+
+use quorate_engine::scenario::{Action, Scenario};
+use quorate_model::history::{History, Outage, Request};
+use quorate_model::text::{format_duration, time};
+use quorate_model::{App, Destination, Probe};
+use quorate_steps::check::{Invariant, Traffic};
+use quorate_syntax::flow;
+
+use super::TypedStep;
+
+pub(super) const COMMENT: &str = "# A proposed threshold is twice the measured outage, plus 5 s.";
+
+/// Returns lines of `always`: for the API unless the scenario has a threshold for it, and for each
+/// client that was added in the session.
+pub(super) fn propose(scenario: &Scenario, typed: &[TypedStep], history: &History) -> Vec<String> {
+    let invariants = scenario.invariants();
+    let limits_api = invariants
+        .iter()
+        .filter(|invariant| !invariant.is_about_each_write())
+        .filter_map(Invariant::traffic)
+        .any(|traffic| traffic.clients().contains(&Traffic::Api));
+    let mut lines = Vec::new();
+    if !limits_api {
+        let mut clients = App::reused_api_clients(&scenario.cluster);
+        clients.push(App::API);
+        lines.extend(threshold("api", Vec::new(), &clients, history));
+    }
+    // Invariants start before the first step, but a command may have created a client's target.
+    let before_commands = typed
+        .iter()
+        .take_while(|typed| !matches!(typed.step.action, Action::Run(_)));
+    let added = before_commands.filter(|typed| typed.adds_client && typed.has_passed);
+    lines.extend(added.filter_map(|typed| of_added_client(typed, history)));
+    lines
+}
+
+fn of_added_client(typed: &TypedStep, history: &History) -> Option<String> {
+    let clients = typed.step.check()?.spec().apps;
+    let App::Probe(Probe { to, .. }) = clients.first()? else {
+        return None;
+    };
+    let (kind, address) = match to {
+        Destination::Api => return None,
+        Destination::Http(_) => ("http", "url"),
+        Destination::Tcp(_) => ("tcp", "address"),
+        Destination::Lookup(_) => ("lookup", "name"),
+    };
+    let client = typed.node.get("expect")?.get(kind)?.or_value_of(address);
+    let keys = client.entries()?.iter().filter(|entry| entry.key != "is");
+    threshold(kind, keys.map(flow::entry).collect(), clients, history)
+}
+
+/// The line that limits the outages of `clients`. `kind` and `keys` describe them in YAML.
+fn threshold(
+    kind: &str,
+    mut keys: Vec<String>,
+    clients: &[App],
+    history: &History,
+) -> Option<String> {
+    let mut longest = Duration::ZERO;
+    for client in clients {
+        longest = longest.max(longest_outage(client, history)?);
+    }
+    let allowed = Duration::from_secs((2 * longest).as_secs() + 5);
+    keys.push(format!("outage-below: {}", format_duration(allowed)));
+    let keys = keys.join(", ");
+    Some(format!(
+        "- {kind}: {{ {keys} }} # measured {}",
+        time(longest)
+    ))
+}
+
+/// Returns `None` if the client has missed a fault, or is still in an outage.
+fn longest_outage(client: &App, history: &History) -> Option<Duration> {
+    let requests = history.app(client);
+    let from = Request::first_answered(requests)?;
+    let outages = Outage::across(&history.client_off(client), requests, from, history.now);
+    if history.injected().any(|fault| fault.begun < from)
+        || outages.iter().any(|outage| outage.open)
+    {
+        return None;
+    }
+    Some(
+        outages
+            .iter()
+            .map(Outage::duration)
+            .max()
+            .unwrap_or_default(),
+    )
+}
