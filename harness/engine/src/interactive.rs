@@ -89,7 +89,9 @@ impl<'a> Controls<'a> {
 
     /// Diagnoses the current state of the cluster.
     pub async fn diagnose(&self) -> Diagnosis {
-        self.engine.diagnose().await
+        let at = self.recorder.now();
+        self.engine.world.record_snapshot().await;
+        quorate_diagnosis::diagnose(&self.monitor.history(), None, at)
     }
 
     /// Reverts all faults, and describes those that could not be reverted. Unlike a `restore` step,

@@ -43,7 +43,6 @@ pub use interactive::{Console, Controls};
 use invariants::WatchedInvariant;
 pub use monitor::Monitor;
 use monitor::Tracked;
-use quorate_diagnosis::Diagnosis;
 use quorate_model::event::{EventKind, NO_LINE, Phase};
 use quorate_model::history::History;
 use quorate_model::record::{Recorder, Span, SpanOf};
@@ -68,9 +67,6 @@ use crate::scenario::{Action, Scenario, Step, StepSource};
 
 /// How long a step whose time is up waits for requests that are under way.
 const PENDING_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// When the health check after the steps has waited this long, it says what is broken.
-const DIAGNOSE_AFTER: Duration = Duration::from_secs(60);
 
 /// A scenario and the cluster that it runs on.
 pub struct Engine<'a> {
@@ -363,13 +359,6 @@ impl<'a> Engine<'a> {
         })
     }
 
-    /// Says what is broken now.
-    async fn diagnose(&self) -> Diagnosis {
-        let at = self.recorder.now();
-        self.world.record_snapshot().await;
-        quorate_diagnosis::diagnose(&self.monitor.history(), None, at)
-    }
-
     /// Repeats the health check after the last step, unless a fault is active.
     async fn check_health_again(&self) -> Result<()> {
         let active: Vec<String> = {
@@ -380,22 +369,7 @@ impl<'a> Engine<'a> {
                 .collect()
         };
         if active.is_empty() {
-            let explain = async {
-                tokio::time::sleep(DIAGNOSE_AFTER * slowness()).await;
-                for finding in self.diagnose().await.findings {
-                    let lines = finding.lines("because").into_iter();
-                    let lines =
-                        Vec::from_iter(lines.map(|(label, text)| format!("{label}: {text}")));
-                    self.recorder
-                        .notice(format!("the health check waits {}", lines.join(". ")));
-                }
-                std::future::pending().await
-            };
-            return tokio::select! {
-                biased;
-                checked = health::check(self, Phase::Scenario) => checked,
-                never = explain => never,
-            };
+            return health::check(self, Phase::Scenario).await;
         }
         let active = active.join(", ");
         self.recorder.notice(format!(
