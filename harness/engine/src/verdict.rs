@@ -11,12 +11,12 @@ use quorate_model::event::{
 use quorate_model::history::{History, between};
 use quorate_model::record::{Span, SpanOf};
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Doubt, Judgement, Obstacle, Subject, SymptomKind};
+use quorate_model::{Doubt, Judgement, Obstacle};
 use quorate_steps::check::{Invariant, Traffic};
 use tokio::time::timeout;
 
 use crate::Engine;
-use crate::failure::{Failure, Result, end, failed, unseen};
+use crate::failure::{Failure, Result, end};
 use crate::invariants::WatchedInvariant;
 use crate::tracker::{Breach, CheckTracker};
 

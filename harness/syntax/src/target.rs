@@ -333,12 +333,6 @@ pub fn choices(steps: &Node) -> Vec<(String, Place)> {
     }
 }
 
-/// The kind of choice that a target makes, if it makes one, and the name that it gives to it.
-pub fn choice_in(text: &str) -> Option<(ChoiceRule, Option<&str>)> {
-    let (choice, name) = with_name(text);
-    Some((part(choice)?.0, name))
-}
-
 /// Whether a text is a choice, and not a command that happens to have the word `except`.
 fn is_choice(text: &str) -> bool {
     match before_command(text).split_once(EXCEPT) {
