@@ -117,7 +117,7 @@ impl<'a> StepServer<'a> {
             TestRequest::Fail { reason, at } => {
                 let heading =
                     self.plan(OWN_CODE, Some(format!("{OWN_CODE} to succeed")), &at, None);
-                let fail = async |_: &Span| Err(self.own_failure(reason));
+                let fail = async |_: &Span| Err(self.own_failure(&reason));
                 return self.engine.as_step(&heading, fail).await;
             }
             TestRequest::Pass => return Ok(()),
