@@ -14,11 +14,11 @@ use quorate_runner::cluster::persistent::Standing;
 use crate::cluster::Subject;
 use crate::{Exit, driver, print_text};
 
-/// Build a cluster that stays, or update its workload
+/// Build a cluster that stays
 ///
-/// Runs, Rust tests and the console use this cluster if they need the same one. Run the command again
-/// after you have changed a manifest or rebuilt an image. If the cluster is unhealthy, or this host has
-/// rebooted, run `quorate down` first.
+/// Runs, Rust tests and the console use this cluster if they need the same one. After you have
+/// changed its workload, if the cluster is unhealthy, or if this host has rebooted, run `quorate down`
+/// first. Rebuilt images need no new cluster.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:

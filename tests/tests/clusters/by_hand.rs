@@ -11,7 +11,6 @@ use rustix::process::{Signal, kill_process};
 crate::case::cases! {
     Ci, OwnSmall, Images, Tmux: a_cluster_stays_until_down_even_if_its_console_is_killed;
     Lifecycle, OwnSmall, Images, Tmux: a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_reboot;
-    Lifecycle, OwnSmall: pods_get_their_new_configuration_even_after_an_up_that_failed;
 }
 
 const IMAGE: &str = "shop/by-hand:dev";
@@ -22,7 +21,7 @@ const FAULT: &str = "stop-service: { service: haproxy, on: balancer }";
 fn a_cluster_stays_until_down_even_if_its_console_is_killed(bench: Bench) {
     let registry = Registry::start();
     let desk = Desk::with_shop(bench, &registry);
-    desk.up_applies_changes();
+    desk.up_renews_images_but_refuses_another_cluster();
     desk.a_session_becomes_a_test();
     desk.console_with_fault().kill_console();
     eventually(|| desk.is_whole());
@@ -36,36 +35,6 @@ fn a_persistent_cluster_survives_a_failed_step_and_a_closed_console_but_not_a_re
     desk.a_failed_run_opens_the_console();
     desk.faults_end_with_the_console();
     desk.up_asks_for_a_rebuild_after_a_reboot();
-    desk.0.down();
-}
-
-fn pods_get_their_new_configuration_even_after_an_up_that_failed(bench: Bench) {
-    let desk = Desk(bench);
-    std::fs::copy(fixture("by-hand/configured.yaml"), desk.file("pods.yaml")).unwrap();
-    std::fs::copy(
-        fixture("by-hand/configured-shop.yaml"),
-        desk.file("shop.yaml"),
-    )
-    .unwrap();
-    desk.0.up(&desk.file("shop.yaml"));
-
-    desk.edit("pods.yaml", "red", "green");
-    desk.edit("pods.yaml", "port: 80", "port: 99999");
-    assert!(!desk.0.quorate(&["up"]).status.success());
-    assert!(
-        desk.kubectl("describe configmap settings")
-            .contains("green")
-    );
-
-    desk.edit("pods.yaml", "port: 99999", "port: 80");
-    desk.0.succeed(&["up"]);
-    assert!(desk.kubectl("exec shop -- env").contains("COLOR=green"));
-
-    desk.edit("pods.yaml", "small", "large");
-    desk.edit("shop.yaml", "round", "square");
-    desk.0.succeed(&["up"]);
-    assert!(desk.kubectl("exec db-0 -- env").contains("SIZE=large"));
-    assert!(desk.kubectl("exec shop -- env").contains("SHAPE=square"));
     desk.0.down();
 }
 
@@ -121,33 +90,27 @@ impl Desk {
             .collect()
     }
 
-    fn up_applies_changes(&self) {
+    fn up_renews_images_but_refuses_another_cluster(&self) {
         busybox(self.0.folder(), IMAGE, "new");
-        self.edit("pods.yaml", "first", "second");
         let up = self.0.quorate(&["up"]);
-        let printed = String::from_utf8_lossy(&up.stderr);
         for eval in [r#"eval "$(cat)""#, "eval $(cat)"] {
             let shell = duct::cmd!("bash", "-c", format!("{eval} && test -s \"$KUBECONFIG\""));
             let shell = shell.env_remove("KUBECONFIG");
             let ended = shell.stdin_bytes(up.stdout.clone()).run();
             assert!(ended.is_ok(), "{eval}: {up:?}");
         }
-        // Only the user deletes objects that the workload has dropped.
-        assert!(
-            printed.contains("the workload no longer has")
-                && printed.contains("the ConfigMap `default/first` is new"),
-            "{printed}"
-        );
-        self.kubectl("delete configmap/first service/first");
         assert!(
             self.kubectl("exec deployment/shop -- busybox cat /www/index.html")
                 .contains("new")
         );
-        let services = self.kubectl("get services");
+
+        self.edit("pods.yaml", "first", "second");
+        let changed = self.0.quorate(&["up"]);
         assert!(
-            services.contains("second") && !services.contains("first"),
-            "{services}"
+            String::from_utf8_lossy(&changed.stderr).contains("run `quorate down` first"),
+            "{changed:?}"
         );
+        self.edit("pods.yaml", "second", "first");
 
         let other = self.0.quorate(&["up", "stacked-5"]);
         let eval = duct::cmd!("bash").stdin_bytes(other.stdout.clone()).run();

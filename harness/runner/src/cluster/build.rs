@@ -17,7 +17,7 @@ use quorate_providers::machine::{network, vagrant};
 use tokio_util::sync::CancellationToken;
 
 use super::disposable::DisposableCluster;
-use super::persistent::{self, ClusterRecord};
+use super::persistent::ClusterRecord;
 use super::{Context, Outcome};
 use crate::state::Entry;
 use crate::testbed::{StandingCluster, Testbed};
@@ -60,11 +60,9 @@ pub(super) async fn run(
             .await?;
         if testbed.standing.is_some() {
             let record = ClusterRecord::new(testbed, options, provider.name(), image);
-            return persistent::apply(testbed, record, folder)
-                .boxed_local()
-                .await;
+            return record.install_workload(testbed).boxed_local().await;
         }
-        workload::install_shared(testbed, &[]).boxed_local().await
+        workload::install_shared(testbed).boxed_local().await
     };
     Ok(cluster.run(bring_up.boxed_local()).await)
 }

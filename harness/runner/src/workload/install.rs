@@ -8,7 +8,6 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result, broken, end, stopped, within};
-use quorate_engine::scenario::StepSource;
 use quorate_model::event::{FileRole, Phase};
 use quorate_model::record::Span;
 use quorate_model::{
@@ -285,13 +284,8 @@ impl<'a> Installer<'a> {
     /// Helm's own `--wait` would wait forever for a Service of the type LoadBalancer.
     fn helm_install(&self, chart: &Chart, part: &WorkloadPart) -> Command {
         let limit = self.testbed.fleet.timeout(part.within);
-        // Only `quorate up` may find its own release there.
-        let verb: &[&str] = match self.testbed.scenario.steps_from {
-            StepSource::Nowhere => &["upgrade", "--install", "--reset-values"],
-            _ => &["install"],
-        };
         self.helm(part)
-            .args(verb)
+            .arg("install")
             .arg(format!("--timeout={}s", limit.as_secs()))
             .args(chart_arguments(chart))
             .label("helm install")

@@ -26,7 +26,7 @@ use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result, broken, failed, within};
 use quorate_model::event::{Phase, Verdict};
-use quorate_model::{Mismatch, NetworkPlugin, SymptomKind, WorkloadSource};
+use quorate_model::{Mismatch, NetworkPlugin, SymptomKind};
 use ready::Pods;
 
 use crate::testbed::Testbed;
@@ -38,21 +38,13 @@ const NODES_TIMEOUT: Duration = Duration::from_secs(40);
 /// The time limit for a small change, such as adding the storage class.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Installs the workload of the topology on a cluster that has the parts with these digests. Of
-/// those, it applies the manifests again, but runs no chart or command twice.
-pub(crate) async fn install_shared(testbed: &Testbed, installed: &[&str]) -> Result<()> {
+/// Installs the workload of the topology on a new cluster.
+pub(crate) async fn install_shared(testbed: &Testbed) -> Result<()> {
     let installer = Installer::new(testbed).await?;
     storage::provide(&installer).await?;
     let cluster = &testbed.scenario.cluster;
     let has_own_plugin = cluster.network_plugin == Some(NetworkPlugin::Workload);
     for (index, rendered) in testbed.workloads.shared.iter().enumerate() {
-        let runs = matches!(
-            rendered.part.source,
-            WorkloadSource::Chart(_) | WorkloadSource::Command { .. }
-        );
-        if runs && installed.contains(&rendered.digest().as_str()) {
-            continue;
-        }
         // No node is ready without a network plugin, and the default workload runs on all anyway.
         let is_plugin = index == 0 && has_own_plugin;
         if !is_plugin && !cluster.workload.is_default() {
@@ -61,7 +53,7 @@ pub(crate) async fn install_shared(testbed: &Testbed, installed: &[&str]) -> Res
         let name = format!("workload-{}", index + 1);
         Box::pin(installer.install(&name, rendered)).await?;
     }
-    if has_own_plugin && installed.is_empty() {
+    if has_own_plugin {
         spread_dns(&installer).await?;
     }
     observer_pods::create(testbed, &installer.client).await

@@ -150,7 +150,7 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
 }
 
 /// Learns the UIDs of those objects that exist by now.
-pub(crate) async fn identify(client: &Client, owned: &mut OwnedObjects) {
+async fn identify(client: &Client, owned: &mut OwnedObjects) {
     let unknown = owned
         .objects
         .iter()

@@ -4,7 +4,6 @@
 //! It looks at the whole cluster, because operators and commands create objects that no manifest has.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 use futures::future::try_join_all;
@@ -17,7 +16,6 @@ use quorate_engine::failure::{Result, broken};
 use quorate_model::Object;
 use quorate_model::event::EventKind;
 use quorate_observers::probe;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
@@ -62,12 +60,7 @@ pub(crate) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Resul
         return compare(testbed, client).await;
     }
     let current = Versions::current(testbed, client).await?;
-    let mut installed = Versions::load(&file(testbed))?;
-    if let Ok(before) = Versions::load(&file_before(testbed)) {
-        installed.follow(&before, &current);
-        installed.save(&file(testbed))?;
-        std::fs::remove_file(file_before(testbed)).map_err(broken)?;
-    }
+    let installed = Versions::load(&file(testbed))?;
     let differences = current.differences(&installed);
     if !differences.is_empty() {
         let (shown, rest) = differences.split_at(differences.len().min(MOST_DIFFERENCES));
@@ -85,27 +78,6 @@ pub(crate) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Resul
     Ok(())
 }
 
-/// What changes from now until the cluster has passed the health check counts as built.
-pub(crate) async fn expect_changes(testbed: &Testbed, client: &Client) -> Result<()> {
-    if file_before(testbed).exists() || !file(testbed).exists() {
-        return Ok(());
-    }
-    Versions::current(testbed, client)
-        .await?
-        .save(&file_before(testbed))
-}
-
-/// These objects and their pods no longer belong to the cluster as it was built.
-pub(crate) fn forget(testbed: &Testbed, objects: &[Object]) -> Result<()> {
-    let Ok(mut installed) = Versions::load(&file(testbed)) else {
-        return Ok(());
-    };
-    installed
-        .0
-        .retain(|item, _| !objects.iter().any(|object| item.belongs_to(object)));
-    installed.save(&file(testbed))
-}
-
 /// Fails unless the workload is as it was installed.
 pub(super) async fn compare(testbed: &Testbed, client: &Client) -> Result<()> {
     let installed = Versions::load(&file(testbed))?;
@@ -119,83 +91,23 @@ pub(super) async fn compare(testbed: &Testbed, client: &Client) -> Result<()> {
     }
 }
 
-/// The state before the changes that are expected.
-fn file_before(testbed: &Testbed) -> PathBuf {
-    file(testbed).with_file_name("workload-before.json")
-}
-
 /// It is next to the credentials, which belong to the cluster and not to one run.
 fn file(testbed: &Testbed) -> PathBuf {
     testbed.access.identity().with_file_name("workload.json")
 }
 
-/// Something that a run must leave as it is.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-enum Item {
-    Object(Name),
-    /// The pods of this controller on this node. A pod without a controller is its own.
-    Pods(Name, String),
-    /// The file with this path on this machine.
-    File(String, String),
-}
-
-/// The kind and the name of an object. The name starts with `NAMESPACE/` if the object has one.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Name {
-    kind: String,
-    name: String,
-}
-
-impl Item {
-    fn object(kind: &str, name: String) -> Self {
-        Self::Object(Name {
-            kind: kind.to_owned(),
-            name,
-        })
-    }
-
-    /// Whether it is this object, or some of its pods.
-    fn belongs_to(&self, object: &Object) -> bool {
-        let (Self::Object(Name { kind, name }) | Self::Pods(Name { kind, name }, _)) = self else {
-            return false;
-        };
-        let full_name = format!("{}/{}", object.namespace, object.name);
-        match (kind.as_str(), object.kind.as_str()) {
-            ("ReplicaSet", "Deployment") => name
-                .rsplit_once('-')
-                .is_some_and(|(deployment, _hash)| deployment == full_name),
-            (kind, wanted) => kind == wanted && (*name == full_name || *name == object.name),
-        }
-    }
-}
-
-impl fmt::Display for Item {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Object(Name { kind, name }) => write!(f, "the {kind} `{name}`"),
-            Self::Pods(Name { kind, name }, node) => {
-                let name = name.strip_prefix("default/").unwrap_or(name);
-                let of = if kind == "Pod" { "" } else { "a pod of " };
-                write!(f, "{of}the {kind} `{name}` on {node}")
-            }
-            Self::File(path, machine) => write!(f, "{path} on {machine}"),
-        }
-    }
-}
-
-/// The digests of each item. Several pods can belong to one item.
+/// Digests of what a run must leave as it is, by description. Several pods can have the same one.
 #[derive(Debug, Default)]
-struct Versions(BTreeMap<Item, Vec<String>>);
+struct Versions(BTreeMap<String, Vec<String>>);
 
 impl Versions {
     fn load(path: &Path) -> Result<Self> {
         let json = std::fs::read(path).map_err(broken)?;
-        let entries: Vec<(Item, Vec<String>)> = serde_json::from_slice(&json).map_err(broken)?;
-        Ok(Self(entries.into_iter().collect()))
+        serde_json::from_slice(&json).map(Self).map_err(broken)
     }
 
     fn save(&self, path: &Path) -> Result<()> {
-        std::fs::write(path, json!(Vec::from_iter(&self.0)).to_string()).map_err(broken)
+        std::fs::write(path, json!(self.0).to_string()).map_err(broken)
     }
 
     async fn current(testbed: &Testbed, client: &Client) -> Result<Self> {
@@ -214,20 +126,10 @@ impl Versions {
         });
         for (machine, sums) in try_join_all(each).await? {
             for (sum, file) in sums.lines().filter_map(|it| it.split_once("  ")) {
-                versions.add(Item::File(file.to_owned(), machine.to_string()), sum.into());
+                versions.add(format!("{file} on {machine}"), sum.into());
             }
         }
         Ok(versions)
-    }
-
-    /// Takes over what has changed from one state to another, and nothing else.
-    fn follow(&mut self, before: &Self, after: &Self) {
-        for item in after.changed(before) {
-            match after.0.get(item) {
-                Some(digests) => self.0.insert(item.clone(), digests.clone()),
-                None => self.0.remove(item),
-            };
-        }
     }
 
     async fn read(testbed: &Testbed, client: &Client) -> kube::Result<Self> {
@@ -274,7 +176,7 @@ impl Versions {
         }
         let namespace = object.namespace().map(|it| it + "/").unwrap_or_default();
         self.add(
-            Item::object(kind, namespace + &object.name_any()),
+            format!("the {kind} `{namespace}{}`", object.name_any()),
             json!([
                 object.uid(),
                 object.labels(),
@@ -292,16 +194,12 @@ impl Versions {
         }
         let Some(spec) = &pod.spec else { return };
         let node = spec.node_name.as_deref().unwrap_or("no node");
-        let owner = objects::controller(pod).unwrap_or_else(|| objects::of_pod(pod));
-        let name = Name {
-            name: format!("{}/{}", owner.namespace, owner.name),
-            kind: owner.kind,
+        let description = match objects::controller(pod) {
+            Some(controller) => format!("a pod of {controller} on {node}"),
+            None => format!("{} on {node}", objects::of_pod(pod)),
         };
         let images: Vec<_> = spec.containers.iter().map(|it| &it.image).collect();
-        self.add(
-            Item::Pods(name, node.to_owned()),
-            json!([pod.labels(), images]),
-        );
+        self.add(description, json!([pod.labels(), images]));
     }
 
     fn add_node(&mut self, mut node: Node) {
@@ -312,20 +210,20 @@ impl Versions {
             it.key != "node.kubernetes.io/not-ready" && it.key != "node.kubernetes.io/unreachable"
         });
         self.add(
-            Item::object("Node", node.name_any()),
+            format!("the Node `{}`", node.name_any()),
             json!([node.labels(), taints, spec.unschedulable == Some(true)]),
         );
     }
 
-    fn add(&mut self, item: Item, mut content: Json) {
+    fn add(&mut self, description: String, mut content: Json) {
         content.sort_all_objects();
-        let digests = self.0.entry(item).or_default();
+        let digests = self.0.entry(description).or_default();
         digests.push(format!("{:x}", Sha256::digest(content.to_string())));
         digests.sort();
     }
 
-    /// The items that differ from an earlier state.
-    fn changed<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a Item> {
+    /// The descriptions of all that differs from an earlier state.
+    fn changed<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a String> {
         let new = self.0.keys().filter(|it| !earlier.0.contains_key(*it));
         earlier
             .0
@@ -455,23 +353,6 @@ mod tests {
         ] {
             assert!(difference(field, value).is_some(), "{field}");
         }
-    }
-
-    #[test]
-    fn pods_belong_to_their_deployment_only() {
-        let pods = |name: &str| {
-            Item::Pods(
-                Name {
-                    kind: "ReplicaSet".to_owned(),
-                    name: name.to_owned(),
-                },
-                "master2".to_owned(),
-            )
-        };
-        let web = Object::core("Deployment", "shop", "web");
-        assert!(pods("shop/web-5d8f").belongs_to(&web));
-        assert!(!pods("shop/web-admin-5d8f").belongs_to(&web));
-        assert!(!pods("default/web-5d8f").belongs_to(&web));
     }
 
     #[test]

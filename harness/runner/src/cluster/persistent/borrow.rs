@@ -9,7 +9,7 @@ use quorate_model::problem::Problem;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::site::VmBox;
 
-use super::{BorrowedCluster, REBUILD, Standing, update};
+use super::{BorrowedCluster, REBUILD, Standing, renewal};
 use crate::Ending;
 use crate::cluster::disposable::DisposableCluster;
 use crate::cluster::{Context, Outcome};
@@ -46,16 +46,13 @@ pub(in crate::cluster) async fn run(
     let record = borrowed.record.clone();
     context.borrowed = Some(borrowed);
     context.scenario.cluster.move_to(record.network);
-    let is_update = context.options.ending == Ending::Stand;
-    if !is_update {
-        record.share_workload(&mut context.workloads, &context.recorder);
-    }
+    record.share_workload(&mut context.workloads, &context.recorder);
     context.record_settings(Some("of `quorate up`"));
 
     let context = &*context;
     let standing = Some(StandingCluster {
         folder: owner.clone(),
-        objects: record.owned.objects.clone(),
+        objects: record.objects.clone(),
     });
     let cluster = DisposableCluster::new(
         context,
@@ -67,14 +64,13 @@ pub(in crate::cluster) async fn run(
     let testbed = &cluster.testbed;
     let bring_up = async {
         cluster.reconnect(RECOVERY_TIMEOUT).await?;
-        update::renew_images(testbed, &context.images, &owner)
+        renewal::renew_images(testbed, &context.images, &owner)
             .boxed_local()
             .await?;
-        if !is_update {
-            return Ok(());
+        if context.options.ending == Ending::Stand {
+            record.clone().save(testbed, &owner).map_err(broken)?;
         }
-        let record = record.with_command(&context.options);
-        update::apply(testbed, record, &owner).boxed_local().await
+        Ok(())
     };
     let outcome = cluster.run(bring_up.boxed_local()).await;
     if cluster.startup_failure(&outcome.result).is_some() {
@@ -98,13 +94,10 @@ async fn take(
         .run_until_cancelled(standing.hold(|note| context.recorder.notice(note)))
         .await;
     let held = held.ok_or(Failure::Interrupted)?.map_err(broken)?;
-    let installs = context.options.ending == Ending::Stand;
     let mismatch = match held.record() {
-        Some(record) => record.other_software(image).or_else(|| {
-            record
-                .other_workload(&context.workloads)
-                .filter(|_| !installs)
-        }),
+        Some(record) => record
+            .other_software(image)
+            .or_else(|| record.other_workload(&context.workloads)),
         None => Some("is gone".to_owned()),
     };
     if !end(&span, fits(context, mismatch))? {

@@ -3,16 +3,15 @@
 //! It belongs to the run that built it. Later runs take that run's lock, and write their faults and
 //! objects into its ledger. If the last entry there is not `up`, a run has left something behind.
 //!
-//! `borrow` runs a scenario on it. Its `record` says what it was built from, and `update` changes its
-//! workload. `leftovers` cleans up after a killed run. Between runs, the `caretaker` serves images
+//! `borrow` runs a scenario on it. Its `record` says what it was built from, and `renewal` replaces
+//! rebuilt images. `leftovers` cleans up after a killed run. Between runs, the `caretaker` serves images
 //! and volumes. Any other damage is not repaired: the user rebuilds the cluster.
 
 mod borrow;
 mod caretaker;
-mod configuration;
 mod leftovers;
 mod record;
-mod update;
+mod renewal;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,7 +23,6 @@ use quorate_model::{Cluster, State};
 use quorate_remote::fleet::Fleet;
 pub use record::ClusterRecord;
 use tokio_util::sync::CancellationToken;
-pub(super) use update::apply;
 
 use crate::state::{Entry, RunFolder, RunLock, StoreError};
 

@@ -7,16 +7,19 @@ use std::path::{Path, PathBuf};
 use ipnet::Ipv4Net;
 use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
+use quorate_engine::failure::{Failure, broken};
 use quorate_engine::scenario::{Scenario, load_topology};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::record::Recorder;
-use quorate_model::{API_PORT, Cluster, DEFAULT_NETWORK, Machine, MachineName, Role, relocate};
+use quorate_model::{
+    API_PORT, Cluster, DEFAULT_NETWORK, Machine, MachineName, Object, Role, relocate,
+};
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
-use quorate_remote::access::Access;
+use quorate_remote::access::{Access, Recipient};
 use quorate_remote::fleet::Fleet;
 use quorate_remote::proxy;
 use quorate_syntax::command::quote;
@@ -25,29 +28,26 @@ use serde::{Deserialize, Serialize};
 use crate::Options;
 use crate::cluster::{balancer, settings};
 use crate::render::{HELM_OVERRIDES, RenderedPart, Workloads};
-use crate::state::{OwnedObjects, RunFolder, StoreError};
+use crate::state::{RunFolder, StoreError};
 use crate::testbed::Testbed;
-use crate::workload::owned;
+use crate::workload::{self, owned};
 
 /// What the cluster of `quorate up` was built from.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ClusterRecord {
-    /// The latest `up` with its arguments.
+    /// The `up` that built it, with its arguments.
     pub command: Vec<String>,
     /// Lines for a shell that point `kubectl` at the cluster.
     pub exports: Vec<String>,
     pub(in crate::cluster) provider: String,
     pub(in crate::cluster) network: Ipv4Net,
-    /// The objects of its workload, and those that earlier workloads have left.
-    pub(in crate::cluster) owned: OwnedObjects,
-    /// The parts of its workload that are known to be installed: their names by their digests.
-    pub(super) parts: BTreeMap<String, String>,
-    /// Whether an `up` has begun to change the workload, and has not finished.
-    #[serde(default)]
-    pub(super) is_half_updated: bool,
+    /// The objects of its workload.
+    pub(super) objects: Vec<Object>,
+    /// The names of the installed parts of its workload, by their digests.
+    parts: BTreeMap<String, String>,
     /// The address in its kubeconfig, if a run changes that.
     pub(super) server: Option<SocketAddr>,
-    machines: Vec<(MachineName, Role, Ipv4Addr)>,
+    machines: Vec<(MachineName, Object, Role, Ipv4Addr)>,
     node_image: String,
     settings: BTreeMap<String, String>,
 }
@@ -66,9 +66,8 @@ impl ClusterRecord {
             exports: Vec::new(),
             provider: provider.to_owned(),
             network: cluster.network,
-            owned: OwnedObjects::default(),
+            objects: Vec::new(),
             parts: BTreeMap::new(),
-            is_half_updated: false,
             server: balancer::servers(testbed).map(|it| it[0]),
             machines: cluster
                 .machines
@@ -80,11 +79,21 @@ impl ClusterRecord {
         }
     }
 
-    pub(in crate::cluster) fn with_command(self, options: &Options) -> Self {
-        Self {
-            command: options.as_written.clone(),
-            ..self
+    /// Installs the workload of a new cluster. The record exists even if that fails, so that the
+    /// user can look at the cluster.
+    pub(in crate::cluster) async fn install_workload(
+        mut self,
+        testbed: &Testbed,
+    ) -> Result<(), Failure> {
+        self.save(testbed, &testbed.folder).map_err(broken)?;
+        workload::install_shared(testbed).await?;
+        for rendered in &testbed.workloads.shared {
+            self.objects
+                .extend(owned::created_by(&rendered.part, &rendered.manifest));
+            self.parts
+                .insert(rendered.digest(), rendered.part.name.clone());
         }
+        self.save(testbed, &testbed.folder).map_err(broken)
     }
 
     /// It is among the credentials, because the command may contain passwords.
@@ -100,9 +109,11 @@ impl ClusterRecord {
         serde_json::from_slice(&std::fs::read(Self::path(folder)).ok()?).ok()
     }
 
-    pub(super) fn write(&self, folder: &RunFolder) -> Result<(), Error> {
+    /// Writes the record into `folder`, together with a new kubeconfig for the user.
+    pub(super) fn save(&mut self, testbed: &Testbed, folder: &RunFolder) -> Result<(), Error> {
+        self.exports = exports(testbed, &testbed.access.hand_out(Recipient::Person)?);
         let file = tempfile::NamedTempFile::new_in(folder.credentials())?;
-        serde_json::to_writer(&file, self)?;
+        serde_json::to_writer(&file, &*self)?;
         file.as_file().sync_all()?;
         file.persist(Self::path(folder))?;
         Ok(())
@@ -198,17 +209,14 @@ impl ClusterRecord {
         let clashing = workloads.own.iter().filter(|it| {
             owned::created_by(&it.part, &it.manifest)
                 .iter()
-                .any(|it| self.owned.objects.contains(it))
+                .any(|it| self.objects.contains(it))
         });
         let missing = workloads
             .shared
             .iter()
             .chain(clashing)
             .find(|it| !self.has(it))?;
-        Some(format!(
-            "lacks this version of {}, which `quorate up FILE` would install",
-            missing.part.name
-        ))
+        Some(format!("lacks this version of {}", missing.part.name))
     }
 
     fn has(&self, rendered: &RenderedPart) -> bool {
@@ -294,7 +302,7 @@ fn difference(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) 
 }
 
 /// Lines for a shell that point it at a kubeconfig of the cluster.
-pub(super) fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
+fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
     let mut lines = vec![format!(
         "export KUBECONFIG={}",
         quote(&kubeconfig.display().to_string())

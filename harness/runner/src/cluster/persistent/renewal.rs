@@ -1,0 +1,117 @@
+//! Gives the persistent cluster the images that the user has rebuilt.
+
+use futures::future::try_join_all;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::Preconditions;
+use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
+use kube::{Api, Client, ResourceExt};
+use quorate_engine::failure::{Result, broken, end, within};
+use quorate_model::ImageName;
+use quorate_model::event::Phase;
+use quorate_model::problem::Error;
+use quorate_providers::artifact::images::Images;
+
+use crate::cluster::images;
+use crate::state::RunFolder;
+use crate::testbed::Testbed;
+use crate::workload::{self, owned};
+
+/// Replaces the pods whose images have changed. Nodes would not pull a name that they have.
+pub(super) async fn renew_images(
+    testbed: &Testbed,
+    images: &Images,
+    folder: &RunFolder,
+) -> Result<()> {
+    let used = images::used(folder).map_err(broken)?;
+    let mut changed = images.digests();
+    changed.retain(|name, digest| used.get(name).is_some_and(|it| it != digest));
+    images.adopt(used.clone());
+    for name in changed.keys() {
+        let title = format!("replace the pods of {name}");
+        let span = testbed.recorder.span(Phase::BringUp, title);
+        let work = Box::pin(async { renew(testbed, name).await.map_err(broken) });
+        let limit = testbed.fleet.timeout(owned::LIMIT);
+        end(&span, within(limit, &span, &testbed.cancel, work).await)?;
+        images.discard(&used[name]);
+    }
+    images::save(images, folder).map_err(broken)
+}
+
+async fn running_pods(client: &Client) -> kube::Result<Vec<Pod>> {
+    let running = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
+    Ok(Api::all(client.clone()).list(&running).await?.items)
+}
+
+async fn renew(testbed: &Testbed, image: &str) -> Result<(), Error> {
+    let client = &testbed.access.through_balancer().await?;
+    for node in testbed.scenario.cluster.nodes() {
+        let ssh = testbed.fleet.ssh(&node.name)?;
+        ssh.script(include_str!("forget-images.sh"), &[image])
+            .output()
+            .await?;
+    }
+    let pods = running_pods(client).await?;
+    let each = pods
+        .into_iter()
+        .filter(|it| uses(it, image))
+        .map(|it| replace(client, it));
+    try_join_all(each).await.map(drop)
+}
+
+fn uses(pod: &Pod, image: &str) -> bool {
+    let containers = pod.spec.iter().flat_map(|it| {
+        it.containers
+            .iter()
+            .chain(it.init_containers.iter().flatten())
+    });
+    let mut names = containers.filter_map(|it| ImageName::parse(it.image.as_ref()?));
+    names.any(|it| it.to_string() == image)
+}
+
+/// Deletes a pod, and creates it again unless a controller does that.
+async fn replace(client: &Client, pod: Pod) -> Result<(), Error> {
+    let pods: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
+    let name = pod.name_any();
+    // Its controller may have replaced it since it was listed.
+    let current = pods.get_opt(&name).await?;
+    let Some(pod) = current.filter(|it| it.uid() == pod.uid()) else {
+        return Ok(());
+    };
+    let only_this = Preconditions {
+        uid: pod.uid(),
+        resource_version: None,
+    };
+    match pods
+        .delete(&name, &DeleteParams::default().preconditions(only_this))
+        .await
+    {
+        // Its controller has replaced it already.
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => return Ok(()),
+        deleted => drop(deleted?),
+    }
+    while pods
+        .get_opt(&name)
+        .await?
+        .is_some_and(|it| it.uid() == pod.uid())
+    {
+        tokio::time::sleep(workload::PAUSE).await;
+    }
+    if pod.owner_references().is_empty() {
+        let metadata = ObjectMeta {
+            uid: None,
+            resource_version: None,
+            managed_fields: None,
+            ..pod.metadata
+        };
+        pods.create(
+            &PostParams::default(),
+            &Pod {
+                metadata,
+                spec: pod.spec,
+                status: None,
+            },
+        )
+        .await?;
+    }
+    Ok(())
+}
