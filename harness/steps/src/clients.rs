@@ -4,17 +4,14 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use http::Uri;
-use minijinja::context;
 use quorate_model::source::Place;
 use quorate_model::text::{format_duration, quoted};
-use quorate_model::{DEFAULT_NAMESPACE, ImageName, Object, WorkloadPart, WorkloadSource};
+use quorate_model::{DEFAULT_NAMESPACE, Object, WorkloadPart};
 use quorate_observers::client::{
     Address, Client, ClientSpec, Database, Endpoint, Factory, Kind, Protocol, SecretKey,
 };
-use quorate_remote::template::render;
 use quorate_syntax::command::CommandLocation;
 use quorate_syntax::table::{Fields, TableUnion};
-use quorate_syntax::workload::manifest;
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, at_most, command, did_you_mean, duration, name, number,
     number_schema, target, text, text_schema,
@@ -31,8 +28,6 @@ const SENTINEL_PORT: u16 = 26379;
 const MOST_WRITES: u32 = 1000;
 const DEFAULT_WRITES: u32 = 4;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time limit for the pods of an `image` to start.
-const POD_START_TIMEOUT: Duration = Duration::from_secs(300);
 
 const ADDRESS: Field = Field::optional(
     "address: kv.default.svc:7000",
@@ -104,17 +99,7 @@ static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
         "Your own client, which runs on this host in the folder of the scenario",
         text_schema,
     );
-    let image = Field::required(
-        "image: kv-client:dev",
-        "Your own client, which runs in a pod on each node of `from`",
-        text_schema,
-    );
-    let kinds: [&[Field]; 4] = [
-        &[postgres],
-        &[redis, sentinel],
-        &[command, ADDRESS],
-        &[image, ADDRESS],
-    ];
+    let kinds: [&[Field]; 3] = [&[postgres], &[redis, sentinel], &[command, ADDRESS]];
     let table = |own: &[Field]| Table {
         what: "a client",
         fields: [own, &COMMON].concat().leak(),
@@ -135,14 +120,8 @@ pub fn schema() -> Json {
     })
 }
 
-/// Reads the clients of all applications, and tells `scope` about them. Adds the pods that they
-/// need to `workload`.
-pub fn decode(
-    node: &Node,
-    scope: &mut Scope,
-    workload: &mut Vec<WorkloadPart>,
-    problems: &mut Problems,
-) -> Option<Vec<ClientSpec>> {
+/// Reads the clients of all applications, and tells `scope` about them.
+pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option<Vec<ClientSpec>> {
     let Some(entries) = node.entries() else {
         let fix = format!("for example, write `db: {}`", CLIENTS.example);
         node.expected("a mapping", problems).fix(fix);
@@ -169,9 +148,6 @@ pub fn decode(
         scope
             .clients
             .insert(entry.key.clone(), clients.unwrap_or_default());
-        if let Some((spec, image)) = spec.as_ref().zip(entry.value.get("image")) {
-            workload.extend(pods(spec, image, scope, problems));
-        }
         specs.extend(spec);
     }
     Some(specs)
@@ -237,13 +213,10 @@ fn decode_kind(
         "postgres" => (Protocol::Postgres, "postgres://USER@HOST:5432/DATABASE"),
         "redis" => (Protocol::Redis, "redis://HOST:6379"),
         _ => {
-            let kind = match key {
-                "image" => Kind::Image,
-                _ => Kind::Command(
-                    command::decode(node, CommandLocation::OnHost, problems)?,
-                    node.place.source.folder().to_owned(),
-                ),
-            };
+            let kind = Kind::Command(
+                command::decode(node, CommandLocation::OnHost, problems)?,
+                node.place.source.folder().to_owned(),
+            );
             return match fields.get("address") {
                 Some(address) => Some((kind, Some(decode_address(address, problems)?))),
                 None => Some((kind, None)),
@@ -305,17 +278,10 @@ fn cannot_reach(
     has_from: bool,
     scope: &Scope,
 ) -> Option<(String, &'static str)> {
-    let is_image = matches!(spec.kind, Kind::Image);
-    if is_image && !has_from {
-        return Some((
-            "an image runs only on nodes".to_owned(),
-            "add `from: workers`",
-        ));
-    }
     let Some(address) = &spec.address else {
         let problem = "Quorate must know the address to connect from a node".to_owned();
         let fix = "add `address: NAME.NAMESPACE.svc:PORT`, and connect to `$HOST` and `$PORT`";
-        return (has_from && !is_image).then_some((problem, fix));
+        return has_from.then_some((problem, fix));
     };
     let host = quoted(&address.host);
     let asks_sentinel = match &spec.kind {
@@ -413,45 +379,6 @@ fn check_exists(object: &Object, place: &Place, scope: &Scope, problems: &mut Pr
     .fix(fix.unwrap_or_else(|| "add a manifest that has it to `workload`".to_owned()));
 }
 
-/// The pods for the clients that have this image.
-fn pods(
-    spec: &ClientSpec,
-    image: &Node,
-    scope: &Scope,
-    problems: &mut Problems,
-) -> Option<WorkloadPart> {
-    let fix = "write the image's name and tag";
-    let written = image.parse("the name of an image", fix, problems, |text| {
-        ImageName::parse(text).map(|_| text)
-    })?;
-    let password = spec.password.as_ref();
-    // The nodes of other people's clusters may have other names than their machines.
-    let nodes = spec.from.iter().filter(|_| !scope.attached);
-    let values = context! {
-        name => spec.name.as_str(),
-        namespace => password.map_or(DEFAULT_NAMESPACE, |it| it.namespace.as_str()),
-        nodes => nodes.map(ToString::to_string).collect::<Vec<_>>(),
-        image => written,
-        host => spec.address.as_ref().map_or("", |it| it.host.as_str()),
-        port => spec.address.as_ref().map_or(0, |it| it.port),
-        secret => password.map(|it| it.name.as_str()),
-        key => password.map(|it| it.key.as_str()),
-    };
-    let text = render(include_str!("client-pods.yaml"), values).map_err(|it| it.to_string());
-    let manifest = text.and_then(|text| manifest::rendered(&text, None));
-    let mut manifest = manifest
-        .map_err(|error| _ = problems.error(&image.place, error))
-        .ok()?;
-    manifest.images = vec![image.place.with(written.to_owned())];
-    Some(WorkloadPart {
-        name: format!("the clients of {}", spec.name),
-        source: WorkloadSource::Manifest(manifest),
-        namespace: None,
-        within: POD_START_TIMEOUT,
-        place: image.place.clone(),
-    })
-}
-
 impl constructors::Clients {
     fn of(settings: Json) -> Self {
         Self {
@@ -493,13 +420,6 @@ impl constructors::Clients {
     /// YAML: `{ command: cat, address: "master1:30700" }`
     pub fn command(command: &str, address: &str) -> Self {
         Self::of(json!({ "command": command, "address": address }))
-    }
-
-    /// Your own program in an image, which runs in a pod on each of these nodes.
-    ///
-    /// YAML: `{ image: "kv-client:dev", address: "kv.default.svc:7000", from: workers }`
-    pub fn image(image: &str, address: &str, nodes: impl Into<constructors::Target>) -> Self {
-        Self::of(json!({ "image": image, "address": address })).from(nodes)
     }
 
     /// Your own [`Client`], for the application at `HOST:PORT`. It must connect to the endpoint that
@@ -567,7 +487,6 @@ mod tests {
             Clients::redis("redis://master1:30379"),
             Clients::sentinel("redis://master1:26379", "mymaster", Target::Workers),
             Clients::command("cat", "master1:30700"),
-            Clients::image("kv-client:dev", "kv.default.svc:7000", Target::Workers),
             Clients::redis("redis://cache.default.svc").from(Target::Workers),
             redis().read_address("master2:6379"),
             redis().password_from("cache", "password"),

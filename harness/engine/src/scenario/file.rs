@@ -235,9 +235,9 @@ pub fn decode_scenario(
         .unwrap_or_default();
     scope.choices = steps.iter().flat_map(target::choices).collect();
     scope.runs = steps_from != StepSource::File || steps.iter().any(has_commands);
-    let mut own = own.unwrap_or_default();
+    let own = own.unwrap_or_default();
     let clients = fields.read("clients", problems, |node, problems| {
-        clients::decode(node, &mut scope, &mut own.parts, problems)
+        clients::decode(node, &mut scope, problems)
     });
     let load = fields.read("load", problems, |n, p| load::decode(n, &scope, p));
     let always = fields.read("always", problems, |node, problems| {

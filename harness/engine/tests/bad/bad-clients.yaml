@@ -8,7 +8,6 @@ clients:
   sentinel: { redis: "redis://master1:26379" }
   outside: { redis: "redis://master1:26379", sentinel: db }
   url: { postgres: "mysql://db.default.svc", from: one-worker }
-  image: { image: "client:dev" }
   command: { command: cat, from: workers, rate: 0 }
 always:
   - writes: { of: servise, none-lost: true }

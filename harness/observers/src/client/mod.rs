@@ -26,7 +26,7 @@ pub use application::Application;
 use async_trait::async_trait;
 pub use database::{Database, Driver, Protocol};
 use futures::FutureExt;
-pub use program::{in_pod, on_host};
+pub use program::on_host;
 pub use spec::{Address, ClientSpec, Kind, SecretKey};
 pub use tunnel::Tunnel;
 pub use writer::Writer;
@@ -145,7 +145,7 @@ impl fmt::Debug for Factory {
 enum ClientLoss {
     /// It has ended by itself, or does not follow the protocol.
     Crashed(String),
-    /// Its pod or its node is gone.
+    /// This host could not start it, or could not open a tunnel for it.
     Gone(String),
 }
 

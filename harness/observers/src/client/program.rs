@@ -7,18 +7,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use quorate_model::MachineName;
-use quorate_remote::fleet::Fleet;
 use quorate_remote::process::{Command, Output, ProcessError};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{AnyClient, ClientLoss, Endpoint, Factory, Outcome, ReadError};
-
-/// How a program in a pod ends if something else has ended it: by SIGKILL, by SIGTERM, or because
-/// ssh or the pod is gone.
-const ENDED_BY_OTHERS: [i32; 3] = [137, 143, 255];
 
 /// Clients that run a command on this host.
 pub fn on_host(command: Command) -> Factory {
@@ -29,30 +23,7 @@ pub fn on_host(command: Command) -> Factory {
             .env("PORT", endpoint.port.to_string())
             .env("PASSWORD", endpoint.password.clone().unwrap_or_default())
             .env("PYTHONUNBUFFERED", "1");
-        Box::new(Program::new(Ok(command), endpoint, &[]))
-    }))
-}
-
-/// Clients that run in the pod which the application with this name has on a node.
-pub fn in_pod(name: &str, node: MachineName, fleet: Arc<Fleet>) -> Factory {
-    let name = name.to_owned();
-    Factory(Arc::new(move |endpoint: Endpoint| {
-        let script = include_str!("in-pod.sh");
-        let port = endpoint.port.to_string();
-        let words = [
-            "bash",
-            "-c",
-            script,
-            "in-pod.sh",
-            &name,
-            &endpoint.host,
-            &port,
-        ];
-        let command = match fleet.ssh(&node) {
-            Ok(ssh) => Ok(ssh.command(words).label("its program")),
-            Err(error) => Err(error.to_string()),
-        };
-        Box::new(Program::new(command, endpoint, &ENDED_BY_OTHERS))
+        Box::new(Program::new(command, endpoint))
     }))
 }
 
@@ -60,8 +31,6 @@ struct Program {
     /// Or why it could not start.
     running: Result<Running, String>,
     endpoint: Endpoint,
-    /// The exit codes that are no crash.
-    excused: &'static [i32],
 }
 
 struct Running {
@@ -83,12 +52,10 @@ impl Running {
 }
 
 impl Program {
-    fn new(command: Result<Command, String>, endpoint: Endpoint, excused: &'static [i32]) -> Self {
-        let start = |command| Running::start(command).map_err(|error| error.to_string());
+    fn new(command: Command, endpoint: Endpoint) -> Self {
         Self {
-            running: command.and_then(start),
+            running: Running::start(command).map_err(|error| error.to_string()),
             endpoint,
-            excused,
         }
     }
 
@@ -136,7 +103,6 @@ impl Program {
     }
 
     async fn next_line(&mut self) -> Result<String, ClientLoss> {
-        let excused = self.excused;
         let running = self.running()?;
         let mut line = Vec::new();
         let ended = tokio::select! {
@@ -152,18 +118,10 @@ impl Program {
         };
         Err(match ended {
             Ok(Ok(_)) => ClientLoss::Crashed("it has ended before its input did".to_owned()),
-            Ok(Err(error)) if has_status(&error, excused) => ClientLoss::Gone(error.to_string()),
             Ok(Err(error)) => ClientLoss::Crashed(error.to_string()),
             Err(panic) => ClientLoss::Crashed(panic.to_string()),
         })
     }
-}
-
-fn has_status(error: &ProcessError, codes: &[i32]) -> bool {
-    let ProcessError::Status { status, .. } = error else {
-        return false;
-    };
-    status.code().is_some_and(|code| codes.contains(&code))
 }
 
 #[async_trait]

@@ -35,8 +35,6 @@ pub enum Kind {
     Database(Database),
     /// Bash commands on this host, and their working directory.
     Command(String, PathBuf),
-    /// A pod on each node, which the scenario's workload has.
-    Image,
     /// A client that a Rust test brings.
     Rust(Factory),
 }
@@ -92,9 +90,7 @@ impl ClientSpec {
     /// Whether its clients look up names in the cluster's DNS.
     pub fn needs_dns(&self) -> bool {
         let mut addresses = self.address.iter().chain(&self.read_address);
-        addresses.any(|it| {
-            it.is_in_cluster() && (matches!(self.kind, Kind::Image) || it.service().is_none())
-        })
+        addresses.any(|it| it.is_in_cluster() && it.service().is_none())
     }
 
     /// The name of the table or the key that a run writes to.

@@ -65,7 +65,7 @@ impl Bench {
     fn with_readers(factories: &[Factory], readers: &[Factory], rate: u32) -> Self {
         let spec = ClientSpec {
             name: "db".to_owned(),
-            kind: Kind::Image,
+            kind: Kind::Command(String::new(), ".".into()),
             address: None,
             read_address: None,
             from: Vec::new(),

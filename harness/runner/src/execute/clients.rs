@@ -11,7 +11,6 @@ use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result, broken, end, within};
-use quorate_model::MachineName;
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
 use quorate_model::record::{Recorder, Span};
@@ -190,10 +189,7 @@ async fn endpoint(
     let mut endpoint = Endpoint::default();
     if let Some(address) = &spec.address {
         endpoint.port = address.port;
-        endpoint.host = match address
-            .service()
-            .filter(|_| !matches!(spec.kind, Kind::Image))
-        {
+        endpoint.host = match address.service() {
             Some((namespace, name)) => {
                 let services = Api::namespaced(api.clone(), namespace);
                 service_host(await_object(services, name, span).await, address)?
@@ -216,15 +212,15 @@ async fn writers(
     let mut writers = Vec::new();
     for node in spec.places() {
         let endpoint = match &node {
-            Some(node) if !matches!(spec.kind, Kind::Image) => {
+            Some(node) => {
                 let resolv_conf = resolv_conf(testbed, api, spec).await.unwrap_or_default();
                 let relay = Relay::on_machine(&testbed.fleet, node, &resolv_conf);
                 let tunnel = Tunnel::new(relay, testbed.fleet.timeout(spec.timeout));
                 client::through(tunnel, endpoint).map_err(broken)?
             }
-            _ => endpoint.clone(),
+            None => endpoint.clone(),
         };
-        let factory = factory(testbed, spec, node.as_ref())?;
+        let factory = factory(testbed, spec)?;
         writers.push(Writer::new(
             spec,
             node,
@@ -287,7 +283,7 @@ async fn readers(
     .await
 }
 
-fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> Result<Factory> {
+fn factory(testbed: &Testbed, spec: &ClientSpec) -> Result<Factory> {
     let run = testbed.folder.run();
     Ok(match &spec.kind {
         Kind::Database(database) => {
@@ -297,10 +293,6 @@ fn factory(testbed: &Testbed, spec: &ClientSpec, node: Option<&MachineName>) -> 
         Kind::Rust(factory) => factory.clone(),
         Kind::Command(command, folder) => {
             client::on_host(procedure::strict_on_host(testbed, command, folder)?)
-        }
-        Kind::Image => {
-            let node = node.ok_or_else(|| broken("an image runs only on nodes"))?;
-            client::in_pod(&spec.name, node.clone(), Arc::clone(&testbed.fleet))
         }
     })
 }

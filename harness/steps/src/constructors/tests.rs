@@ -174,7 +174,6 @@ fn combinations() -> Vec<Json> {
         Clients::postgres("postgres://app@master1/app"),
         Clients::redis("redis://master1"),
         Clients::command("cat", "master1:80"),
-        Clients::image("client:dev", "master1:80", Target::Masters),
     ] {
         let clients = clients
             .from(Target::Workers)
