@@ -24,8 +24,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::reader;
 use super::writer::{ReadFailure, Write, Writer};
-use super::{Endpoint, reader};
 use crate::probe::chain;
 
 /// The pause before a client is asked again at the start.
@@ -47,8 +47,6 @@ const MOST_LOSSES: usize = 200;
 pub struct Application {
     /// Its name in the scenario.
     pub name: String,
-    /// Where it was when its clients started.
-    pub endpoint: Endpoint,
     writers: Vec<Arc<Writer>>,
     /// Clients that only read.
     readers: Vec<Arc<Writer>>,
@@ -68,14 +66,12 @@ impl Application {
     /// An application that these clients write to.
     pub fn new(
         name: &str,
-        endpoint: Endpoint,
         writers: Vec<Writer>,
         next: &Arc<AtomicU64>,
         recorder: &Recorder,
     ) -> Self {
         Self {
             name: name.to_owned(),
-            endpoint,
             writers: writers.into_iter().map(Arc::new).collect(),
             readers: Vec::new(),
             has_new_clients: false,

@@ -110,12 +110,6 @@ pub fn through(tunnel: Tunnel, endpoint: &Endpoint) -> io::Result<Endpoint> {
     .other(&endpoint.host, endpoint.port)
 }
 
-impl PartialEq for Endpoint {
-    fn eq(&self, other: &Self) -> bool {
-        (&self.host, self.port, &self.password) == (&other.host, other.port, &other.password)
-    }
-}
-
 /// Without the password.
 impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -84,14 +84,8 @@ impl Bench {
         };
         let writers = (1..).zip(factories).map(writer).collect();
         Self {
-            application: Application::new(
-                "db",
-                Endpoint::default(),
-                writers,
-                &Arc::new(AtomicU64::new(1)),
-                &recorder,
-            )
-            .read_by((1..).zip(readers).map(writer).collect()),
+            application: Application::new("db", writers, &Arc::new(AtomicU64::new(1)), &recorder)
+                .read_by((1..).zip(readers).map(writer).collect()),
             recorder,
             folder: tempfile::tempdir().unwrap(),
         }

@@ -13,21 +13,18 @@ use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result, broken, end, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
-use quorate_model::record::{Recorder, Span};
+use quorate_model::record::Span;
 use quorate_observers::client::{
     Address, Application, ClientSpec, Endpoint, Factory, Kind, SecretKey, Tunnel, Writer,
 };
 use quorate_observers::{Relay, client};
 use quorate_steps::check::Invariant;
-use tokio::time::timeout;
 
 use crate::state::Entry;
 use crate::testbed::{Testbed, procedure};
 
 /// How long the clients may take for their first read and write.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// The time limit for looking at a Service and a Secret again.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the API is asked again.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -73,15 +70,9 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
                 testbed.folder.enter(&entry).map_err(broken)?;
             }
             applications.push(Rc::new(
-                Application::new(
-                    &spec.name,
-                    endpoint,
-                    writers,
-                    &started.next,
-                    &testbed.recorder,
-                )
-                .read_by(readers)
-                .with_new_clients(must_have_one_primary(testbed, spec)),
+                Application::new(&spec.name, writers, &started.next, &testbed.recorder)
+                    .read_by(readers)
+                    .with_new_clients(must_have_one_primary(testbed, spec)),
             ));
         }
         started
@@ -106,8 +97,6 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
 
 /// Awaits `work`, but fails as soon as a client crashes.
 pub(super) async fn guard(
-    testbed: &Testbed,
-    api: &Client,
     applications: &[Rc<Application>],
     work: impl Future<Output = Result<()>>,
 ) -> Result<()> {
@@ -115,41 +104,11 @@ pub(super) async fn guard(
         return work.await;
     }
     let crashes = applications.iter().map(|it| Box::pin(it.crashed()));
-    let ended = tokio::select! {
+    tokio::select! {
         biased;
         (why, ..) = select_all(crashes) => Err(Failure::Broken(why)),
         ended = work => ended,
-    };
-    if let Err(Failure::Failed(_) | Failure::Violated(_)) = ended {
-        refuse_moved(testbed, api, applications).await?;
     }
-    ended
-}
-
-/// Fails if an application has another address or password than its clients. It is not to blame for
-/// their errors then.
-async fn refuse_moved(
-    testbed: &Testbed,
-    api: &Client,
-    applications: &[Rc<Application>],
-) -> Result<()> {
-    let span = Recorder::unwritten().span(Phase::CleanUp, "");
-    for (spec, application) in testbed.scenario.clients.iter().zip(applications) {
-        let now = timeout(
-            testbed.fleet.timeout(LOOKUP_TIMEOUT),
-            endpoint(testbed, api, spec, &span),
-        );
-        if matches!(now.await, Ok(Ok(now)) if now != application.endpoint) {
-            return Err(broken(Problem::new(
-                format!(
-                    "the cluster IP or the password of {} has changed, and its clients have the old one",
-                    spec.name
-                ),
-                "keep its Service and its Secret during the scenario",
-            )));
-        }
-    }
-    Ok(())
 }
 
 /// Deletes what the clients have written to a cluster that somebody else built.

@@ -163,7 +163,7 @@ async fn take_steps(world: &RealWorld<'_>, engine: &Engine<'_>, input: &StepInpu
         }
     };
     let steps = names::guard(testbed, api, &world.late_steps, Box::pin(steps));
-    clients::guard(testbed, api, &world.applications.all(), Box::pin(steps)).await
+    clients::guard(&world.applications.all(), Box::pin(steps)).await
 }
 
 /// Writes all files of machines that Quorate has built to their disks.
