@@ -131,7 +131,7 @@ impl AppClients {
     /// The work of a probe.
     fn probe(
         &self,
-        mut sampler: Sampler,
+        sampler: Sampler,
         cluster: &Cluster,
     ) -> Result<BoxFuture<'static, ()>, AccessError> {
         let Sampler { probe, relay, .. } = &sampler;
@@ -144,10 +144,6 @@ impl AppClients {
             (Destination::Http(url), relay, true) => {
                 let client = HttpClient::new(&url, probe, relay.as_ref())?;
                 return Ok(sampler.sample_in_turn(client).boxed());
-            }
-            (Destination::Tcp(address), _, true) => {
-                let relay = sampler.relay.get_or_insert_with(Relay::on_host).clone();
-                return Ok(sampler.sample_probes(relay, address).boxed());
             }
             _ => Request::new(probe, relay.as_ref())?,
         };

@@ -89,7 +89,7 @@ pub(super) fn is_success(to: &Destination, status: u16) -> bool {
     status < if *to == Destination::Api { 300 } else { 400 }
 }
 
-pub(super) fn host_and_port(address: &str) -> (&str, u16) {
+fn host_and_port(address: &str) -> (&str, u16) {
     let (host, port) = address.rsplit_once(':').unwrap_or_default();
     (host, port.parse().unwrap_or_default())
 }

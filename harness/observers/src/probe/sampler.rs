@@ -4,25 +4,21 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_connector::Stream;
 use quorate_model::event::EventKind;
 use quorate_model::milliseconds;
 use quorate_model::slowness::slowness;
 use quorate_model::{App, Probe};
-use tokio::io::AsyncReadExt;
 use tokio::task::JoinSet;
 
 use super::answer::{NoAnswer, NoAnswerCause, within};
 use super::http_client::HttpClient;
-use super::request::{Request, host_and_port, is_success};
+use super::request::{Request, is_success};
 use super::{ANSWER_TIMEOUT, ObserverContext};
 use crate::Relay;
 
 /// When the observers stop, a request that has waited this long counts as failed. Younger ones are
 /// ignored.
 const OVERDUE: Duration = Duration::from_secs(1);
-/// How often the kernel probes an open TCP connection.
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const HANGS: &str = "the open connection hangs: it gets neither an answer nor a reset";
 
 /// A client.
@@ -84,70 +80,6 @@ impl Sampler {
             }
         };
         self.context.cancel.run_until_cancelled(work).await;
-    }
-
-    /// Keeps a TCP connection open until cancelled, and records whether its probes are answered. It never gives
-    /// up one that hangs.
-    pub(super) async fn sample_probes(self, relay: Relay, address: String) {
-        let (host, port) = host_and_port(&address);
-        let mut ticks = self.context.ticks(PROBE_INTERVAL);
-        let work = async {
-            loop {
-                ticks.tick().await;
-                relay.start().await;
-                let started = Instant::now();
-                match within(
-                    ANSWER_TIMEOUT * slowness(),
-                    "connection",
-                    relay.probe(host, port),
-                )
-                .await
-                {
-                    Ok(silences) => {
-                        self.record(started, None, Ok(200));
-                        self.follow_probes(silences).await;
-                    }
-                    Err(error) => self.record(started, None, Err(error)),
-                }
-            }
-        };
-        self.context.cancel.run_until_cancelled(work).await;
-    }
-
-    /// Records each answer to a probe, or the lack of one, until the connection ends.
-    async fn follow_probes(&self, mut silences: impl Stream) {
-        let patience = PROBE_INTERVAL + ANSWER_TIMEOUT;
-        let mut before = Duration::ZERO;
-        let mut overdue = patience;
-        let mut answered = Instant::now();
-        while let Ok(milliseconds) = silences.read_u32().await {
-            let silence = Duration::from_millis(milliseconds.into());
-            // A server that sends all the time must not get more successes than one that hangs gets failures.
-            if silence
-                < answered
-                    .elapsed()
-                    .saturating_sub(PROBE_INTERVAL / 2)
-                    .min(PROBE_INTERVAL)
-            {
-                answered = Instant::now() - silence;
-                // A longer wait has been recorded as failures.
-                let waited = if before < patience {
-                    before.saturating_sub(PROBE_INTERVAL)
-                } else {
-                    Duration::ZERO
-                };
-                self.record(Instant::now() - waited, None, Ok(200));
-                overdue = patience;
-            } else if silence >= overdue {
-                self.record(
-                    Instant::now() - ANSWER_TIMEOUT,
-                    None,
-                    Err(unanswered(HANGS)),
-                );
-                overdue = silence + PROBE_INTERVAL;
-            }
-            before = silence;
-        }
     }
 
     async fn start_relay(&self) {

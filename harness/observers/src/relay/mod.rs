@@ -50,13 +50,6 @@ impl Relay {
         Self::over_ssh(fleet, node, &format!("a pod on {node}"), ["pod", address])
     }
 
-    /// This host. Safe Rust cannot read what [`Self::probe`] reports.
-    pub(crate) fn on_host() -> Self {
-        Self::new("this host", || {
-            Ok(Command::new("perl").args(["-e", PROGRAM, "/proc/self"]))
-        })
-    }
-
     fn over_ssh(
         fleet: &Arc<Fleet>,
         machine: &MachineName,
@@ -132,13 +125,6 @@ impl Relay {
                 async move { Ok(Box::new(relay.connect(&host, port).await?) as Box<dyn Stream>) },
             )
         })
-    }
-
-    /// Opens a TCP connection that the kernel probes once a second. Ten times a second, the channel has a
-    /// `u32`: the milliseconds since the server last answered.
-    pub(crate) async fn probe(&self, host: &str, port: u16) -> io::Result<Channel> {
-        self.open(format!("probe {} {port}", host.trim_matches(['[', ']'])))
-            .await
     }
 
     /// Fails unless a name has an address.

@@ -3,13 +3,11 @@
 # session.rs describes the frames. Each channel has a process of its own, so that one that hangs delays no other.
 use strict;
 use warnings;
-use Socket qw(:DEFAULT :addrinfo MSG_DONTWAIT MSG_ERRQUEUE TCP_INFO TCP_KEEPIDLE TCP_KEEPINTVL TCP_NODELAY TCP_USER_TIMEOUT IPPROTO_TCP);
+use Socket qw(:DEFAULT :addrinfo MSG_DONTWAIT MSG_ERRQUEUE TCP_NODELAY IPPROTO_TCP);
 
 my $HEADER = 7;
 # Shorter writes than 4096 bytes are atomic, so the frames of several processes do not mix.
 my $MOST_BYTES = 4000;
-# After this many milliseconds, Linux gives up a connection whose data is not acknowledged.
-my $GIVE_UP = 15 * 60 * 1000;
 my $HEARTBEAT_SECONDS = 0.25;
 my $WNOHANG = 1;
 
@@ -17,7 +15,7 @@ my ($process) = @ARGV;
 my $own_channel = 0;
 # The open channels by their numbers, and the number of the channel of each running process.
 my (%channels, %children);
-my %tasks = (connect => \&carry, probe => \&probe, resolve => \&resolve, read => \&read_file);
+my %tasks = (connect => \&carry, resolve => \&resolve, read => \&read_file);
 
 $SIG{PIPE} = 'IGNORE';
 END { kill 'KILL', keys %children }
@@ -143,21 +141,6 @@ sub carry {
             if ($handle == $socket) { send_frame('=', $data) } else { $unsent .= $data }
         }
         substr $unsent, 0, send($socket, $unsent, MSG_DONTWAIT) // 0, '' if length $unsent;
-    }
-}
-
-# Any data could upset the server, so this sends keepalive probes, which its kernel answers.
-sub probe {
-    my $socket = connect_to(@_);
-    setsockopt $socket, IPPROTO_TCP, $_, 1 or die "$!\n" for TCP_KEEPIDLE, TCP_KEEPINTVL;
-    setsockopt $socket, IPPROTO_TCP, TCP_USER_TIMEOUT, $GIVE_UP or die "$!\n";
-    setsockopt $socket, SOL_SOCKET, SO_KEEPALIVE, 1 or die "$!\n";
-    send_frame('+');
-    while (!readable(0.1, \*STDIN)) {
-        return if readable(0, $socket) && !sysread $socket, my $ignored, 1 << 20;
-        # The fields tcpi_last_data_recv and tcpi_last_ack_recv. Linux does not probe a server that sends data.
-        my ($silence) = sort { $a <=> $b } unpack 'x52 L L', getsockopt($socket, IPPROTO_TCP, TCP_INFO);
-        send_frame('=', pack 'N', $silence);
     }
 }
 

@@ -8,6 +8,12 @@ use super::*;
 
 const LOOPBACK: &str = "127.0.0.1";
 
+fn on_host() -> Relay {
+    Relay::new("this host", || {
+        Ok(Command::new("perl").args(["-e", PROGRAM, "/proc/self"]))
+    })
+}
+
 async fn connection(relay: &Relay) -> (Channel, TcpStream) {
     let listener = TcpListener::bind((LOOPBACK, 0)).await.unwrap();
     let client = relay
@@ -24,7 +30,7 @@ async fn rest(mut stream: impl Stream) -> io::Result<Vec<u8>> {
 
 #[tokio::test]
 async fn all_that_one_side_has_sent_arrives_before_its_end() {
-    let relay = Relay::on_host();
+    let relay = on_host();
     let bytes = Vec::from_iter((0..=255).cycle().take(20_000));
     let (mut client, server) = connection(&relay).await;
     client.write_all(&bytes).await.unwrap();
@@ -39,7 +45,7 @@ async fn all_that_one_side_has_sent_arrives_before_its_end() {
 
 #[tokio::test]
 async fn a_server_that_reads_nothing_delays_no_other_and_its_reset_is_an_error() {
-    let relay = Relay::on_host();
+    let relay = on_host();
     let (mut stuck, deaf) = connection(&relay).await;
     stuck.write_all(&vec![0; 8 << 20]).await.unwrap();
     let (mut client, mut server) = connection(&relay).await;
@@ -60,7 +66,7 @@ async fn only_a_relay_that_works_can_report_that_nothing_listens() {
         Relay::new("here", move || Ok(Command::new("sh").args(["-c", script])))
     };
     for (relay, kind, obstacle) in [
-        (Relay::on_host(), ErrorKind::ConnectionRefused, None),
+        (on_host(), ErrorKind::ConnectionRefused, None),
         (
             failing("echo no pod runs >&2; false"),
             ErrorKind::Other,
@@ -97,22 +103,4 @@ async fn a_connection_that_ends_with_its_pod_is_not_blamed_on_the_server() {
         relay.doubt_since(start).unwrap().obstacle,
         Obstacle::Cluster
     );
-}
-
-#[tokio::test]
-async fn a_probed_connection_reports_each_answer_until_it_ends() {
-    let listener = TcpListener::bind((LOOPBACK, 0)).await.unwrap();
-    let mut silences = Relay::on_host()
-        .probe(LOOPBACK, listener.local_addr().unwrap().port())
-        .await
-        .unwrap();
-    let mut before = 0;
-    loop {
-        let silence = silences.read_u32().await.unwrap();
-        if silence < std::mem::replace(&mut before, silence) {
-            break;
-        }
-    }
-    drop(listener);
-    rest(silences).await.unwrap();
 }

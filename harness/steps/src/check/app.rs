@@ -39,14 +39,6 @@ pub(super) fn decode(
             probe.set_header(name, value);
         }
     }
-    if probe.is_reused && matches!(probe.to, Destination::Tcp(_)) && probe.rate > Some(1) {
-        problems
-            .error(
-                &fields.get("rate")?.place,
-                "Linux probes an open connection at most once a second",
-            )
-            .fix("remove `rate`");
-    }
     if probe.to == Destination::Api
         && scope.balancers_on_workers
         && fields.get("from").is_none()

@@ -159,19 +159,11 @@ const ADDRESS: Field =
 pub(super) static TCP: Shape = Shape {
     check: Table {
         what: "`tcp`",
-        fields: &[ADDRESS, IS, FROM, RATE, CONNECTION],
+        fields: &[ADDRESS, IS, FROM, RATE],
     },
     limits: Table {
         what: "`tcp`",
-        fields: &[
-            ADDRESS,
-            OUTAGE,
-            ERROR_SHARE,
-            LATENCY,
-            FROM,
-            RATE,
-            CONNECTION,
-        ],
+        fields: &[ADDRESS, OUTAGE, ERROR_SHARE, LATENCY, FROM, RATE],
     },
 };
 

@@ -36,12 +36,11 @@ pub enum Command {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Upgrade {}
 
-/// The kinds of requests that have a connection.
+/// The kinds of requests that can reuse a connection.
 pub trait Connected {}
 
 impl Connected for Api {}
 impl Connected for Http {}
-impl Connected for Tcp {}
 
 /// The kinds of writes that can be read back.
 pub trait AllWrites {}

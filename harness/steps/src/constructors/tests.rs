@@ -188,7 +188,7 @@ fn combinations() -> Vec<Json> {
     let http = Requests::http("http://master1/").header("Host", "shop");
     all.extend(all_about(Requests::api().reused_connection()));
     all.extend(all_about(http.reused_connection()));
-    all.extend(all_about(Requests::tcp("master1:80").reused_connection()));
+    all.extend(all_about(Requests::tcp("master1:80")));
     all.extend(all_about(Requests::lookup("master1")));
     // Rust needs no short forms.
     all.extend(["acknowledged", "stopped", "present"].map(|state| json!({ "writes": state })));
