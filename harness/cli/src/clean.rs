@@ -102,17 +102,7 @@ async fn remove_machines(
         Owner::Orphaned => true,
         Owner::Up | Owner::Left => named || args.kept,
         // The removal below fails, and its error says why.
-        Owner::Alive | Owner::Elsewhere if named => true,
-        Owner::Alive => false,
-        Owner::Elsewhere => {
-            let _ = writeln!(
-                out,
-                "skipping run {}: {}",
-                folder.run(),
-                folder.remains().await?.join(", ")
-            );
-            false
-        }
+        Owner::Alive => named,
     };
     if remove {
         let _ = writeln!(out, "cleaning up after run {}", folder.run());

@@ -42,10 +42,6 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
         "0-damaged",
         "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"mach\u{0}\u{0}\n",
     );
-    run(
-        "1-away",
-        "{\"kind\":\"up\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
-    );
     let sockets = format!("/tmp/quorate-{own}");
     run(
         own,
@@ -61,8 +57,6 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
         "error: ",
         "0-damaged/ledger.jsonl is damaged",
         "at line 2 column",
-        "1-away  elsewhere ",
-        "on host node-a",
         &format!("{own}  orphaned "),
         &format!("folder {sockets}"),
     ] {
@@ -72,7 +66,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     let (code, output) = quorate(state.path(), &["clean", "--kept"]);
     assert_eq!(code, Some(2), "{output}");
     assert!(
-        output.contains("0-damaged/ledger.jsonl is damaged") && output.contains("on host node-a"),
+        output.contains("0-damaged/ledger.jsonl is damaged"),
         "{output}"
     );
     assert!(!Path::new(&sockets).exists());
@@ -86,14 +80,8 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
 
     // A single run can be removed despite the damaged one.
     assert_eq!(quorate(state.path(), &["clean", own]).0, Some(0));
-    let (code, output) = quorate(state.path(), &["clean", "1-away"]);
-    assert_eq!(code, Some(2), "{output}");
-    assert!(output.contains("run `quorate clean` there"), "{output}");
     std::fs::remove_dir_all(runs.join("0-damaged")).unwrap();
     let (code, output) = quorate(state.path(), &["runs", "--machines"]);
     assert_eq!(code, Some(0), "{output}");
-    assert!(
-        output.contains("1-away") && !output.contains(own),
-        "{output}"
-    );
+    assert!(!output.contains(own), "{output}");
 }

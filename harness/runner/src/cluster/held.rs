@@ -231,13 +231,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn clusters_on_other_hosts_and_damaged_ledgers_are_skipped() {
+    async fn find_skips_damaged_ledgers() {
         let temp = private_folder();
-        for run in ["1", "2"] {
-            std::fs::create_dir(temp.path().join(run)).unwrap();
-        }
-        let there = r#"{"kind":"left","made":"as 11","network":"172.27.11.0/24","host":{"id":"1","name":"node-a"}}"#;
-        std::fs::write(temp.path().join("1").join(LEDGER), format!("{there}\n")).unwrap();
+        std::fs::create_dir(temp.path().join("2")).unwrap();
         std::fs::write(temp.path().join("2").join(LEDGER), "damaged\n").unwrap();
         assert!(
             HeldCluster::find(RunFolder::all_in(temp.path()).unwrap(), "", None)

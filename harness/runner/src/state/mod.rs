@@ -1,7 +1,6 @@
 //! The folders of runs, and what is in them. Each has a ledger: the run records there what it is
 //! about to create, so that everything can always be removed.
 
-pub(crate) mod host;
 pub mod retention;
 pub(crate) mod trust;
 
@@ -11,7 +10,6 @@ use std::io::{ErrorKind, Read, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use host::HostId;
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -83,44 +81,21 @@ pub enum Entry {
     Removed,
 }
 
-/// A line of the ledger.
-#[derive(Debug, Serialize, Deserialize)]
-struct LedgerLine {
-    #[serde(flatten)]
-    entry: Entry,
-    /// The host that wrote it. A line without a host belongs to this one.
-    host: Option<HostId>,
-}
-
 /// Why a run's folder, or something in its ledger, cannot be used or removed.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
-    /// The machines are on another host that shares the state folder.
-    #[error("{}", Problem::new(
-        format!("run {} left machines on another host, {host}", folder.run),
-        format!("run `quorate clean` there. If that host no longer exists, delete {}", folder.path.display()),
-    ))]
-    OtherHost {
-        /// The name of that host.
-        host: String,
-        /// The folder of the run.
-        folder: RunFolder,
-    },
-    /// Any other problem, as a message.
-    #[error("{0}")]
-    Other(String),
-}
+#[error("{0}")]
+pub struct StoreError(String);
 
 impl From<Problem> for StoreError {
     fn from(problem: Problem) -> Self {
-        Self::Other(problem.into())
+        Self(problem.into())
     }
 }
 
 impl StoreError {
     pub(crate) fn file(path: &Path) -> impl FnOnce(std::io::Error) -> Self + use<> {
         let path = path.display().to_string();
-        move |error| Self::Other(format!("{path}: {}", paths::explain(&error)))
+        move |error| Self(format!("{path}: {}", paths::explain(&error)))
     }
 }
 
@@ -148,8 +123,6 @@ named! {
         Left = "left",
         /// The run has ended without removing its machines.
         Orphaned = "orphaned",
-        /// The machines are on another host that shares the state folder.
-        Elsewhere = "elsewhere",
         /// The run has left nothing behind.
         Nothing = "nothing left",
     }
@@ -200,7 +173,7 @@ impl RunFolder {
 
     /// All runs in a folder, oldest first.
     pub(crate) fn all_in(path: &Path) -> Result<Vec<Self>, StoreError> {
-        trust::check([path]).map_err(StoreError::Other)?;
+        trust::check([path]).map_err(StoreError)?;
         let entries = match std::fs::read_dir(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(StoreError::file(path))?,
@@ -271,7 +244,7 @@ impl RunFolder {
             .create(&path);
         created.map_err(StoreError::file(&path))?;
         // Another user may have been faster.
-        trust::check([path.as_path()]).map_err(StoreError::Other)
+        trust::check([path.as_path()]).map_err(StoreError)
     }
 
     /// When the run started. None if this is not the folder of a run.
@@ -326,10 +299,7 @@ impl RunFolder {
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes)?;
             file.set_len(whole_lines(&bytes) as u64)?;
-            let mut line = serde_json::to_vec(&LedgerLine {
-                entry: entry.clone(),
-                host: Some(HostId::here()),
-            })?;
+            let mut line = serde_json::to_vec(entry)?;
             line.push(b'\n');
             file.write_all(&line)?;
             file.sync_all()
@@ -348,8 +318,8 @@ impl RunFolder {
         })
     }
 
-    /// The entries since the last removal. Fails if they are from another host, which alone can see
-    /// what they created. An incomplete last line is ignored: nothing was created after it.
+    /// The entries since the last removal. An incomplete last line is ignored: nothing was created
+    /// after it.
     pub(crate) fn ledger(&self) -> Result<Vec<Entry>, StoreError> {
         self.check_trust()?;
         let path = self.path.join(LEDGER);
@@ -358,10 +328,9 @@ impl RunFolder {
             read => read.map_err(StoreError::file(&path))?,
         };
         let mut entries = Vec::new();
-        let mut elsewhere = None;
         for line in serde_json::Deserializer::from_slice(&bytes[..whole_lines(&bytes)]).into_iter()
         {
-            let LedgerLine { entry, host } = line.map_err(|error| {
+            let entry: Entry = line.map_err(|error| {
                 let path = path.display();
                 let run = &self.run;
                 let prefix = site::prefix(&self.run);
@@ -373,19 +342,11 @@ impl RunFolder {
             })?;
             if entry == Entry::Removed {
                 entries = Vec::new();
-                elsewhere = None;
             } else {
                 entries.push(entry);
-                elsewhere = elsewhere.or(host.filter(|host| !host.is_here()));
             }
         }
-        match elsewhere {
-            Some(host) => Err(StoreError::OtherHost {
-                host: host.name,
-                folder: self.clone(),
-            }),
-            None => Ok(entries),
-        }
+        Ok(entries)
     }
 
     /// Whether the run may have changed a cluster that somebody else built, apart from taking its
@@ -406,10 +367,7 @@ impl RunFolder {
 
     /// The owner according to the ledger, for a caller that holds the run's lock.
     pub(crate) fn recorded_owner(&self, _lock: &RunLock) -> Result<Owner, StoreError> {
-        let ledger = match self.ledger() {
-            Err(StoreError::OtherHost { .. }) => return Ok(Owner::Elsewhere),
-            ledger => ledger?,
-        };
+        let ledger = self.ledger()?;
         Ok(match ledger.last() {
             None => Owner::Nothing,
             _ if ledger.contains(&Entry::Up) => Owner::Up,
@@ -418,17 +376,9 @@ impl RunFolder {
         })
     }
 
-    /// Lists everything in the ledger that still exists. If it is on another host, names that host
-    /// instead.
+    /// Lists everything in the ledger that still exists.
     pub async fn remains(&self) -> Result<Vec<String>, StoreError> {
-        let ledger = match self.ledger() {
-            Err(StoreError::OtherHost { host, .. }) => {
-                return Ok(vec![format!(
-                    "on host {host}: use `quorate runs --machines` and `quorate clean` there"
-                )]);
-            }
-            ledger => ledger?,
-        };
+        let ledger = self.ledger()?;
         let mut remains = Vec::new();
         for entry in &ledger {
             match entry {
@@ -463,7 +413,7 @@ impl RunFolder {
     }
 
     pub(crate) fn machines(&self, error: &MachineError) -> StoreError {
-        StoreError::Other(format!(
+        StoreError(format!(
             "cannot list or remove the machines of run {}: {error}",
             self.run
         ))
@@ -500,7 +450,7 @@ impl RunFolder {
 
     fn check_trust(&self) -> Result<(), StoreError> {
         let runs = self.path.parent().unwrap_or(&self.path);
-        trust::check([runs, &self.path, &self.path.join(LEDGER)]).map_err(StoreError::Other)
+        trust::check([runs, &self.path, &self.path.join(LEDGER)]).map_err(StoreError)
     }
 
     fn lock_file(&self, name: &str) -> Result<File, StoreError> {
@@ -758,32 +708,6 @@ mod tests {
         );
         drop(alive);
         std::fs::remove_dir(sockets).unwrap();
-    }
-
-    #[test]
-    fn a_ledger_without_a_host_belongs_to_this_host() {
-        let (_temp, folder) = folder();
-        append(
-            &folder,
-            "{\"kind\":\"machines\",\"provider\":\"docker\"}\n{\"kind\":\"up\"}\n",
-        );
-        assert_eq!(folder.ledger().unwrap(), [machines(), Entry::Up]);
-        assert_eq!(folder.owner().unwrap(), Owner::Up);
-    }
-
-    #[tokio::test]
-    async fn machines_on_another_host_are_not_forgotten() {
-        let (_temp, folder) = folder();
-        append(
-            &folder,
-            "{\"kind\":\"up\",\"host\":{\"id\":\"1\",\"name\":\"node-a\"}}\n",
-        );
-        assert_eq!(folder.owner().unwrap(), Owner::Elsewhere);
-        assert!(folder.remains().await.unwrap()[0].starts_with("on host node-a"));
-        assert!(
-            matches!(folder.remove_orphan().await, Err(StoreError::OtherHost { host, .. }) if host == "node-a")
-        );
-        assert_eq!(folder.owner().unwrap(), Owner::Elsewhere);
     }
 
     #[tokio::test]

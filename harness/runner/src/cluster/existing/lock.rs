@@ -12,8 +12,6 @@ use quorate_remote::ssh::Ssh;
 use quorate_steps::fault::LEASE;
 use tokio_util::sync::CancellationToken;
 
-use crate::state::host::HostId;
-
 const SCRIPT: &str = include_str!("lock.sh");
 /// The pause between two renewals.
 const RENEWAL: Duration = Duration::from_secs(20);
@@ -47,8 +45,9 @@ impl Lock {
             .into_iter()
             .flatten()
             .collect();
+        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         Self {
-            holder: format!("run {run} on {}", HostId::here().name),
+            holder: format!("run {run} on {}", host.trim()),
             machines,
         }
     }
