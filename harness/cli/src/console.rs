@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use quorate_runner::Ending;
-use quorate_runner::cluster::clean_up_killed_consoles;
 
 use crate::cluster::{CLUSTER, Subject};
 use crate::{Exit, driver};
@@ -30,7 +29,6 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    clean_up_killed_consoles().await;
     let (scenario, options) = args.subject.load("console", args.cluster, Ending::Remove)?;
     driver::run_once(scenario, options).await
 }

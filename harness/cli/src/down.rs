@@ -4,7 +4,6 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use quorate_model::output;
-use quorate_runner::cluster::clean_up_killed_consoles;
 use quorate_runner::cluster::persistent::Standing;
 
 use crate::Exit;
@@ -16,7 +15,6 @@ use crate::Exit;
 pub(crate) struct Args {}
 
 pub(crate) async fn run() -> Exit {
-    clean_up_killed_consoles().await;
     match Standing::find()? {
         Some(standing) => {
             standing.hold(say).await?.remove().await?;

@@ -12,7 +12,6 @@ use quorate_model::event::Verdict;
 use quorate_model::output;
 use quorate_remote::process::Signals;
 use quorate_reports::report::terminal::Mode;
-use quorate_runner::cluster::clean_up_killed_consoles;
 use quorate_runner::state::StoreError;
 use quorate_runner::{Options, Session};
 use tokio_util::sync::CancellationToken;
@@ -73,8 +72,8 @@ impl Args {
     }
 
     /// Empties the report files of an earlier command, so that they cannot be mistaken for new
-    /// results, and reverts the faults of killed consoles.
-    pub(super) async fn clean_up(&self) -> Result<(), Box<dyn Error>> {
+    /// results.
+    pub(super) fn clear_reports(&self) -> Result<(), Box<dyn Error>> {
         for file in self
             .summary
             .iter()
@@ -84,7 +83,6 @@ impl Args {
             std::fs::write(file, "")
                 .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
         }
-        clean_up_killed_consoles().await;
         Ok(())
     }
 

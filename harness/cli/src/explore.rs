@@ -67,7 +67,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let LoadedScenario { scenario, warnings } = base(args.scenario.as_deref(), &load)?;
     print_problems(&warnings);
     scenario.may_break_cluster()?;
-    common.clean_up().await?;
+    common.clear_reports()?;
     let options = common.build.options(&load, Ending::Remove)?;
     let base = RunSpec { scenario, options };
     let batch = Batch::explore(base, load, args.seed, common.partition, args.limit).await?;

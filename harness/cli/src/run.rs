@@ -207,7 +207,7 @@ fn count(text: &str) -> Result<usize, &'static str> {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    args.common.clean_up().await?;
+    args.common.clear_reports()?;
     let Some(mut batch) = args.batch().await? else {
         return Ok(ExitCode::from(Verdict::Broken.exit_code()));
     };

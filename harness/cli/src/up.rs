@@ -8,7 +8,6 @@ use std::process::ExitCode;
 use quorate_model::problem::Problem;
 use quorate_model::{output, paths};
 use quorate_runner::Ending;
-use quorate_runner::cluster::clean_up_killed_consoles;
 use quorate_runner::cluster::persistent::Standing;
 
 use crate::cluster::Subject;
@@ -38,7 +37,6 @@ pub(crate) async fn run(args: Args) -> Exit {
         return Err(Problem::new("an upgrade needs a new cluster each time", fix).into());
     }
     let _only_one = lock()?;
-    clean_up_killed_consoles().await;
     if Standing::find()?.is_some_and(|it| it.record().is_none()) {
         return Err(Problem::new(
             "machines are up, but Quorate cannot use their cluster",

@@ -13,7 +13,7 @@ use quorate_model::{output, paths};
 use quorate_reports::report::html::PAGE;
 use quorate_reports::report::regression;
 use quorate_reports::report::terminal::{Mode, Terminal};
-use quorate_runner::cluster::{clean_up_killed_consoles, clean_up_runs};
+use quorate_runner::cluster::clean_up_runs;
 use quorate_runner::results::{Baselines, Conclusion, Finished};
 use quorate_runner::state::{Owner, RunFolder};
 use quorate_runner::{Ending, Link, Options, Session, jobs};
@@ -122,7 +122,6 @@ impl Job {
         {
             say(&format!("warning: {}", error.reason()));
         }
-        clean_up_killed_consoles().await;
         if self.ending() == Ending::Remove {
             clean_up(
                 Owner::Left,

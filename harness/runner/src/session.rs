@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use futures::FutureExt;
 use quorate_engine::failure::{broken, bug, last_event};
-use quorate_engine::scenario::{Scenario, StepSource};
+use quorate_engine::scenario::Scenario;
 use quorate_engine::{Console, record_plan};
 use quorate_model::event::{EventKind, FORMAT};
 use quorate_model::paths;
@@ -36,9 +36,6 @@ impl Session {
         let (folder, alive) = RunFolder::create()?;
         if options.test.is_some() {
             folder.mark_as_test()?;
-        }
-        if scenario.steps_from.has_console() || scenario.steps_from == StepSource::Nowhere {
-            folder.mark_as_by_hand()?;
         }
         let log = folder.path().join(EVENTS);
         let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;

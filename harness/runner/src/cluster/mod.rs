@@ -45,7 +45,7 @@ use quorate_providers::artifact::images::Images;
 use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
 use quorate_steps::fault::active::FaultTracker;
-pub use removal::{clean_up_killed_consoles, clean_up_runs};
+pub use removal::clean_up_runs;
 use tokio_util::sync::CancellationToken;
 
 use crate::execute::StepInput;

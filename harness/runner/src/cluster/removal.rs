@@ -11,15 +11,6 @@ use quorate_providers::machine::providers;
 use super::existing::restoration::{Restoration, RestorationNotes};
 use crate::state::{Entry, Owner, RunFolder, StoreError, remove_folder};
 
-/// Reverts the faults of console sessions that were killed, and removes their machines. An error is
-/// only a warning, because the caller's own run can still go ahead.
-pub async fn clean_up_killed_consoles() {
-    let message = "cleaning up after a console that was killed";
-    if let Err(error) = clean_up_runs(RunFolder::is_by_hand, Owner::Orphaned, message).await {
-        say(&format!("warning: {error}"));
-    }
-}
-
 /// Removes what the selected runs have left behind, if their owner is `owner`. Prints `message` for
 /// each of them. Continues after an error, and returns the first one.
 pub async fn clean_up_runs(

@@ -29,8 +29,6 @@ pub(crate) const LEDGER: &str = "ledger.jsonl";
 const LOCK: &str = "lock";
 /// An empty file in the folder of a run that `cargo test` has started.
 const TEST: &str = "test";
-/// An empty file in the folder of a run that the next command cleans up if it was killed.
-const BY_HAND: &str = "by-hand";
 /// When a run started, at the beginning of its id.
 const STARTED: &str = "%Y%m%d-%H%M%S";
 
@@ -269,20 +267,7 @@ impl RunFolder {
     }
 
     pub(crate) fn mark_as_test(&self) -> Result<(), StoreError> {
-        self.mark(TEST)
-    }
-
-    /// Whether the run has a console, or is that of `quorate up`.
-    pub(crate) fn is_by_hand(&self) -> bool {
-        self.path.join(BY_HAND).exists()
-    }
-
-    pub(crate) fn mark_as_by_hand(&self) -> Result<(), StoreError> {
-        self.mark(BY_HAND)
-    }
-
-    fn mark(&self, name: &str) -> Result<(), StoreError> {
-        let path = self.path.join(name);
+        let path = self.path.join(TEST);
         std::fs::write(&path, "").map_err(StoreError::file(&path))
     }
 
