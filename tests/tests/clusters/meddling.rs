@@ -4,7 +4,7 @@ use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::{Bench, Running, fixture, host};
 
 crate::case::cases! {
-    Ci, ThreeMasters: an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks_the_run;
+    Ci, ThreeMasters: a_machine_killed_by_hand_breaks_the_run;
     Lifecycle, OwnLarge: faults_that_cannot_be_injected_or_do_not_last_break_the_run;
     Lifecycle, OwnLarge: no_member_is_wiped_while_another_one_is_dead;
     Lifecycle, OwnLarge: two_wiped_members_of_five_are_replaced;
@@ -27,16 +27,9 @@ fn exec_script(run: &mut Running<'_>, script: &str, argument: &str) -> String {
     exec(run, "master1", &["bash", "-c", &text, script, argument])
 }
 
-fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks_the_run(
-    bench: Bench,
-) {
+fn a_machine_killed_by_hand_breaks_the_run(bench: Bench) {
     let mut run = bench.start(&fixture("hold.yaml"), &[]);
     run.wait_for_start("hold for");
-    exec(&mut run, "master1", &["pkill", "-KILL", "-x", "etcd"]);
-    run.wait_for_event(
-        "it reported the stopped member",
-        |what| matches!(what, EventKind::Unexplained { machine, message } if machine == "master1" && message.contains("etcd member")),
-    );
     host::output("docker", &["kill", &format!("{}-master2", run.label())]);
     let run = run.finish();
     let reason = [
@@ -46,12 +39,6 @@ fn an_etcd_member_killed_by_hand_is_reported_and_a_machine_killed_by_hand_breaks
     run.assert(Verdict::Broken)
         .assert_reason(&reason)
         .assert_clean(&bench);
-    assert!(
-        run.output
-            .contains("unexplained: the etcd member on master1 stopped"),
-        "{}",
-        run.details()
-    );
 }
 
 fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {

@@ -1,22 +1,18 @@
 //! Detects changes that no step of the scenario caused, for example when another user of the host
-//! stops a container. If a machine changes, the run stops. If an etcd member stops, that is only
-//! reported.
+//! stops a container. If a machine changes, the run stops.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use quorate_engine::failure::{Failure, Result};
-use quorate_model::event::{Etcd, EventKind, Silence};
+use quorate_model::event::EventKind;
 use quorate_model::{MachineName, State};
 
 use crate::testbed::Testbed;
 
 /// The time between two checks. It only delays the end of a run, not its verdict.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// How long a fault may still affect its machine. kubelet restarts an etcd member within a minute.
-const AFTERMATH: Duration = Duration::from_secs(60);
 /// When each machine was last checked, and the proof of its state.
 type LastChecked<'a> = BTreeMap<&'a MachineName, (Instant, String)>;
 
@@ -40,7 +36,6 @@ pub(super) async fn guard(
         ended = work => ended,
         change = watched => return Err(Failure::Broken(change)),
         reason = host_failure => return Err(Failure::Broken(reason)),
-        never = report_stopped_members(testbed) => match never {},
         never = faults.renew_leases() => match never {},
         never = faults.keep_looking_up() => match never {},
         never = faults.await_runtimes() => match never {},
@@ -108,53 +103,4 @@ async fn unexpected_change<'a>(
         }
     }
     None
-}
-
-/// Reports etcd members that stop although no fault affects their machine.
-async fn report_stopped_members(testbed: &Testbed) -> Infallible {
-    let Testbed {
-        fleet,
-        active,
-        recorder,
-        ..
-    } = testbed;
-    let mut events = recorder.follow();
-    let started = Instant::now();
-    // Observers repeat what they see, but only the moment when a member stops is news.
-    let mut stopped = BTreeSet::new();
-    while let Some(event) = events.recv().await {
-        let EventKind::Etcd(Etcd {
-            machine,
-            error,
-            silence,
-            ..
-        }) = event.what
-        else {
-            continue;
-        };
-        let silence = silence.filter(|silence| matches!(silence, Silence::Down | Silence::Mute));
-        let Some((silence, error)) = silence.zip(error) else {
-            stopped.remove(&machine);
-            continue;
-        };
-        let Some(name) = testbed
-            .machine(&machine)
-            .filter(|_| stopped.insert(machine.clone()))
-        else {
-            continue;
-        };
-        let aftermath = fleet.timeout(AFTERMATH).min(started.elapsed());
-        // A member that does not answer may be waiting for others with a fault.
-        let expected = match silence {
-            Silence::Down => active.has_fault(name) || active.touched(name, aftermath),
-            _ => !active.quiet(aftermath),
-        };
-        if !expected {
-            let message = format!(
-                "the etcd member on {machine} stopped, but this scenario did not stop it: {error}"
-            );
-            recorder.record(EventKind::Unexplained { machine, message });
-        }
-    }
-    std::future::pending().await
 }

@@ -210,13 +210,4 @@ impl Testbed {
         let exports: String = variables.iter().map(export).collect();
         format!("{exports}export INTERFACE=\"$({interface})\"\n")
     }
-
-    /// A machine by its name.
-    pub(crate) fn machine(&self, name: &str) -> Option<&MachineName> {
-        self.scenario
-            .cluster
-            .machines
-            .keys()
-            .find(|machine| machine.as_str() == name)
-    }
 }

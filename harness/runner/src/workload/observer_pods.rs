@@ -12,6 +12,7 @@ use minijinja::context;
 use quorate_engine::failure::{Failure, Result, broken, end, within};
 use quorate_engine::scenario::Scenario;
 use quorate_model::App;
+use quorate_model::MachineName;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
 use quorate_observers::probe;
@@ -134,7 +135,8 @@ async fn apply(testbed: &Testbed, client: &Client) -> Result<(), Error> {
     } else {
         let nodes: Api<Node> = Api::all(client.clone());
         let mut nodes = nodes.list(&ListParams::default()).await?.items;
-        nodes.retain(|it| testbed.machine(&probe::machine(&it.name_any())).is_some());
+        let machines = &testbed.scenario.cluster.machines;
+        nodes.retain(|node| machines.contains_key(&MachineName(probe::machine(&node.name_any()))));
         manifest(sandbox_image(&nodes), &nodes)?
     };
     Api::<DaemonSet>::namespaced(client.clone(), namespace(testbed))

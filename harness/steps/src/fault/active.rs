@@ -238,16 +238,6 @@ impl FaultTracker {
             .is_some_and(|(at, acts)| *acts || at.elapsed() < within)
     }
 
-    /// Whether there is no active fault, and no step has acted on any machine in the last `within`.
-    pub fn quiet(&self, within: Duration) -> bool {
-        let known = self.known();
-        known.faults.0.is_empty()
-            && known
-                .touched
-                .values()
-                .all(|(at, acts)| !acts && at.elapsed() >= within)
-    }
-
     /// Whether a step switched a machine off, or may be doing so.
     pub fn switched_off(&self, machine: &MachineName) -> bool {
         self.touched(machine, Duration::ZERO)
@@ -277,11 +267,6 @@ impl FaultTracker {
     /// The faults that are active now.
     pub(super) fn faults(&self) -> ActiveFaults<MachineName> {
         self.known().faults.clone()
-    }
-
-    /// Whether a machine has an active fault.
-    pub fn has_fault(&self, machine: &MachineName) -> bool {
-        self.any(machine, |_| true)
     }
 
     /// The machines with an active fault that have power.
