@@ -65,7 +65,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         })?;
     let _ = write!(
         output::stdout(),
-        "{found}\nwrote {path}. Next steps:\n  1. Read it, and write `may-be-broken: true` if you can afford to lose the cluster.\n  \
+        "{text}\nwrote {path}. Next steps:\n  1. Read it, and write `may-be-broken: true` if you can afford to lose the cluster.\n  \
          2. quorate run SCENARIO --cluster {path}\n"
     );
     Ok(ExitCode::SUCCESS)

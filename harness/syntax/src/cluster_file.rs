@@ -121,7 +121,7 @@ fn host_of(url: &str) -> Option<&str> {
 }
 
 /// The IPv4 address of the host in a URL, if it has exactly one. This may ask the DNS.
-pub fn only_address(url: &str) -> Option<Ipv4Addr> {
+fn only_address(url: &str) -> Option<Ipv4Addr> {
     let mut addresses = (host_of(url)?, 0)
         .to_socket_addrs()
         .ok()?

@@ -46,10 +46,7 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
         cluster.to_str().unwrap(),
     ]);
     let found = std::fs::read_to_string(&cluster).unwrap();
-    assert!(
-        found.contains("# A virtual address, which kube-vip moves"),
-        "{found}"
-    );
+    assert!(found.matches("role: master").count() == 3, "{found}");
 
     std::fs::write(
         &cluster,

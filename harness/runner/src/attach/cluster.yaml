@@ -3,7 +3,7 @@ name: {{ name }}
 # Quorate injects faults only if this is `true`. Set it only for a cluster that you can afford to lose.
 may-be-broken: false
 distribution: {{ distribution }}
-# {{ api_comment }}
+# The address that clients use for the API, or `masters` if they use any master that answers.
 api: {{ api }}
 {%- if api_port != 6443 %}
 api-port: {{ api_port }}

@@ -83,16 +83,6 @@ impl MachineInfo {
             .filter_map(|address| address.parse().ok())
     }
 
-    /// Whether the machine has this address in addition to its own, which is the first one of its
-    /// network.
-    pub(super) fn has_additional(&self, address: Ipv4Addr) -> bool {
-        let own = self
-            .addresses()
-            .find(|own| own.prefix_len() < 32 && own.contains(&address));
-        own.is_none_or(|own| own.addr() != address)
-            && self.addresses().any(|any| any.addr() == address)
-    }
-
     /// The port of the API server, if one runs here in a process of its own.
     pub(super) fn api_port(&self) -> Option<u16> {
         self.all("api-port").next()?.parse().ok()

@@ -1,6 +1,5 @@
 //! The cluster file that `quorate attach` writes.
 
-use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
@@ -18,8 +17,6 @@ pub struct DiscoveredCluster {
     pub layout: &'static Layout,
     /// The address that clients use for the API, if there is one.
     pub api: Option<String>,
-    /// The program that moves this address between the machines.
-    pub(crate) moved_by: Option<&'static str>,
     pub(crate) api_port: u16,
     pub network: Ipv4Net,
     /// The folder with the Vagrantfile, if it is not the folder of the cluster file.
@@ -75,7 +72,6 @@ impl DiscoveredCluster {
         let values = context! {
             name,
             distribution => self.layout.name,
-            api_comment => self.api_comment(),
             api => self.api.as_deref().unwrap_or(MASTERS),
             api_port => self.api_port,
             kubeconfig => path(&self.kubeconfig),
@@ -84,59 +80,5 @@ impl DiscoveredCluster {
             machines => self.machines.iter().map(machine).collect::<Vec<_>>(),
         };
         Ok(render(include_str!("cluster.yaml"), values)?)
-    }
-
-    /// What is behind the address of the API.
-    fn api_comment(&self) -> String {
-        let Some(api) = &self.api else {
-            return "There is no balancer: clients use any master that answers".to_owned();
-        };
-        if let Some(program) = self.moved_by {
-            return format!("A virtual address, which {program} moves");
-        }
-        match self
-            .machines
-            .iter()
-            .find(|machine| api.contains(&format!("//{}:", machine.ip)))
-        {
-            Some(FoundMachine {
-                name,
-                role: Role::Master,
-                ..
-            }) => {
-                format!("All clients use {name}: if it dies, they lose the API")
-            }
-            Some(FoundMachine { name, .. }) => format!("All clients use {name}"),
-            None => "A virtual address, or a machine that Quorate does not know".to_owned(),
-        }
-    }
-}
-
-/// What was found, for the terminal.
-impl fmt::Display for DiscoveredCluster {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "distribution  {}", self.layout.name)?;
-        writeln!(
-            f,
-            "API           {} ({})",
-            self.api.as_deref().unwrap_or(MASTERS),
-            self.api_comment()
-        )?;
-        for FoundMachine {
-            name,
-            role,
-            ip,
-            has_power,
-            ..
-        } in &self.machines
-        {
-            let limit = if *has_power {
-                ""
-            } else {
-                "  (cannot be switched off: see the file)"
-            };
-            writeln!(f, "{role:<13} {name}, {ip}{limit}")?;
-        }
-        Ok(())
     }
 }

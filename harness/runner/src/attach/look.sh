@@ -3,14 +3,10 @@
 set -uo pipefail
 echo "host $(hostname | tr '[:upper:]' '[:lower:]')"
 ip -o -4 address show scope global | awk '{ print "address", $4 }'
-for unit in etcd haproxy nginx k3s k3s-agent rke2-server rke2-agent k0scontroller k0sworker; do
+for unit in etcd haproxy keepalived nginx k3s rke2-server k0scontroller; do
   if systemctl is-active --quiet "$unit" 2> /dev/null; then echo "runs $unit"; fi
 done
 if [ -n "$(static_pod_pid etcd)" ]; then echo "runs etcd"; fi
-# These may be units or any pods. They count only on a machine that has the address of the API, or that is not a node.
-for process in keepalived kube-vip; do
-  if pgrep -x "$process" > /dev/null; then echo "runs $process"; fi
-done
 # k0s runs the API server as a part of its own unit.
 for pid in $(static_pod_pid kube-apiserver) $(grep -ls '/k0scontroller\.service$' /proc/[0-9]*/cgroup | cut -d / -f 3); do
   if grep -qz '^--etcd-servers=' "/proc/$pid/cmdline"; then

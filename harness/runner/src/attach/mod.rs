@@ -30,7 +30,6 @@ use quorate_providers::machine::vagrant;
 use quorate_remote::access::Access;
 use quorate_remote::capability::Capability;
 use quorate_remote::fleet::Fleet;
-use quorate_syntax::cluster_file::only_address;
 
 /// Describes the cluster whose Vagrantfile is in a folder, or whose machines have these
 /// destinations for `ssh`.
@@ -51,13 +50,9 @@ pub async fn look(
         let access = Access::new(temp.path().to_owned(), api_port);
         let (nodes, api) = nodes(&fleet, &machines, layout, kubeconfig, &access).await?;
         let network = network(&machines, &nodes)?;
-        let virtual_address = api
-            .as_deref()
-            .and_then(|api| virtual_address(api, &machines));
-        let moving = virtual_address.map(|(address, _)| address);
         let described = machines
             .iter()
-            .map(|(name, facts)| describe(&fleet, name, facts, &nodes, network, moving));
+            .map(|(name, facts)| describe(&fleet, name, facts, &nodes, network));
         let mut machines: Vec<FoundMachine> = futures::future::join_all(described)
             .await
             .into_iter()
@@ -71,11 +66,9 @@ pub async fn look(
             );
         }
         let folder = ssh.is_empty().then(|| folder.to_owned());
-        let moved_by = virtual_address.map(|(_, program)| program);
         Ok(DiscoveredCluster {
             layout,
             api,
-            moved_by,
             api_port,
             network,
             folder,
@@ -279,22 +272,6 @@ fn network(
     })
 }
 
-/// The address in the URL of the API, and the program that moves it between the machines, if one
-/// does.
-fn virtual_address(
-    api: &str,
-    machines: &IndexMap<MachineName, MachineInfo>,
-) -> Option<(Ipv4Addr, &'static str)> {
-    let address = only_address(api)?;
-    let holder = machines
-        .values()
-        .find(|facts| facts.has_additional(address))?;
-    ["kube-vip", "keepalived"]
-        .into_iter()
-        .find(|program| holder.runs(program))
-        .map(|program| (address, program))
-}
-
 fn internal_ip(node: &Node) -> Option<Ipv4Addr> {
     let addresses = node.status.as_ref()?.addresses.as_ref()?;
     addresses
@@ -312,7 +289,6 @@ async fn describe(
     facts: &MachineInfo,
     nodes: &[Node],
     network: Ipv4Net,
-    virtual_address: Option<Ipv4Addr>,
 ) -> Option<FoundMachine> {
     let is_it = |node: &&Node| {
         let ip = internal_ip(node).filter(|ip| *ip != NAT);
@@ -339,10 +315,11 @@ async fn describe(
         None => return None,
     };
     let name = probe::machine(&node.map_or_else(|| facts.host().to_owned(), Node::name_any));
+    // A virtual IP comes after the machine's own address, or has the prefix length 32.
     let ip = facts
         .addresses()
-        .map(|address| address.addr())
-        .find(|ip| network.contains(ip) && Some(*ip) != virtual_address)?;
+        .find(|address| address.trunc() == network)?
+        .addr();
     let login = fleet
         .cluster()
         .attachment()?

@@ -43,43 +43,6 @@ fn the_network_is_the_one_with_the_addresses_of_the_nodes() {
 }
 
 #[test]
-fn an_address_is_virtual_if_a_program_has_added_it_to_a_machine() {
-    for (text, program) in [
-        (
-            "address 10.0.0.1/24\naddress 10.0.0.9/24\nruns keepalived",
-            Some("keepalived"),
-        ),
-        (
-            "address 10.0.0.9/32\naddress 10.0.0.1/24\nruns kube-vip",
-            Some("kube-vip"),
-        ),
-        (
-            "address 10.0.0.9/24\naddress 10.0.0.1/24\nruns keepalived",
-            None,
-        ),
-        ("address 10.0.0.1/24\naddress 10.0.0.9/24", None),
-        ("address 10.0.0.1/24\nruns kube-vip", None),
-    ] {
-        let machines = IndexMap::from([(MachineName("m1".to_owned()), facts(text))]);
-        assert_eq!(
-            virtual_address("https://10.0.0.9:6443", &machines).map(|found| found.1),
-            program,
-            "{text}"
-        );
-    }
-}
-
-#[test]
-fn a_host_name_may_stand_for_a_virtual_address() {
-    let holder = facts("address 127.0.0.2/8\naddress 127.0.0.1/8\nruns keepalived");
-    let machines = IndexMap::from([(MachineName("m1".to_owned()), holder)]);
-    assert_eq!(
-        virtual_address("https://localhost:6443", &machines),
-        Some((Ipv4Addr::LOCALHOST, "keepalived"))
-    );
-}
-
-#[test]
 fn a_cluster_file_can_be_read_back() {
     let machine = |name: &str, role, last, login, has_power| FoundMachine {
         name: name.to_owned(),
@@ -93,7 +56,6 @@ fn a_cluster_file_can_be_read_back() {
     let found = DiscoveredCluster {
         layout: Layout::KUBEADM,
         api: Some("https://10.0.0.10:6443".into()),
-        moved_by: None,
         api_port: 6444,
         network: "10.0.0.0/24".parse().unwrap(),
         folder: Some(".".into()),
@@ -112,7 +74,6 @@ fn a_cluster_file_can_be_read_back() {
     };
     let text = found.to_yaml("my-lab").unwrap();
     insta::assert_snapshot!("cluster-file", text);
-    insta::assert_snapshot!("found", found.to_string());
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     std::fs::write(file.path(), text).unwrap();
     let cluster = quorate_syntax::cluster_file::load(
@@ -133,7 +94,6 @@ fn a_machine_cannot_write_commands_into_the_cluster_file_with_its_name() {
     let found = DiscoveredCluster {
         layout: Layout::KUBEADM,
         api: None,
-        moved_by: None,
         api_port: API_PORT,
         network: "10.0.0.0/24".parse().unwrap(),
         folder: None,
