@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use quorate_builder::recipe::Recipe;
 use quorate_model::MachineName;
@@ -65,9 +65,8 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
         return;
     }
     let pods = testbed.list::<Pod>("").await.unwrap_or_default();
-    let (unanswered, refused): (Vec<_>, Vec<_>) = refused
-        .into_iter()
-        .partition(|(_, it)| is_for_services(testbed, it.to));
+    // Clients call a new Service before it works.
+    refused.retain(|(_, connection)| !is_for_services(testbed, connection.to));
     let refused = refused.into_iter().map(|(machine, it)| {
         let sender = pod_at(&pods, &it.from).unwrap_or_else(|| format!("{machine} ({})", it.from));
         (sender, it.destination())
@@ -76,24 +75,6 @@ pub(super) async fn report(testbed: &Testbed, in_containers: bool) {
         note(format!(
             "the fence refused connections from {sender} to {destinations}. `allow-egress` in the topology lets them pass"
         ));
-    }
-    if !unanswered.is_empty()
-        && let Some(services) = testbed.list::<Service>("").await
-    {
-        let known = BTreeSet::from_iter(services.into_iter().filter_map(|it| it.spec?.cluster_ip));
-        let unknown = unanswered
-            .iter()
-            .filter(|(_, it)| !known.contains(&it.to.to_string()));
-        let attempts =
-            unknown.filter_map(|(_, it)| Some((pod_at(&pods, &it.from)?, it.destination())));
-        // Quorate's own pods call a new Service before it works, and then it is deleted.
-        for (sender, destinations) in
-            by_sender(attempts).filter(|(it, _)| !it.contains("/quorate-observer-"))
-        {
-            note(format!(
-                "{sender} got no answer from {destinations}. No Service has such an address, although it is in their range. For a server outside the cluster, use `allow-egress` in the topology"
-            ));
-        }
     }
     let lookups = lookups
         .into_iter()

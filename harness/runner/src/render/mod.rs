@@ -51,14 +51,11 @@ impl Workloads {
         cancel: &CancellationToken,
     ) -> Result<Self, Error> {
         let renderer = Renderer { kubernetes, cancel };
-        let workloads = Self {
+        Ok(Self {
             shared: renderer.all(&scenario.cluster.workload).await?,
             own: renderer.all(&scenario.workload).await?,
             programs: kubernetes.and_then(|programs| programs.folder.clone()),
-        };
-        let parts: Vec<&RenderedPart> = workloads.parts().collect();
-        preflight::refuse_conflicts(&parts)?;
-        Ok(workloads)
+        })
     }
 
     /// Identifies what the topology installs. A cluster can be reused only with the same.

@@ -1,45 +1,10 @@
 //! Refuses rendered workloads that cannot work, before a machine starts.
 
-use std::collections::BTreeSet;
-
+use quorate_model::ImageName;
 use quorate_model::problem::Problem;
 use quorate_model::source::Placed;
-use quorate_model::{ImageName, WorkloadSource};
 
 use super::RenderedPart;
-
-/// Fails if two charts have the same release, or if `kubectl` would refuse the namespace of an
-/// object.
-pub(super) fn refuse_conflicts(parts: &[&RenderedPart]) -> Result<(), Problem> {
-    let mut releases = BTreeSet::new();
-    for RenderedPart { part, manifest, .. } in parts {
-        let name = &part.name;
-        if let WorkloadSource::Chart(chart) = &part.source {
-            if !releases.insert((part.namespace(), &chart.release)) {
-                return Err(Problem::new(
-                    format!(
-                        "{}: {name} is the second chart with the release `{}`",
-                        part.place, chart.release
-                    ),
-                    "give it another name, with `{ chart: CHART, release: NAME }`",
-                ));
-            }
-        } else if let Some(chosen) = &part.namespace
-            && let Some((object, place)) = manifest
-                .placed_objects()
-                .find(|it| it.0.namespace != *chosen)
-        {
-            let place = part.locate(place);
-            return Err(Problem::new(
-                format!(
-                    "{place}: {name} has {object}, but the workload chooses the namespace `{chosen}`"
-                ),
-                "remove `namespace` from the workload",
-            ));
-        }
-    }
-    Ok(())
-}
 
 /// A warning about the first container that can change the kernel.
 pub(super) fn danger_to_host<'a>(
