@@ -8,7 +8,6 @@ use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_runner::cluster::persistent::Standing;
 use quorate_runner::state::retention;
-use quorate_runner::state::retention::Retention;
 use quorate_runner::state::{Owner, RunFolder, StoreError};
 use tokio_util::sync::CancellationToken;
 
@@ -27,9 +26,6 @@ pub(crate) struct Args {
     /// Remove the machines of all runs, including those of `quorate up` and of tests
     #[arg(long, conflicts_with = "runs")]
     kept: bool,
-    /// Delete the reports and logs of runs older than this, such as 30d
-    #[arg(long, value_name = "AGE", value_parser = retention::age)]
-    older_than: Option<Duration>,
     /// Remove cached files and images not used for this long, such as 30d
     #[arg(long, value_name = "AGE", value_parser = unused_for)]
     unused_for: Option<Duration>,
@@ -63,16 +59,6 @@ pub(crate) async fn run(args: Args) -> Exit {
     }
     if is_clean {
         let _ = writeln!(out, "no machines to remove");
-    }
-    if let Some(age) = args.older_than {
-        let retention = Retention {
-            age,
-            size: u64::MAX,
-        };
-        for deleted in retention.apply(&[])? {
-            let _ = writeln!(out, "{deleted}");
-        }
-        quorate_batch::store::tidy()?;
     }
     if let Some(idle) = args.unused_for {
         for removal in

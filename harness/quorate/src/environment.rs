@@ -2,7 +2,6 @@
 
 use std::fmt::Display;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
 use std::str::FromStr;
 
 use quorate_builder::topology::LoadOptions;
@@ -20,8 +19,6 @@ pub(crate) struct Environment {
     pub(crate) options: Options,
     /// How many tests may run at a time. By default, that depends on the host.
     pub(crate) jobs: Option<NonZeroUsize>,
-    /// The folder for a Markdown summary of each test.
-    pub(crate) summaries: Option<PathBuf>,
     pub(crate) retention: Retention,
 }
 
@@ -46,7 +43,6 @@ impl Environment {
             load,
             options,
             jobs: variable("QUORATE_JOBS")?,
-            summaries: variable("QUORATE_SUMMARIES")?,
             retention: Retention::from_environment().map_err(Error::broken)?,
         })
     }

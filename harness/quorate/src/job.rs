@@ -208,21 +208,12 @@ impl Job {
         Ok(session.map_err(Error::broken)?.linked_to(self.link.take()))
     }
 
-    /// Compares the runs with the baseline, writes the Markdown summary, and turns the worst run into
+    /// Compares the runs with the baseline, and turns the worst run into
     /// the result of the test.
     fn conclude(&self, runs: &mut [Finished], baselines: &Baselines) -> Result {
         let comparisons = baselines.compare(runs.iter_mut()).map_err(Error::broken)?;
         for comparison in &comparisons {
             say(&format!("\n{}", regression::lines(comparison).join("\n")));
-        }
-        if let Some(folder) = &self.environment.summaries {
-            let mut text: String = comparisons.iter().map(regression::markdown).collect();
-            for run in runs.iter() {
-                text += &run.markdown().map_err(Error::broken)?;
-            }
-            let file = folder.join(format!("{}.md", self.name.replace("::", "-")));
-            std::fs::create_dir_all(folder).map_err(Error::broken)?;
-            std::fs::write(file, text).map_err(Error::broken)?;
         }
         match Conclusion::of(runs.iter(), &comparisons) {
             Conclusion::Passed => Ok(()),

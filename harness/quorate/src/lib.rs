@@ -61,7 +61,6 @@
 //! | `QUORATE_CLUSTER` | the file of your own cluster, to run all tests there |
 //! | `QUORATE_JOBS` | the maximum number of tests that run at a time, as in `quorate run --jobs` |
 //! | `QUORATE_SEED` | repeats the random choices of an earlier run |
-//! | `QUORATE_SUMMARIES` | a folder for a Markdown summary of each test |
 //!
 //! The variables of the command work too, such as `QUORATE_PROVIDER` and
 //! `QUORATE_KUBERNETES_VERSION`.

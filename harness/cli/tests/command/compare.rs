@@ -171,26 +171,6 @@ fn edited_limits_apply_and_survive_a_new_baseline() {
 }
 
 #[test]
-fn clean_deletes_old_runs_only_on_request() {
-    let state = State::new();
-    let runs = state.runs("01", "kill", &BEFORE);
-    state.output(&["clean"], 0);
-    assert!(state.output(&["runs"], 0).contains(&runs[0]));
-    let text = state.output(&["clean", "--older-than", "1d"], 0);
-    assert_eq!(text.matches("deleted run").count(), 4, "{text}");
-    let listed = state.output(&["runs"], 0);
-    assert!(
-        !listed.contains(&runs[0]) && listed.contains(&runs[4]),
-        "{listed}"
-    );
-    assert!(
-        state
-            .output(&["clean", "--older-than", "1"], 2)
-            .contains("write it as `30d`")
-    );
-}
-
-#[test]
 fn run_rejects_an_invalid_retention_limit_before_the_first_run() {
     let state = State::new();
     let output = common::command_with_path("/nowhere", ["run", "single"])
