@@ -150,13 +150,13 @@ impl Desk {
             .enter("resto\tbal\t")
             .shows("FAULTS none")
             .shows("ok, was down");
-        terminal.enter("save tests/saved.yaml").shows("Saved.");
+        terminal.enter("save saved.yaml").shows("Saved.");
         terminal
             .enter("quit")
             .shows("exit code 0")
             .shows("PASSED")
             .assert_restored();
-        assert_eq!(self.changes_seen_by("tests/saved.yaml"), "");
+        assert_eq!(self.changes_seen_by("saved.yaml"), "");
     }
 
     fn a_failed_run_opens_the_console(&self) {

@@ -1,9 +1,8 @@
 //! Writes the typed steps as a scenario.
 //!
 //! Each pause between steps becomes a `hold`, so a run of the file repeats the session. `thresholds`
-//! proposes outage thresholds from what the clients saw, and `head` describes the cluster.
+//! proposes outage thresholds from what the clients saw.
 
-mod head;
 mod thresholds;
 
 use std::ops::Range;
@@ -15,7 +14,7 @@ use quorate_engine::scenario::{Action, Scenario, Step};
 use quorate_model::history::History;
 use quorate_model::text::format_duration;
 use quorate_model::{Moment, secret};
-use quorate_syntax::{Node, Rendering, flow};
+use quorate_syntax::{Node, Problems, Rendering, flow};
 
 use crate::command::error;
 
@@ -85,19 +84,13 @@ pub(crate) fn write(
             option.unwrap_or_default()
         )),
         Err(problems) => Err(format!(
-            "{}{name} is saved, but needs this correction.",
+            "{}{name} is saved, but needs this correction. Paths were copied unchanged, so it may belong in another directory.",
             problems.render(Rendering::Fancy)
         )),
     }
 }
 
 fn text(path: &Path, scenario: &Scenario, typed: &[TypedStep], history: &History) -> String {
-    let folder = path.parent().unwrap_or(path);
-    let item = |node: &Node| {
-        let mut node = node.clone();
-        head::move_commands(&mut node, scenario.folder(), folder);
-        format!("- {}", flow::item(&node))
-    };
     let written = scenario.written.get("always").and_then(Node::items);
     let mut always = thresholds::propose(scenario, typed, history);
     always.extend(written.unwrap_or_default().iter().map(item));
@@ -112,15 +105,38 @@ fn text(path: &Path, scenario: &Scenario, typed: &[TypedStep], history: &History
         "name: {}\ndescription: {}\n{}{}\nalways:\n  {}\nsteps:\n  {}\n",
         name(path),
         flow::scalar(&description(typed)),
-        head::text(scenario, folder),
+        settings(scenario),
         thresholds::COMMENT,
         always.join("\n  "),
-        steps(typed, history, item).join("\n  "),
+        steps(typed, history).join("\n  "),
     )
 }
 
-/// The lines of `steps`. `item` formats a typed step.
-fn steps(typed: &[TypedStep], history: &History, item: impl Fn(&Node) -> String) -> Vec<String> {
+/// The keys that are copied from the scenario of the session, with the overrides of the command line.
+fn settings(scenario: &Scenario) -> String {
+    let mut text = String::new();
+    for key in [
+        "topology", "workload", "images", "clients", "load", "finally",
+    ] {
+        let Some(mut node) = scenario.written.get(key).cloned() else {
+            continue;
+        };
+        for change in scenario.overrides.iter().filter(|_| key == "topology") {
+            node = node.or_value_of("extends");
+            // The saved file is checked as a whole.
+            change.apply(&mut node, &mut Problems::default());
+        }
+        text += &format!("{key}: {}\n", flow::value(&node));
+    }
+    text
+}
+
+fn item(node: &Node) -> String {
+    format!("- {}", flow::item(node))
+}
+
+/// The lines of `steps`.
+fn steps(typed: &[TypedStep], history: &History) -> Vec<String> {
     // Pauses only matter once the cluster has been changed.
     let mut idle_since: Option<Moment> = None;
     let hold = |since: Option<Moment>, until: Moment| {
