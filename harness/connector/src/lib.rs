@@ -375,11 +375,6 @@ impl HttpConnection {
         &self.certificate
     }
 
-    /// Whether the server has closed the connection.
-    pub fn is_closed(&self) -> bool {
-        self.sender.is_closed()
-    }
-
     /// Sends a GET request.
     ///
     /// # Errors

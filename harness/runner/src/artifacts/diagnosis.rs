@@ -4,11 +4,9 @@
 
 use std::time::Duration;
 
-use futures::future::{join_all, join3, select_ok, try_join};
+use futures::future::{join, join_all, join3};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, Pod};
-use kube::api::ListParams;
-use kube::{Api, Client};
 use quorate_engine::failure::{Failure, Result};
 use quorate_model::event::{Crash, EventKind, Phase, Verdict};
 use quorate_model::problem::Error;
@@ -19,8 +17,6 @@ use tokio_util::sync::CancellationToken;
 use super::snapshot;
 use crate::testbed::{Testbed, secrets};
 
-/// The time limit for asking the API. It is short, because the faults are still active.
-const API_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time limit for connecting to a machine, which a fault may have cut off.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -100,48 +96,21 @@ fn crash(machine: &str, paragraph: &str) -> Option<Crash> {
 
 async fn record_warnings(testbed: &Testbed) {
     let started = Timestamp::now() - (testbed.recorder.now() - Moment::START);
-    match ask_any_server(testbed).await {
-        Ok((events, pending)) => {
-            for warning in events
-                .into_iter()
-                .filter_map(|event| warning(event, &pending, started))
-            {
-                testbed.recorder.record(warning);
-            }
+    let events = testbed.list::<Event>("type=Warning");
+    let pending = testbed.list::<Pod>("status.phase=Pending");
+    let (Some(events), Some(pending)) = join(events, pending).await else {
+        // A cluster that was never healthy may never have had an API.
+        if testbed.was_healthy() {
+            let message = "the events of Kubernetes are missing: no API server answers";
+            testbed.recorder.notice(message);
         }
-        Err(error) if testbed.was_healthy() => {
-            testbed
-                .recorder
-                .notice(format!("the events of Kubernetes are missing: {error}"));
+        return;
+    };
+    for event in events {
+        if let Some(warning) = warning(event, &pending, started) {
+            testbed.recorder.record(warning);
         }
-        // The cluster may never have had an API.
-        Err(_) => {}
     }
-}
-
-/// Asks all API servers and the balancer, and takes the first answer: a fault may affect any of
-/// them.
-async fn ask_any_server(testbed: &Testbed) -> Result<(Vec<Event>, Vec<Pod>), Error> {
-    let mut clients = vec![testbed.access.through_balancer().await?];
-    for master in testbed.scenario.cluster.masters() {
-        clients.extend(testbed.access.directly(master.ip).await.ok());
-    }
-    let first = select_ok(
-        clients
-            .into_iter()
-            .map(|client| Box::pin(warnings_and_pending_pods(client))),
-    );
-    let (answer, _) = tokio::time::timeout(testbed.fleet.timeout(API_TIMEOUT), first).await??;
-    Ok(answer)
-}
-
-async fn warnings_and_pending_pods(client: Client) -> kube::Result<(Vec<Event>, Vec<Pod>)> {
-    let events: Api<Event> = Api::all(client.clone());
-    let pods: Api<Pod> = Api::all(client);
-    let warnings = ListParams::default().fields("type=Warning");
-    let pending = ListParams::default().fields("status.phase=Pending");
-    let (events, pods) = try_join(events.list(&warnings), pods.list(&pending)).await?;
-    Ok((events.items, pods.items))
 }
 
 /// A problem that Kubernetes has reported since the run `started`, or that still keeps one of the

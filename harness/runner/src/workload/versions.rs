@@ -13,7 +13,6 @@ use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
 use quorate_engine::failure::{Result, broken};
-use quorate_model::Object;
 use quorate_model::event::EventKind;
 use quorate_observers::probe;
 use serde_json::{Value as Json, json};
