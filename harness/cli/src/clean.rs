@@ -1,21 +1,16 @@
-//! `quorate clean`: removes what runs left behind, and old files.
+//! `quorate clean`: removes what runs left behind.
 
 use std::io::Write;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_runner::cluster::persistent::Standing;
-use quorate_runner::state::retention;
 use quorate_runner::state::{Owner, RunFolder, StoreError};
-use tokio_util::sync::CancellationToken;
 
 use crate::{Exit, fail};
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// Revert faults and remove machines that runs left behind, and delete old files
+/// Revert faults and remove machines that runs left behind
 ///
 /// Without options, this only cleans up after runs that were killed. Reports and logs stay.
 #[derive(Debug, clap::Args)]
@@ -26,12 +21,9 @@ pub(crate) struct Args {
     /// Remove the machines of all runs, including those of `quorate up` and of tests
     #[arg(long, conflicts_with = "runs")]
     kept: bool,
-    /// Remove cached files and images not used for this long, such as 30d
-    #[arg(long, value_name = "AGE", value_parser = unused_for)]
-    unused_for: Option<Duration>,
 }
 
-/// Continues after errors of single runs and files, and reports them in the exit code.
+/// Continues after errors of single runs, and reports them in the exit code.
 pub(crate) async fn run(args: Args) -> Exit {
     let folders = RunFolder::all()?;
     if let Some(unknown) = args
@@ -60,16 +52,6 @@ pub(crate) async fn run(args: Args) -> Exit {
     if is_clean {
         let _ = writeln!(out, "no machines to remove");
     }
-    if let Some(idle) = args.unused_for {
-        for removal in
-            quorate_providers::unused::remove_unused(idle, &CancellationToken::new()).await?
-        {
-            match removal {
-                Ok(removed) => drop(writeln!(out, "{removed}")),
-                Err(error) => code = fail(error),
-            }
-        }
-    }
     Ok(code)
 }
 
@@ -97,24 +79,4 @@ async fn remove_machines(
         }
     }
     Ok(remove)
-}
-
-fn unused_for(text: &str) -> Result<Duration, &'static str> {
-    let age = retention::age(text)?;
-    if age < DAY {
-        Err("write `1d` or more: a run may still need recently used files")
-    } else {
-        Ok(age)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn files_used_within_a_day_are_never_unused() {
-        assert_eq!(unused_for("1d"), Ok(DAY));
-        assert!(unused_for("23h").unwrap_err().contains("`1d` or more"));
-    }
 }

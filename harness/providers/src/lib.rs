@@ -13,4 +13,3 @@
 pub mod artifact;
 pub mod machine;
 pub mod root;
-pub mod unused;

@@ -27,7 +27,7 @@ const ORIGIN: &str = "origin";
 /// A log that is larger than this is deleted before its next use.
 const LOG_SIZE: u64 = 4 << 20;
 /// The folders with releases.
-pub(crate) const RELEASES: [&str; 6] = [
+const RELEASES: [&str; 6] = [
     "kubernetes",
     "etcd",
     "containerd",
@@ -39,8 +39,6 @@ pub(crate) const RELEASES: [&str; 6] = [
 pub(crate) const NODE: &str = "node";
 /// The folder for container images, see [`super::images`].
 pub(crate) const IMAGES: &str = "images";
-/// The folder that records when each part of the cache was last used, see [`crate::unused`].
-pub(crate) const USED: &str = "used";
 
 /// The user's cache.
 #[derive(Debug, Clone)]
@@ -69,7 +67,7 @@ impl Cache {
             .create(&self.root);
         created.map_err(ArtifactError::file("create", &self.root))?;
         // The root may have existed, with other files of the user.
-        for name in RELEASES.iter().chain(&[NODE, IMAGES, USED, "apt", "log"]) {
+        for name in RELEASES.iter().chain(&[NODE, IMAGES, "apt", "log"]) {
             let folder = self.folder(name);
             create_folder(&folder)?;
             std::fs::set_permissions(&folder, Permissions::from_mode(PRIVATE))
@@ -99,12 +97,6 @@ impl Cache {
             let _ = std::fs::remove_file(&path);
         }
         path
-    }
-
-    /// The name of a release in the cache. None for a folder outside the cache.
-    pub(super) fn name_of(&self, release: &Path) -> Option<String> {
-        let name = release.strip_prefix(&self.root).ok()?.file_name()?;
-        Some(name.to_string_lossy().into_owned())
     }
 
     /// Fails unless the disk of the cache has this many free bytes.
@@ -140,7 +132,7 @@ pub(super) fn require_space(folder: &Path, what: &str, need: u64) -> Result<()> 
                 gib(free),
                 gib(need)
             ),
-            "free some space, for example with `quorate clean --unused-for 7d`, or move the cache with QUORATE_CACHE",
+            "free some space, or move the cache with QUORATE_CACHE",
         ));
     }
     Ok(())
@@ -189,15 +181,6 @@ pub(super) async fn remembered<T: Serialize + DeserializeOwned>(
 pub(super) fn origin(release: &Path) -> Result<String> {
     let path = release.join(ORIGIN);
     std::fs::read_to_string(&path).map_err(ArtifactError::file("read", &path))
-}
-
-/// Marks images or files as used now, by name.
-pub(crate) fn mark(cache: &Cache, names: &[String]) -> Result<()> {
-    for name in names {
-        let path = cache.folder(USED).join(name.replace(['/', ':'], "-"));
-        std::fs::write(&path, name).map_err(ArtifactError::file("write", &path))?;
-    }
-    Ok(())
 }
 
 /// Moves a complete release to its place.

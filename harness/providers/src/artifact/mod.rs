@@ -41,7 +41,6 @@ pub(crate) use self::default::DefaultKubernetes;
 pub use self::error::ArtifactError;
 use self::error::Result;
 pub use self::kubernetes::Kubernetes;
-pub(crate) use self::node::BOX;
 pub use self::node::ImageFormat;
 use self::programs::RequiredVersion;
 pub use self::release::Programs;
@@ -359,9 +358,7 @@ async fn get_or_build(
     context: &Context,
 ) -> Result<(String, String)> {
     let reference = form.reference(software);
-    let existing = form.checksum(&reference, context).await?;
-    mark_used(software, &reference, existing.is_none(), context);
-    if let Some(checksum) = existing {
+    if let Some(checksum) = form.checksum(&reference, context).await? {
         return Ok((reference, checksum));
     }
     let apt = Apt::derive(&context.cache, apt::MACHINES)?;
@@ -377,25 +374,6 @@ async fn get_or_build(
         )
     })?;
     Ok((reference, checksum))
-}
-
-/// Marks everything as used now, so that `quorate clean --unused-for` does not remove it.
-fn mark_used(software: &Software, reference: &str, builds: bool, context: &Context) {
-    let folders = software
-        .programs()
-        .filter_map(|(_, programs)| programs.folder.as_ref());
-    let mut names: Vec<String> = folders
-        .filter_map(|folder| context.cache.name_of(folder))
-        .collect();
-    names.push(reference.to_owned());
-    if builds {
-        names.push(node::tree_name());
-    }
-    if let Err(error) = cache::mark(&context.cache, &names) {
-        context.recorder.notice(format!(
-            "`quorate clean --unused-for` may remove what this run uses: {error}"
-        ));
-    }
 }
 
 /// Reads a version, with or without a leading `v`.

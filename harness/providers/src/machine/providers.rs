@@ -2,14 +2,13 @@
 
 use quorate_model::Cluster;
 use quorate_remote::error::MachineError;
-use tokio_util::sync::CancellationToken;
 
 use super::finding::{Finding, Status, refuse_blocking};
 use super::host::Host;
 use super::provider::Provider;
 use super::vm::Vms;
-use super::{docker, libvirt, network, site, tools, vagrant, virtualbox};
-use crate::artifact::{BOX, ImageFormat};
+use super::{docker, libvirt, network, tools, virtualbox};
+use crate::artifact::ImageFormat;
 
 /// All providers, the preferred ones first.
 pub fn all() -> Vec<Box<dyn Provider>> {
@@ -43,23 +42,6 @@ pub(super) async fn findings(
     let mut cluster = cluster.clone();
     drop(network::reserve(host, provider, &mut cluster).await);
     provider.findings(host, Some(&cluster)).await
-}
-
-/// Removes a box that Quorate built, and what the provider copied from it. Fails while there are
-/// machines that may use it.
-pub(crate) async fn remove_box(
-    name: &str,
-    provider: &str,
-    cancel: &CancellationToken,
-) -> Result<(), MachineError> {
-    let hypervisor = by_name(provider)?;
-    let all = hypervisor.list(&site::prefix("")).await?;
-    if let Some(machine) = all.iter().find(|it| !it.contains(BOX)) {
-        let fix = "remove the machines with `quorate clean --kept`";
-        return Err(MachineError::new(format!("{machine} may use it"), fix));
-    }
-    hypervisor.remove(name).await?;
-    vagrant::remove_box(name, provider, cancel).await
 }
 
 /// The provider that [`choose`] would return, if it creates virtual machines. This skips the slow

@@ -8,7 +8,6 @@ use std::time::Duration;
 use minijinja::{Environment, UndefinedBehavior, context};
 use quorate_model::slowness::slowness;
 use quorate_model::{Cluster, Machine, MachineName, paths};
-use quorate_remote::error::MachineError;
 use quorate_remote::process::{Command, ProcessError};
 use tokio_util::sync::CancellationToken;
 
@@ -258,26 +257,6 @@ pub async fn ensure_box(
         None => add.arg(name),
     };
     add.deadline(DOWNLOAD).run_async(cancel).await.map(drop)
-}
-
-/// Removes a box from Vagrant, if it has it.
-pub(super) async fn remove_box(
-    name: &str,
-    provider: &str,
-    cancel: &CancellationToken,
-) -> Result<(), MachineError> {
-    let command = || without_unused_plugins(command("box"), provider).env("VAGRANT_CWD", "/");
-    if has_box(
-        &command().arg("list").run_async(cancel).await?.stdout,
-        name,
-        provider,
-    ) {
-        command()
-            .args(["remove", "--all", "--force", "--provider", provider, name])
-            .run_async(cancel)
-            .await?;
-    }
-    Ok(())
 }
 
 /// Looks for a box in the output of `vagrant box list`, for example `debian/bookworm64 (libvirt,

@@ -36,7 +36,7 @@ fn lack_of_space(folder: &Path, reserve: u64) -> Option<Problem> {
                 folder.display(),
                 free >> 20
             ),
-            "free some space, for example with `quorate clean --unused-for 7d`",
+            "free some space",
         )
     })
 }

@@ -115,16 +115,12 @@ impl Entry {
         self.store.file(digest).map(|_| digest.to_owned())
     }
 
-    /// Lets the name stand for an image in the store, and marks both as used now.
+    /// Lets the name stand for an image in the store.
     pub(super) fn set_digest(&self, digest: &str) -> Result<()> {
         let part = self.work.join("digest");
         std::fs::write(&part, [digest, &self.version].concat())
             .map_err(ArtifactError::file("write", &part))?;
-        std::fs::rename(&part, &self.path).map_err(ArtifactError::file("rename", &part))?;
-        let cache = &self.store.cache;
-        let file = self.store.file(digest);
-        let image = file.and_then(|file| cache.name_of(file.parent()?));
-        cache::mark(cache, image.as_slice())
+        std::fs::rename(&part, &self.path).map_err(ArtifactError::file("rename", &part))
     }
 
     /// Moves a folder with the manifests and layers of an image into the store.

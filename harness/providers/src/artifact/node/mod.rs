@@ -30,9 +30,9 @@ const BOX_SPACE: u64 = 6 << 30;
 /// The space that the bundle needs: packages and images, and again as an archive.
 const BUNDLE_SPACE: u64 = 3 << 29;
 /// The prefix of the names of all node images.
-pub(crate) const REPOSITORY: &str = "quorate/node:";
+const REPOSITORY: &str = "quorate/node:";
 /// The prefix of the names of all boxes.
-pub(crate) const BOX: &str = "quorate-node-";
+const BOX: &str = "quorate-node-";
 /// The length of the hash in names.
 const KEY: usize = 16;
 
@@ -110,7 +110,7 @@ fn key<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
 }
 
 /// The name of the Debian tree in the cache.
-pub(super) fn tree_name() -> String {
+fn tree_name() -> String {
     format!("tree-{}", tree_key())
 }
 
