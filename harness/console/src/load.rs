@@ -8,7 +8,7 @@ use quorate_engine::scenario::{
 };
 use quorate_model::source::Source;
 use quorate_syntax::{
-    Node, Problems, Resolver, Value, cluster_file, finish, foreign, overrides, yaml,
+    Node, Problems, Resolver, Value, cluster_file, finish, overrides, yaml,
 };
 
 /// The scenario around a topology. Its step stands for those that will be typed.
@@ -35,7 +35,7 @@ fn decode(subject: &Path, resolver: &dyn Resolver, problems: &mut Problems) -> O
     if name.contains(['/', '.'])
         || ShippedScenario::all().any(|it| it.name == name) && !resolver.ships(&name)
     {
-        let node = foreign::parse(&read(subject, problems)?, problems)?;
+        let node = yaml::parse(&read(subject, problems)?, problems)?;
         if cluster_file::is_cluster(&node) {
             problems
                 .file_error(subject, "this describes a cluster that exists already")

@@ -12,8 +12,8 @@ use quorate_model::{
 use serde_json::json;
 
 use crate::{
-    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, foreign,
-    listed, machine, name, network, number, number_schema, text, text_schema,
+    Field, MapEntry, Node, Problems, Scope, Table, boolean, boolean_schema, finish, listed,
+    machine, name, network, number, number_schema, text, text_schema, yaml,
 };
 
 /// The value of `api` for clusters without a balancer.
@@ -78,7 +78,7 @@ pub static CLUSTER: Table = Table {
 /// All errors and warnings about the file.
 pub fn load(path: &Path, text: &str) -> Result<Cluster, Problems> {
     finish(|problems| {
-        let node = foreign::parse(&Source::new(path, text), problems)?;
+        let node = yaml::parse(&Source::new(path, text), problems)?;
         decode(&node, &mut Scope::default(), problems)
     })
     .map(|(cluster, _)| cluster)
@@ -92,7 +92,7 @@ pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> O
             .fix("check the path, or create the file with `quorate attach`");
         return None;
     }
-    let node = foreign::parse(&crate::file::read(path, problems)?, problems)?;
+    let node = yaml::parse(&crate::file::read(path, problems)?, problems)?;
     if !is_cluster(&node) {
         problems
             .file_error(path, "this is not a cluster file")

@@ -20,7 +20,6 @@ pub mod diagnostic;
 pub mod duration;
 pub mod file;
 pub mod flow;
-pub mod foreign;
 pub mod known_failure;
 pub mod machine;
 pub mod name;

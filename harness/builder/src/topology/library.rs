@@ -9,7 +9,7 @@ use ipnet::Ipv4Net;
 use quorate_model::relocate;
 use quorate_model::source::{MAX_BYTES, Source};
 use quorate_syntax::catalog::Catalog;
-use quorate_syntax::{MapEntry, Node, Problems, Value, foreign};
+use quorate_syntax::{MapEntry, Node, Problems, Value, yaml};
 
 /// The name and the text of a file in `scenarios/topologies/`. This crate links to that directory,
 /// so the files are part of its package.
@@ -87,7 +87,7 @@ pub(super) fn find(
         return None;
     }
     trail.push(file);
-    let node = foreign::parse(&source, problems)?;
+    let node = yaml::parse(&source, problems)?;
     Some(expand(&node, trail, problems))
 }
 

@@ -7,7 +7,7 @@ use ipnet::Ipv4Net;
 use quorate_model::source::Place;
 use quorate_model::{Cluster, DEFAULT_NETWORK, KubernetesVersion, Requirements, Role, relocate};
 use quorate_syntax::overrides::{self, Override};
-use quorate_syntax::{Node, Problems, Resolver, Scope, Value, cluster_file, file, foreign};
+use quorate_syntax::{Node, Problems, Resolver, Scope, Value, cluster_file, file, yaml};
 
 use super::{decode, images, library, versions};
 use crate::recipe::Recipe;
@@ -34,7 +34,7 @@ impl Resolver for LoadOptions {
     fn resolve_topology(&self, file: Option<&Node>, problems: &mut Problems) -> Option<Cluster> {
         let node = match file {
             Some(node) => node,
-            None => &foreign::parse(&library::default()?, problems)?,
+            None => &yaml::parse(&library::default()?, problems)?,
         };
         decode(node, self, &mut Scope::default(), problems)
     }
@@ -149,7 +149,7 @@ impl LoadOptions {
         let path = self.topology.as_ref()?;
         let written = path.display().to_string();
         let node = if written.contains(['/', '.']) {
-            foreign::parse(&file::read(path, problems)?, problems)?
+            yaml::parse(&file::read(path, problems)?, problems)?
         } else {
             Node {
                 place: overrides::command_line(&written).line(0),

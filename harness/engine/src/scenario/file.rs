@@ -12,8 +12,8 @@ use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
 use quorate_syntax::table::Words;
 use quorate_syntax::{
-    Field, Node, Problems, Resolver, Scope, Table, at_most, cluster_file, finish, foreign, name,
-    target, text, text_schema, workload, yaml,
+    Field, Node, Problems, Resolver, Scope, Table, at_most, cluster_file, finish, name, target,
+    text, text_schema, workload, yaml,
 };
 use serde_json::{Value as Json, json};
 
@@ -180,7 +180,7 @@ fn decode(
     resolver: &dyn Resolver,
     problems: &mut Problems,
 ) -> Option<(Option<Scenario>, Cluster)> {
-    let node = foreign::parse(source, problems)?;
+    let node = yaml::parse(source, problems)?;
     if node.get("apiVersion").is_some() && node.get("kind").is_some() {
         problems
             .error(&node.place, "this is a Kubernetes manifest, not a scenario")

@@ -230,29 +230,3 @@ fn kube_vip_is_a_static_program_in_the_repository() {
     .unwrap();
     assert_one(&other.errors(KEYS), "outside the repository");
 }
-
-#[test]
-fn a_file_of_another_installer_gets_one_error_without_its_secrets() {
-    const KEYS: &str = "kubernetes: { kubeadm: theirs }";
-    for (text, name) in [
-        (
-            "---\nkube_version: {{ a }}\nkube_token: hunter2",
-            "kubespray",
-        ),
-        ("[all]\nnode1\n[kube_control_plane]\nnode1", "kubespray"),
-        ("all:\n  children:\n    kube_node: {}", "kubespray"),
-        ("token: hunter2\ntls-san: [a]\ncni: cilium", "RKE2"),
-        (
-            "version: v1alpha1\nmachine:\n  token: hunter2\n---\nkind: HostnameConfig",
-            "Talos",
-        ),
-        ("cluster:\n  secret: hunter2\n  etcd: {}", "Talos"),
-    ] {
-        let folder = Folder::new().with("theirs", text);
-        let as_scenario = load(&folder.0.path().join("theirs"), &LoadOptions::default());
-        for problems in [folder.errors(KEYS), as_scenario.unwrap_err()] {
-            assert_one(&problems, name);
-            assert!(!problems.render(Rendering::Plain).contains("hunter2"));
-        }
-    }
-}

@@ -15,7 +15,7 @@ use quorate_model::KubernetesVersion;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_syntax::{
-    MapEntry, Node, Problems, Value, file, foreign, list, listed, network, text, text_schema, yaml,
+    MapEntry, Node, Problems, Value, file, list, listed, network, text, text_schema, yaml,
 };
 use serde_json::{Map, Value as Json, json};
 
@@ -57,7 +57,6 @@ pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<Patches> {
         if let Value::Scalar(path) = &node.value {
             let path = node.place.source.folder().join(path);
             let source = file::read_named(&path, &node.place, "kubeadm file", problems)?;
-            foreign::refuse(&source, problems)?;
             documents.extend(yaml::documents(&source, problems)?);
         } else {
             documents.push(node.clone());
