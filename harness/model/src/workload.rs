@@ -122,8 +122,6 @@ pub struct Manifest {
     pub capabilities: Vec<Placed<String>>,
     /// The ports of their Services, unless those are headless.
     pub ports: Vec<(Object, u16)>,
-    /// The API groups and kinds that their CustomResourceDefinitions define.
-    pub defines: Vec<(String, String)>,
 }
 
 impl Manifest {
@@ -144,7 +142,6 @@ impl Manifest {
             privileged,
             capabilities,
             ports,
-            defines,
         } = other;
         if !self.text.is_empty() {
             self.text.push_str("\n---\n");
@@ -158,7 +155,6 @@ impl Manifest {
         self.privileged.extend(privileged);
         self.capabilities.extend(capabilities);
         self.ports.extend(ports);
-        self.defines.extend(defines);
     }
 }
 

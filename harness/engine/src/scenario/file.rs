@@ -222,7 +222,7 @@ pub fn decode_scenario(
     let mut scope = Scope::default();
     let cluster = resolver.resolve_scenario(&node, &mut scope, problems);
     let own = fields.read("workload", problems, |node, problems| {
-        workload::decode_own(node, &scope, problems)
+        workload::decode_own(node, problems)
     });
     match (&mut scope.workload, &own) {
         (Some(all), Some(own)) => all.parts.extend(own.parts.iter().cloned()),

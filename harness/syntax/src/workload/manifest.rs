@@ -4,13 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_model::source::{Placed, Source};
-use quorate_model::text::quoted;
 use quorate_model::{Manifest, Object};
 
-use crate::{Node, Problems, did_you_mean, yaml};
-
-/// The kinds that Kubernetes has without any extension. Each line begins with their API version.
-const KINDS: &str = include_str!("kinds.txt");
+use crate::{Node, Problems, yaml};
 
 /// The most claims that are listed for a template of a StatefulSet.
 const MOST_CLAIMS: u32 = 100;
@@ -18,11 +14,9 @@ const MOST_CLAIMS: u32 = 100;
 const MOST_TEMPLATES: usize = 10;
 
 /// Reads a manifest of the user's. `namespace` is the one that they have chosen for it.
-/// `definitions` has the API groups and kinds that earlier parts define, if all are known.
 pub(super) fn decode(
     source: &Arc<Source>,
     namespace: Option<&str>,
-    definitions: Option<&[(String, String)]>,
     problems: &mut Problems,
 ) -> Option<Manifest> {
     if let Some(line) = source.text.lines().position(is_helm_tag) {
@@ -34,14 +28,11 @@ pub(super) fn decode(
     let documents = yaml::documents(source, problems)?;
     let items: Vec<&Node> = documents.iter().flat_map(items).collect();
     let manifest = collect(&source.text, &items, namespace);
-    let known = definitions.map(|earlier| [earlier, &manifest.defines].concat());
     for item in items {
         if problems.has_too_many_errors() {
             return None;
         }
-        if let Some(object) = check_object(item, namespace, problems) {
-            check_kind(item, &object, known.as_deref(), problems);
-        }
+        check_object(item, namespace, problems);
     }
     Some(manifest)
 }
@@ -53,16 +44,6 @@ pub fn rendered(text: &str, namespace: Option<&str>) -> Result<Manifest, String>
     let documents = yaml::documents(&source, &mut problems).ok_or_else(|| problems.brief())?;
     let items: Vec<&Node> = documents.iter().flat_map(items).collect();
     Ok(collect(text, &items, namespace))
-}
-
-/// Whether Kubernetes has the kind of an object without any extension.
-fn is_built_in(object: &Object) -> bool {
-    built_in().any(|(version, kind)| version == object.api_version && kind == object.kind)
-}
-
-fn built_in() -> impl Iterator<Item = (&'static str, &'static str)> + Clone {
-    let lines = KINDS.lines().filter_map(|line| line.split_once(' '));
-    lines.flat_map(|(version, kinds)| kinds.split(' ').map(move |kind| (version, kind)))
 }
 
 /// A tag at the beginning of a line is no YAML. Indented ones may be data, such as alerting rules.
@@ -116,7 +97,6 @@ fn collect(text: &str, items: &[&Node], namespace: Option<&str>) -> Manifest {
             add_containers(item, &mut manifest);
         }
         manifest.ports.extend(ports(item, &object));
-        manifest.defines.extend(definition(item, &object));
         manifest.companions.extend(claims(item, &object));
         if hook.is_some() || is_for_windows {
             manifest.companions.push(object);
@@ -207,16 +187,6 @@ fn claim_templates(item: &Node) -> &[Node] {
     items_at(item, &["spec", "volumeClaimTemplates"])
 }
 
-/// The API group and the kind that a CustomResourceDefinition defines.
-fn definition(item: &Node, object: &Object) -> Option<(String, String)> {
-    if object.kind != "CustomResourceDefinition" {
-        return None;
-    }
-    let group = text_at(item, &["spec", "group"])?;
-    let kind = text_at(item, &["spec", "names", "kind"])?;
-    Some((group.to_owned(), kind.to_owned()))
-}
-
 /// The claims that a StatefulSet creates for its pods. They stay when it is deleted.
 fn claims(item: &Node, object: &Object) -> Vec<Object> {
     if object.kind != "StatefulSet" {
@@ -235,8 +205,8 @@ fn claims(item: &Node, object: &Object) -> Vec<Object> {
         .collect()
 }
 
-/// Reports a document that `kubectl apply` would refuse. Returns its object otherwise.
-fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -> Option<Object> {
+/// Reports a document that `kubectl apply` would refuse.
+fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -> Option<()> {
     let Some(object) = object(item, namespace) else {
         let fix = "give each object an `apiVersion`, a `kind` and a `metadata.name`. For Kustomize or Helm, \
                    name the directory instead; chart values belong in `{ chart: DIRECTORY, values: FILE }`, and \
@@ -255,37 +225,7 @@ fn check_object(item: &Node, namespace: Option<&str>, problems: &mut Problems) -
             )
             .fix("remove `namespace` here, or from the workload");
     }
-    Some(object)
-}
-
-/// Reports a kind that the cluster will not have. `defined` is missing if a program may define it.
-fn check_kind(
-    item: &Node,
-    object: &Object,
-    defined: Option<&[(String, String)]>,
-    problems: &mut Problems,
-) {
-    if is_built_in(object) || problems.is_incomplete() {
-        return;
-    }
-    let (group, version) = object.group_and_version();
-    let place = &item.get("kind").unwrap_or(item).place;
-    let current = built_in().find(|(_, kind)| *kind == object.kind);
-    let is_removed = version.contains("beta") && !object.is_custom();
-    if let Some((current, kind)) = current.filter(|_| is_removed) {
-        let problem = format!("Kubernetes no longer has {kind} in {}", object.api_version);
-        problems
-            .warning(place, problem)
-            .fix(format!("write `apiVersion: {current}`"));
-    } else if defined.is_some_and(|all| !all.contains(&(group.to_owned(), object.kind.clone()))) {
-        let similar = built_in().filter(|(version, _)| *version == object.api_version);
-        let fix = did_you_mean(&object.kind, similar.map(|(_, kind)| kind)).unwrap_or_else(|| {
-            "list its CustomResourceDefinition or its operator before it in `workload`".to_owned()
-        });
-        let version = quoted(&object.api_version);
-        let problem = format!("unknown kind {} in {version}", quoted(&object.kind));
-        problems.warning(place, problem).fix(fix);
-    }
+    Some(())
 }
 
 #[cfg(test)]

@@ -18,8 +18,7 @@ use crate::command::CommandLocation;
 use crate::file::{existing, read_up_to};
 use crate::table::Fields;
 use crate::{
-    Field, Node, Problems, Scope, Table, TableUnion, at_most, command, duration, name, text,
-    text_schema,
+    Field, Node, Problems, Table, TableUnion, at_most, command, duration, name, text, text_schema,
 };
 
 /// This crate links to `scenarios/workloads/`, so the files are part of its package.
@@ -134,7 +133,7 @@ fn one_or_list(item: &Json) -> Json {
 /// The workload of a topology that names none.
 pub fn default(problems: &mut Problems) -> Option<Workload> {
     let source = WORKLOADS.shipped(DEFAULT_WORKLOAD)?;
-    let manifest = manifest::decode(&source, None, None, problems)?;
+    let manifest = manifest::decode(&source, None, problems)?;
     let part = WorkloadPart {
         name: DEFAULT_WORKLOAD.to_owned(),
         source: WorkloadSource::Shipped(manifest),
@@ -145,13 +144,8 @@ pub fn default(problems: &mut Problems) -> Option<Workload> {
     Some(Workload { parts: vec![part] })
 }
 
-/// Reads the workload of a topology.
-pub fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
-    decode_after(node, Some(Vec::new()), problems)
-}
-
 /// Reads the workload of a scenario, which comes after that of its topology.
-pub fn decode_own(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Workload> {
+pub fn decode_own(node: &Node, problems: &mut Problems) -> Option<Workload> {
     for command in one_or_many(node).iter().filter_map(|it| it.get("command")) {
         problems
             .error(
@@ -160,25 +154,16 @@ pub fn decode_own(node: &Node, scope: &Scope, problems: &mut Problems) -> Option
             )
             .fix("move it to the `workload` of the topology, or use a `run` step and `finally`");
     }
-    let shared = scope.workload.as_ref();
-    let definitions = shared.and_then(|shared| definitions(&shared.parts));
-    decode_after(node, definitions, problems)
+    decode(node, problems)
 }
 
-/// Reads a workload for a cluster that has these custom kinds, if they are known.
-fn decode_after(
-    node: &Node,
-    earlier: Option<Vec<(String, String)>>,
-    problems: &mut Problems,
-) -> Option<Workload> {
+/// Reads the workload of a topology.
+pub fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
     let items = one_or_many(node);
     if node.items().is_some() {
         at_most(node, MOST_PARTS, "parts", problems)?;
     }
-    let mut reader = Reader {
-        definitions: earlier,
-        text: 0,
-    };
+    let mut reader = Reader { text: 0 };
     let parts: Vec<_> = items
         .iter()
         .map(|item| reader.part(item, problems))
@@ -192,32 +177,14 @@ fn one_or_many(node: &Node) -> &[Node] {
     node.items().unwrap_or(std::slice::from_ref(node))
 }
 
-/// The custom kinds that parts define. Unknown unless all of them are plain manifests.
-fn definitions(parts: &[WorkloadPart]) -> Option<Vec<(String, String)>> {
-    let each = parts
-        .iter()
-        .map(|part| Some(part.manifest()?.defines.clone()));
-    Some(each.collect::<Option<Vec<_>>>()?.concat())
-}
-
 /// Reads the parts of a workload in their order.
 struct Reader {
-    /// The custom kinds of the parts so far, while they are known.
-    definitions: Option<Vec<(String, String)>>,
-    /// The size of their manifests in bytes.
+    /// The size of the manifests so far in bytes.
     text: usize,
 }
 
 impl Reader {
     fn part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
-        let part = self.decode_part(node, problems);
-        if part.as_ref().and_then(WorkloadPart::manifest).is_none() {
-            self.definitions = None;
-        }
-        part
-    }
-
-    fn decode_part(&mut self, node: &Node, problems: &mut Problems) -> Option<WorkloadPart> {
         if node.entries().is_none() {
             return Some(WorkloadPart {
                 source: self.locate(node, None, problems)?,
@@ -286,24 +253,11 @@ impl Reader {
             FolderKind::Plain => {
                 let paths = folder::manifests(&folder, node, problems)?;
                 let files = read_manifests(paths, place, problems)?;
-                self.add_later_definitions(&files);
                 let manifest = self.manifest(&files, namespace, place, problems)?;
                 folder::refuse_alternatives(&manifest, problems);
                 WorkloadSource::Manifest(manifest)
             }
         })
-    }
-
-    /// The files of a folder are applied together, so each may use the kinds that a later one defines.
-    fn add_later_definitions(&mut self, files: &[Arc<Source>]) {
-        if let Some(definitions) = &mut self.definitions {
-            let later = files
-                .iter()
-                .skip(1)
-                .filter(|it| it.text.contains("CustomResourceDefinition"));
-            let manifests = later.filter_map(|it| manifest::rendered(&it.text, None).ok());
-            definitions.extend(manifests.flat_map(|it| it.defines));
-        }
     }
 
     /// Reads files as one manifest. `by` is the place that names them.
@@ -323,11 +277,7 @@ impl Reader {
                     .fix("put some of them into a Kustomize folder");
                 return None;
             }
-            let one = manifest::decode(file, namespace, self.definitions.as_deref(), problems)?;
-            if let Some(definitions) = &mut self.definitions {
-                definitions.extend(one.defines.iter().cloned());
-            }
-            all.append(one);
+            all.append(manifest::decode(file, namespace, problems)?);
         }
         if all.objects.is_empty() && all.companions.is_empty() && !problems.has_errors() {
             problems
