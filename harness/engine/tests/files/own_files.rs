@@ -159,43 +159,18 @@ fn object(name: &str) -> String {
 }
 
 #[test]
-fn a_folder_is_installed_with_its_subfolders() {
-    let definition = "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\n\
-                      metadata: { name: c }\nspec: { group: a.example, names: { kind: Widget } }";
+fn the_manifests_of_a_folder_are_installed_in_order() {
     let folder = Folder::new()
-        .with(
-            "app/a.yaml",
-            "{ apiVersion: a.example/v1, kind: Widget, metadata: { name: a } }",
-        )
-        .with("app/db/deep/b.yml", object("b"))
-        .with("app/setup/c.yaml", definition)
+        .with("app/b.yml", object("b"))
+        .with("app/a.yaml", object("a"))
         .with("app/.github/check.yml", "on: push");
-    symlink("..", folder.0.path().join("app/db/circle")).unwrap();
     let workload = folder.cluster("workload: app").workload;
     let objects = &workload.parts[0].manifest().unwrap().objects;
-    assert_eq!(
-        objects.iter().map(|it| &it.name).collect::<Vec<_>>(),
-        ["a", "b", "c"]
-    );
+    let names: Vec<_> = objects.iter().map(|object| &object.name).collect();
+    assert_eq!(names, ["a", "b"]);
 
-    let outside = Folder::new();
-    symlink(outside.0.path(), folder.0.path().join("app/link")).unwrap();
-    assert_one(&folder.errors("workload: app"), "leads outside");
-}
-
-#[test]
-fn subfolders_that_cannot_be_applied_together_must_be_listed() {
-    for (file, message) in [
-        ("app/b/kustomization.yaml", "Kustomize or Helm: `app/b`"),
-        ("app/b/Chart.yaml", "Kustomize or Helm: `app/b`"),
-        ("app/b/a.yaml", "`a` is also in"),
-    ] {
-        let folder = Folder::new()
-            .with("app/a.yaml", object("a"))
-            .with(file, object("a"));
-        assert_one(&folder.errors("workload: app"), message);
-        folder.cluster("workload: app/b");
-    }
+    let folder = folder.with("app/db/c.yaml", object("c"));
+    assert_one(&folder.errors("workload: app"), "it has subfolders");
 }
 
 #[test]

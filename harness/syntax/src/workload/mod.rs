@@ -55,7 +55,7 @@ pub static APPLY: Table = Table {
     fields: &[
         Field::required(
             "apply: deploy/shop.yaml",
-            "A manifest, a folder of manifests with its subfolders, a Kustomize folder, or the `https` address of a manifest",
+            "A manifest, a folder of manifests, a Kustomize folder, or the `https` address of a manifest",
             text_schema,
         ),
         NAMESPACE,
@@ -253,9 +253,7 @@ impl Reader {
             FolderKind::Plain => {
                 let paths = folder::manifests(&folder, node, problems)?;
                 let files = read_manifests(paths, place, problems)?;
-                let manifest = self.manifest(&files, namespace, place, problems)?;
-                folder::refuse_alternatives(&manifest, problems);
-                WorkloadSource::Manifest(manifest)
+                WorkloadSource::Manifest(self.manifest(&files, namespace, place, problems)?)
             }
         })
     }
