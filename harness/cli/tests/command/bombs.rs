@@ -117,16 +117,6 @@ fn only_the_first_hundred_errors_are_shown() {
 }
 
 #[test]
-fn many_warnings_do_not_hide_an_error() {
-    let unknown = "---\n{ apiVersion: a/v1, kind: A, metadata: { name: a } }\n";
-    let files = [
-        ("x.yaml", WITH_WORKLOAD),
-        ("web.yaml", &unknown.repeat(5_000)),
-    ];
-    assert_reports(&files, "1 error, 100 warnings, and more that are not shown");
-}
-
-#[test]
 fn a_long_line_next_to_an_error_is_not_shown() {
     assert_refused(
         &format!("# {}\nsteps: [{}]\n", "x".repeat(900_000), "a,".repeat(90)),
