@@ -52,7 +52,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let request = SoftwareRequest {
         version: kubernetes
             .as_ref()
-            .and_then(|kubernetes| kubernetes.first_choice(false)),
+            .and_then(|kubernetes| kubernetes.version.clone()),
         calico: kubernetes.and_then(|kubernetes| kubernetes.network_plugin.into_calico()),
         sources: args.software.sources()?,
         ..SoftwareRequest::default()

@@ -143,11 +143,6 @@ impl KubernetesVersion {
         })
     }
 
-    /// Whether the other version is the same, or one of its patch releases.
-    pub fn includes(&self, other: &Self) -> bool {
-        self == other || other.exact.as_ref().is_some_and(|it| self.accepts(it))
-    }
-
     /// Whether this version is what the user asked for.
     pub fn accepts(&self, version: &Version) -> bool {
         match &self.exact {

@@ -32,8 +32,7 @@ impl<'a> Outline<'a> {
     /// existing cluster.
     pub fn kubernetes_version(&self) -> Option<String> {
         let kubernetes = &Recipe::of(&self.scenario.cluster)?.kubernetes;
-        let version = kubernetes.first_choice(self.scenario.upgrades());
-        version.as_ref().map(ToString::to_string)
+        kubernetes.version.as_ref().map(ToString::to_string)
     }
 
     fn write_machines(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -6,7 +6,6 @@ use std::time::Duration;
 use ipnet::Ipv4Net;
 use jiff::SignedDuration;
 use quorate_model::Role;
-use quorate_providers::artifact::WrittenVersions;
 use serde_json::Value as Json;
 
 /// Patches for the generated kubeadm configuration, merged by kind. Each has the shape of v1beta4,
@@ -27,8 +26,6 @@ pub struct Kubeadm {
     pub files: Vec<UploadedFile>,
     /// The static pod patches, by their file name.
     pub patches: Vec<UploadedFile>,
-    /// The versions that the user's own cluster has.
-    pub versions: WrittenVersions,
 }
 
 /// A user's file that is copied to machines. It may contain keys.

@@ -70,16 +70,6 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
-    /// The version that a run tries first, unless that is the default. If the run `upgrades`, this
-    /// is the new version.
-    pub fn first_choice(&self, upgrades: bool) -> Option<KubernetesVersion> {
-        let candidates = self
-            .kubeadm
-            .versions
-            .candidates(self.version.as_ref(), upgrades);
-        candidates.first().or(self.version.as_ref()).cloned()
-    }
-
     /// Whether the cluster has kube-proxy. Some network plugins do its job.
     pub(crate) fn kube_proxy(&self) -> bool {
         self.kubeadm.cluster["proxy"]["disabled"] != true

@@ -61,7 +61,7 @@ pub(super) fn decode(
         .read("kubeadm", problems, patch::decode)
         .unwrap_or_default();
     let kubernetes = Kubernetes {
-        version,
+        version: version.or(patches.version),
         upgraded_from: None,
         pod_subnet: pod_subnet.or(patches.pod_subnet).unwrap_or(default),
         network_plugin,

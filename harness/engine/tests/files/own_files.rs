@@ -120,26 +120,17 @@ fn what_needs_a_proxy_is_refused_without_one() {
 
 #[test]
 fn a_cluster_starts_with_the_version_of_the_kubeadm_file() {
-    for (written, other, upgrades, expected) in [
-        ("v1.33.4", "", false, "1.33.4"),
-        ("1.33.4+vendor.1", "", false, "1.33.4"),
-        ("stable-1.33", "", false, "1.33"),
-        ("stable", "", false, ""),
-        ("v1.33.4", "version: 1.33", false, "1.33.4"),
-        ("v1.33.4", "version: 1.31", false, "1.31"),
-        ("v1.33.4", "", true, "1.34"),
+    for (written, other, expected) in [
+        ("v1.33.4", "", "1.33.4"),
+        ("1.33.4+vendor.1", "", "1.33.4"),
+        ("stable-1.33", "", "1.33"),
+        ("stable", "", ""),
+        ("v1.33.4", "version: 1.31", "1.31"),
     ] {
-        let kubeadm =
-            format!("kubernetesVersion: {written}, etcd: {{ local: {{ imageTag: 3.5.21-0 }} }}");
-        let keys = format!("kubernetes: {{ kubeadm: {{ {kubeadm} }}, {other} }}");
+        let keys =
+            format!("kubernetes: {{ kubeadm: {{ kubernetesVersion: {written} }}, {other} }}");
         let kubernetes = Folder::new().recipe(&keys).kubernetes;
-        assert_eq!(
-            kubernetes.first_choice(upgrades),
-            expected.parse().ok(),
-            "{keys}"
-        );
-        assert_eq!(kubernetes.kubeadm.versions.etcd, "3.5.21".parse().ok());
-        assert!(!kubernetes.kubeadm.cluster.to_string().contains("imageTag"));
+        assert_eq!(kubernetes.version, expected.parse().ok(), "{keys}");
     }
 }
 

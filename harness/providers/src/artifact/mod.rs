@@ -17,12 +17,9 @@ mod release;
 mod script;
 mod source;
 mod sources;
-#[cfg(test)]
-mod tests;
 pub(crate) mod tools;
 mod upgrade;
 pub(crate) mod vagrant;
-mod written;
 
 use std::path::PathBuf;
 
@@ -46,9 +43,8 @@ use self::programs::RequiredVersion;
 pub use self::release::Programs;
 pub use self::script::check_root;
 pub use self::source::SoftwareSource;
-use self::source::{RememberedMiss, obtain, obtain_if_available};
+use self::source::obtain;
 pub use self::upgrade::Upgrade;
-pub use self::written::WrittenVersions;
 
 /// The default sources for a certain version of Kubernetes.
 const KUBERNETES_SOURCES: &[SoftwareSource] = &[
@@ -63,8 +59,6 @@ pub struct SoftwareRequest {
     /// The version of Kubernetes. None for the newest version of the first source, or for
     /// [`DefaultKubernetes`] if no source is named.
     pub version: Option<KubernetesVersion>,
-    /// The versions in the user's kubeadm configuration. `version` wins over them.
-    pub written: WrittenVersions,
     /// Present if the cluster starts with an older version, and is upgraded to this one later.
     pub upgrade: Option<Upgrade>,
     /// The Calico that connects pods, if any.
@@ -87,55 +81,15 @@ impl SoftwareRequest {
         DefaultKubernetes::get(cancel).await.map(Some)
     }
 
-    /// The Kubernetes of the user's kubeadm configuration, or another patch release of it.
-    async fn written_kubernetes(&self, context: &Context) -> Result<Option<Kubernetes>> {
-        let sources = &self.sources.kubernetes;
-        for version in self
-            .written
-            .candidates(self.version.as_ref(), self.upgrade.is_some())
-        {
-            let wanted = Some(version.clone());
-            let miss = RememberedMiss::of(&wanted, &version, context);
-            let found =
-                obtain_if_available(&wanted, &miss, sources, KUBERNETES_SOURCES, context).await?;
-            if found.is_some() {
-                return Ok(found);
-            }
-            context.recorder.notice(format!(
-                "Kubernetes {version} is not available. To see why, run `quorate setup fetch --kubernetes-version {version}`"
-            ));
-        }
-        Ok(None)
-    }
-
     /// The requested version of a program, if the cluster gets a different one. A request for a
     /// version of Kubernetes includes the etcd that its kubeadm would install.
     fn unmet(&self, name: &str, software: &Software) -> Option<String> {
-        let Software {
-            kubernetes, etcd, ..
-        } = software;
-        let written = &self.written;
-        match name {
-            "kubernetes" => {
-                let is_met = written
-                    .supported()
-                    .is_some_and(|it| it.accepts(&kubernetes.programs.version));
-                written.kubernetes.clone().filter(|_| !is_met)
-            }
-            "etcd" => {
-                let is_named = self.version.is_some() || written.kubernetes.is_some();
-                let usual = kubernetes.image_version("etcd").filter(|_| is_named);
-                let wanted = written.etcd.clone().or(usual)?;
-                (wanted != etcd.version).then(|| wanted.to_string())
-            }
-            _ => None,
-        }
+        let is_requested = name == "etcd" && self.version.is_some();
+        let wanted = software.kubernetes.image_version("etcd")?;
+        (is_requested && wanted != software.etcd.version).then(|| wanted.to_string())
     }
 
     async fn kubernetes(&self, context: &Context) -> Result<Kubernetes> {
-        if let Some(written) = self.written_kubernetes(context).await? {
-            return Ok(written);
-        }
         let mut version = self.version.clone();
         let mut sources = self.sources.kubernetes.clone();
         if let Some(default) = self.default_kubernetes(&context.cancel).await? {
@@ -162,8 +116,7 @@ impl SoftwareRequest {
             SoftwareSource::Cache,
             SoftwareSource::Upstream,
         ];
-        let written = self.written.etcd.as_ref();
-        let etcd = programs::etcd(&kubernetes, written, &self.sources.etcd, context).await?;
+        let etcd = programs::etcd(&kubernetes, &self.sources.etcd, context).await?;
         let containerd = RequiredVersion::containerd(&kubernetes);
         let containerd = obtain(
             &containerd,

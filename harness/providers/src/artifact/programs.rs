@@ -407,34 +407,25 @@ impl RequiredVersion {
     }
 }
 
-/// Gets the etcd that kubeadm would install: the `written` version of the user's configuration, or
-/// else its default. If neither can be downloaded, any etcd that works will do.
+/// Gets the etcd that kubeadm would install. If it cannot be downloaded, any etcd that works will do.
 pub(super) async fn etcd(
     kubernetes: &Kubernetes,
-    written: Option<&Version>,
     sources: &[SoftwareSource],
     context: &Context,
 ) -> Result<Programs> {
     use SoftwareSource::{Cache, Debian, Upstream};
 
     let usual = RequiredVersion::etcd(kubernetes);
-    let written = written.filter(|it| **it >= usual.oldest);
-    for version in [written, Some(&usual.preferred)].into_iter().flatten() {
-        let needed = RequiredVersion {
-            preferred: version.clone(),
-            ..RequiredVersion::etcd(kubernetes)
-        };
-        let default: &[SoftwareSource] = match &ETCD.debian {
-            Some((_, packaged)) if packaged == version => &[Debian],
-            _ => &[Cache, Upstream],
-        };
-        let miss = needed.miss(context);
-        match obtain_if_available(&needed, &miss, sources, default, context).await {
-            Ok(Some(found)) => return Ok(found),
-            // The verdict names the substitute.
-            Ok(None) | Err(ArtifactError::Temporary(_)) => {}
-            Err(error) => return Err(error),
-        }
+    let default: &[SoftwareSource] = match &ETCD.debian {
+        Some((_, packaged)) if *packaged == usual.preferred => &[Debian],
+        _ => &[Cache, Upstream],
+    };
+    let miss = usual.miss(context);
+    match obtain_if_available(&usual, &miss, sources, default, context).await {
+        Ok(Some(found)) => return Ok(found),
+        // The verdict names the substitute.
+        Ok(None) | Err(ArtifactError::Temporary(_)) => {}
+        Err(error) => return Err(error),
     }
     obtain(
         &usual,

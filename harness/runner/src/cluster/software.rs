@@ -11,7 +11,6 @@ use crate::Options;
 pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) -> SoftwareRequest {
     SoftwareRequest {
         version: kubernetes.version.clone(),
-        written: kubernetes.kubeadm.versions.clone(),
         upgrade: scenario.upgrades().then(|| Upgrade {
             from: kubernetes.upgraded_from.clone(),
             external_etcd: scenario.cluster.external_etcd(),

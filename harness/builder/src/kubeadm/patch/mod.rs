@@ -35,6 +35,8 @@ const KINDS: [&str; 5] = [
 #[derive(Debug, Default)]
 pub(crate) struct Patches {
     pub(crate) kubeadm: Kubeadm,
+    /// `kubernetesVersion`, which is the default for the topology's `version`.
+    pub(crate) version: Option<KubernetesVersion>,
     /// `networking.podSubnet`, which is the default for the topology's `pod-subnet`.
     pub(crate) pod_subnet: Option<Ipv4Net>,
 }
@@ -141,7 +143,6 @@ impl Reader<'_> {
         match (kind, path) {
             (_, "apiVersion" | "kind") => {}
             ("ClusterConfiguration", "kubernetesVersion") => _ = self.kubernetes_version(node),
-            ("ClusterConfiguration", "etcd.local.imageTag") => self.etcd_version(node),
             ("ClusterConfiguration", "networking.podSubnet") => {
                 self.patches.pod_subnet = network::decode(node, 24, self.problems);
             }
@@ -224,22 +225,15 @@ impl Reader<'_> {
             .unwrap_or(written);
         // Vendors add their build, as in `1.33.4+vendor.1`.
         let version = version.split('+').next()?;
-        if let Err(Problem { what, fix }) = version.parse::<KubernetesVersion>() {
-            self.problems
-                .error(&node.place, what)
-                .fix(format!("remove `kubernetesVersion`, or {fix}"));
+        match version.parse::<KubernetesVersion>() {
+            Ok(version) => self.patches.version = Some(version),
+            Err(Problem { what, fix }) => {
+                self.problems
+                    .error(&node.place, what)
+                    .fix(format!("remove `kubernetesVersion`, or {fix}"));
+            }
         }
-        self.patches.kubeadm.versions.kubernetes = Some(version.to_owned());
         Some(())
-    }
-
-    /// Reads the version in an image tag such as `3.5.21-0`.
-    fn etcd_version(&mut self, node: &Node) {
-        let fix = "write a tag such as `3.5.21-0`, or remove `imageTag`";
-        self.patches.kubeadm.versions.etcd =
-            node.parse("an etcd version", fix, self.problems, |tag| {
-                tag.trim_start_matches('v').split('-').next()?.parse().ok()
-            });
     }
 }
 

@@ -15,6 +15,7 @@ const CLUSTER: &[Reserved] = &[
     ("etcd.external", None),
     ("etcd.local.dataDir", Some("/var/lib/etcd")),
     ("etcd.local.imageRepository", None),
+    ("etcd.local.imageTag", None),
     ("imageRepository", Some("registry.k8s.io")),
 ];
 

@@ -89,7 +89,7 @@ fn decode_rejects_invalid_patches_at_their_line() {
         ("kind: KubeletConfiguration\nclusterDNS: [192.0.2.53]", none, 2, "another machine"),
         ("apiServer:\n  extraArgs: [{ name: v, vaule: 2 }]", none, 2, "`name` and `value`"),
         ("apiServer:\n  extraArgs: { v: [2] }", none, 2, "the value of a flag"),
-        ("etcd: { local: { imageTag: latest } }", none, 1, "etcd version"),
+        ("etcd: { local: { imageTag: latest } }", none, 1, "Quorate manages"),
         ("networking: { serviceSubnet: 10.244.0.0/16 }", none, 2, "overlaps"),
         ("apiServer:\n  extraArgs: { audit-policy-file: /a }", none, 2, "no volume"),
         (ENCRYPTION, none, 2, "cannot find the file"),

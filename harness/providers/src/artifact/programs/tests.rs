@@ -347,9 +347,9 @@ async fn debians_etcd_is_only_a_substitute_for_that_of_kubeadm() {
         .miss(&context)
         .record()
         .unwrap();
-    let found = etcd(&kubernetes, None, &[], &context).await.unwrap();
+    let found = etcd(&kubernetes, &[], &context).await.unwrap();
     assert_eq!(found.version, Version::new(3, 5, 16));
     fake_etcd(&cache.folder("etcd").join("test-v3.5.21"), "3.5.21");
-    let found = etcd(&kubernetes, None, &[], &context).await.unwrap();
+    let found = etcd(&kubernetes, &[], &context).await.unwrap();
     assert_eq!(found.version, Version::new(3, 5, 21));
 }
