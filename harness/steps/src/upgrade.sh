@@ -9,8 +9,6 @@ etcd=$(cat /var/lib/quorate/next/etcd-version)
 programs=/var/lib/quorate/next/files/usr/bin
 version=$("$programs/kubeadm" version --output short)
 options=('--ignore-preflight-errors=ImagePull,SystemVerification,CoreDNSMigration,CoreDNSUnsupportedPlugins')
-# kubeadm does not remember patches.
-if [[ -d /etc/kubernetes/patches ]]; then options+=(--patches=/etc/kubernetes/patches); fi
 node=$(hostname --short)
 
 # Asks the API with the rights of this node. Requests can fail just after another master was upgraded.

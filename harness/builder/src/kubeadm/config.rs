@@ -30,9 +30,6 @@ pub(super) fn ignored(provisioner: &Provisioner) -> String {
 /// The socket of containerd as kubeadm and kubelet expect it.
 pub(super) const CRI_SOCKET: &str = "unix:///run/containerd/containerd.sock";
 
-/// The folder for the user's patches. Upgrades look for them there too.
-pub(crate) const PATCHES: &str = "/etc/kubernetes/patches";
-
 /// The phases to skip. The DNS starts after all nodes have joined, so that its pods are on different
 /// nodes.
 pub(super) fn skipped(provisioner: &Provisioner) -> &'static str {
@@ -46,7 +43,7 @@ pub(super) fn skipped(provisioner: &Provisioner) -> &'static str {
 /// Adds the user's settings to Quorate's own documents, and then what containers need.
 fn complete(provisioner: &Provisioner, own: &str, role: Role) -> Result<String> {
     let user = &provisioner.recipe.kubernetes.kubeadm;
-    let mut documents = documents::patched(own, user, role, PATCHES)?;
+    let mut documents = documents::patched(own, user, role)?;
     if provisioner.in_containers {
         let needed: Json = serde_saphyr::from_str(include_str!("in-container.yaml"))?;
         for document in &mut documents {

@@ -37,13 +37,8 @@ pub(super) fn is_flag_list(key: &str) -> bool {
 }
 
 /// Parses the `generated` YAML documents and applies the user's patches for a machine with this
-/// role. `patch_directory` is where the machine keeps the user's static pod patches.
-pub(super) fn patched(
-    generated: &str,
-    user: &Kubeadm,
-    role: Role,
-    patch_directory: &str,
-) -> Result<Vec<Json>> {
+/// role.
+pub(super) fn patched(generated: &str, user: &Kubeadm, role: Role) -> Result<Vec<Json>> {
     let mut documents: Vec<Json> = serde_saphyr::from_multiple(generated)?;
     for document in &mut documents {
         match document["kind"].as_str().unwrap_or_default() {
@@ -51,9 +46,6 @@ pub(super) fn patched(
                 // The kubelet of an etcd machine is not in the cluster.
                 if role != Role::Etcd {
                     merge(document, user.node(role));
-                }
-                if role != Role::Worker && !user.patches.is_empty() {
-                    document["patches"] = json!({ "directory": patch_directory });
                 }
             }
             "ClusterConfiguration" => {

@@ -9,7 +9,6 @@ use quorate_model::slowness::slowness;
 use quorate_model::{Machine, Role};
 use quorate_remote::template::render;
 
-use crate::kubeadm::config::PATCHES;
 use crate::provisioner::{Provisioner, Result};
 use crate::registry;
 
@@ -60,12 +59,6 @@ async fn follow_settings(provisioner: &Provisioner, machine: &Machine) -> Result
     for file in user.files.iter().filter(|_| machine.role == Role::Master) {
         provisioner
             .write(machine, &file.path, "600", &file.content)
-            .await?;
-    }
-    for patch in user.patches.iter().filter(|_| machine.role != Role::Worker) {
-        let path = format!("{PATCHES}/{}", patch.path);
-        provisioner
-            .write(machine, &path, "600", &patch.content)
             .await?;
     }
     if let Some(grace) = user.shutdown_grace().filter(|_| machine.role != Role::Etcd) {

@@ -24,14 +24,12 @@ pub struct Kubeadm {
     pub workers: Json,
     /// The files that flags refer to, by their path on the masters.
     pub files: Vec<UploadedFile>,
-    /// The static pod patches, by their file name.
-    pub patches: Vec<UploadedFile>,
 }
 
 /// A user's file that is copied to machines. It may contain keys.
 #[derive(Debug, Clone)]
 pub struct UploadedFile {
-    /// The destination: an absolute path, or the file name of a static pod patch.
+    /// The destination, an absolute path.
     pub path: String,
     /// The text of the file.
     pub content: String,

@@ -112,7 +112,7 @@ fn of_kubeadm(kubeadm: &Kubeadm) -> BTreeMap<String, String> {
         let path = path.to_lowercase();
         !secret_words.iter().any(|word| path.contains(word)) && !value.contains(['@', '?', '\n'])
     });
-    for file in kubeadm.files.iter().chain(&kubeadm.patches) {
+    for file in &kubeadm.files {
         let hash = format!("sha256 {}", digest(&file.content));
         settings.insert(format!("kubeadm.{}", file.path), hash);
     }

@@ -1,26 +1,17 @@
-//! Collects the files that patches refer to: those named by flags, and static pod patches. Patches
+//! Collects the files that flags in patches refer to. Patches
 //! give their paths on the masters, so Quorate looks for them next to the patch.
 
 use std::path::{Path, PathBuf};
 
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
-use quorate_syntax::{Node, Problems, file, listed, text, yaml};
+use quorate_syntax::{Node, Problems, file, yaml};
 
 use super::address;
 use crate::recipe::UploadedFile;
 
 /// The directory that kubeadm mounts into the API server without an extra volume.
 const PKI: &str = "/etc/kubernetes/pki";
-
-/// How the name of a patch file starts. kubeadm skips other files without an error.
-const TARGETS: [&str; 5] = [
-    "etcd",
-    "kube-apiserver",
-    "kube-controller-manager",
-    "kube-scheduler",
-    "corednsdeployment",
-];
 
 /// Whether a flag in the list at `path` names a file that the user provides. Certificates, keys and
 /// kubeconfigs are excluded: kubeadm creates new ones, and those of a real cluster must not be
@@ -68,51 +59,6 @@ pub(super) fn read_for_flag(
         path: path.display().to_string(),
         content: read(&local, place, problems)?,
     })
-}
-
-/// Adds the files in the directory that `patches` names to `uploads`. A file replaces an earlier one
-/// with the same name.
-pub(super) fn read_patches(
-    patches: &Node,
-    uploads: &mut Vec<UploadedFile>,
-    problems: &mut Problems,
-) -> Option<()> {
-    let directory = patches.get("directory").unwrap_or(patches);
-    let written = text(directory, problems)?;
-    let place = &directory.place;
-    let found = candidates(place, Path::new(written)).find_map(|local| local.read_dir().ok());
-    let Some(entries) = found else {
-        problems
-            .error(place, "cannot find the directory of the patches")
-            .fix(format!(
-                "copy {written} into the directory of this file, or remove `patches`"
-            ));
-        return None;
-    };
-    let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-    paths.sort();
-    for path in paths {
-        let name = path.file_name()?.to_string_lossy().into_owned();
-        let is_patch = TARGETS.iter().any(|target| name.starts_with(target))
-            && (name.ends_with(".yaml") || name.ends_with(".json"));
-        if !is_patch {
-            // Quorate reads kubelet's settings, so they must be in the merged configuration.
-            problems
-                .error(place, format!("{} is not a supported patch", quoted(&name)))
-                .fix(format!(
-                    "keep only .yaml and .json files whose names start with {}. \
-                     Put kubelet's settings in a KubeletConfiguration",
-                    listed(TARGETS)
-                ));
-        } else if let Some(content) = read(&path, place, problems) {
-            uploads.retain(|upload| upload.path != name);
-            uploads.push(UploadedFile {
-                path: name,
-                content,
-            });
-        }
-    }
-    Some(())
 }
 
 /// Reads a file and rejects the addresses of other machines in it. The file may contain encryption

@@ -149,9 +149,6 @@ impl Reader<'_> {
             ("ClusterConfiguration", "networking.serviceSubnet") => {
                 return Some(network::decode(node, 28, self.problems)?.to_string().into());
             }
-            ("InitConfiguration" | "JoinConfiguration", "patches") => {
-                files::read_patches(node, &mut self.patches.kubeadm.patches, self.problems);
-            }
             ("InitConfiguration" | "JoinConfiguration", "skipPhases") => self.skip_phases(node),
             _ if is_flag_list(&entry.key) => return self.flags(path, node, parent),
             _ => {

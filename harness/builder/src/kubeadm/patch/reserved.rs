@@ -29,6 +29,7 @@ const NODE: &[Reserved] = &[
     ("nodeRegistration.criSocket", None),
     ("nodeRegistration.name", None),
     ("nodeRegistration.taints", None),
+    ("patches", None),
 ];
 
 /// The driver must match that of containerd, which depends on the host.

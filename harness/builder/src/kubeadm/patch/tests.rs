@@ -8,7 +8,6 @@ use crate::topology::LoadOptions;
 /// Loads a topology with these extra keys in `kubernetes`, these patches, and other files next to them.
 fn load_patches(keys: &str, patches: &str, files: &[(&str, &str)]) -> Result<Kubernetes, Problems> {
     let folder = tempfile::tempdir().unwrap();
-    std::fs::create_dir(folder.path().join("patches")).unwrap();
     let scenario = format!(
         "name: a\ntopology: {{ extends: single, workload: {{ command: install }}, kubernetes: {{ kubeadm: k.yaml, {keys} }} }}\nsteps: [kill: master1]\n"
     );
@@ -23,7 +22,6 @@ fn load_patches(keys: &str, patches: &str, files: &[(&str, &str)]) -> Result<Kub
 
 const ENCRYPTION: &str =
     "apiServer:\n  extraArgs: { encryption-provider-config: /etc/kubernetes/pki/keys.yaml }";
-const POD_PATCHES: &str = "kind: InitConfiguration\npatches: { directory: /etc/patches }";
 
 #[test]
 fn decode_merges_documents_and_leaves_unknown_fields_to_kubeadm() {
@@ -66,12 +64,9 @@ fn decode_accepts_defaults_and_names_that_look_like_addresses() {
 #[test]
 fn decode_collects_referenced_files() {
     let keys = ("keys.yaml", "apiVersion: v1\nkind: EncryptionConfig");
-    let patch = ("patches/etcd.yaml", "metadata: { labels: { a: b } }");
-    let patches = [ENCRYPTION, POD_PATCHES, POD_PATCHES].join("\n---\n");
-    let kubeadm = load_patches("", &patches, &[keys, patch]).unwrap().kubeadm;
+    let kubeadm = load_patches("", ENCRYPTION, &[keys]).unwrap().kubeadm;
     assert_eq!(kubeadm.files[0].path, "/etc/kubernetes/pki/keys.yaml");
     assert_eq!(kubeadm.files[0].content, keys.1);
-    assert_eq!(kubeadm.patches.len(), 1);
 }
 
 #[test]
@@ -94,8 +89,6 @@ fn decode_rejects_invalid_patches_at_their_line() {
         ("apiServer:\n  extraArgs: { audit-policy-file: /a }", none, 2, "no volume"),
         (ENCRYPTION, none, 2, "cannot find the file"),
         (ENCRYPTION, ("keys.yaml", "a: b\nc: [d: 'https://a.example']"), 2, "another machine"),
-        (POD_PATCHES, ("patches/etcd.yaml", "hostAliases: [ip: 192.0.2.1]"), 1, "another machine"),
-        (POD_PATCHES, ("patches/ectd.yaml", "a: b"), 2, "not a supported patch"),
     ];
     for (patches, file, line, message) in cases {
         let problems = load_patches("", patches, &[file]).unwrap_err();
