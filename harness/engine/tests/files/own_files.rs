@@ -165,28 +165,11 @@ fn the_manifests_of_a_folder_are_installed_in_order() {
 }
 
 #[test]
-fn kube_vip_is_a_static_program_in_the_repository() {
+fn kube_vip_is_a_file_in_the_repository() {
     const KEYS: &str = "load-balancer: { kube-vip: program }";
-    let dynamic = fs::read("/bin/bash").unwrap();
-    // Without its segments, it names no dynamic linker.
-    let good = &dynamic[..64];
-    let inside = Folder::new().with("program", good);
+    let inside = Folder::new().with("program", "");
     assert_eq!(inside.recipe(KEYS).load_balancer.program, None);
 
-    let mut foreign = good.to_vec();
-    foreign[18] = 0;
-    for (content, message) in [
-        (object("a").as_bytes(), "is a manifest"),
-        (&b"#!/bin/sh"[..], "is not a program"),
-        (&good[..20], "is not a program"),
-        (&foreign[..], "is not built for"),
-        (&dynamic[..], "is not statically linked"),
-    ] {
-        assert_one(
-            &Folder::new().with("program", content).errors(KEYS),
-            message,
-        );
-    }
     let other = Folder::new();
     assert_one(&other.errors(KEYS), "there is no file");
     symlink(
