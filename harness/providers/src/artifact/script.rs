@@ -13,6 +13,8 @@ use crate::root;
 
 /// The time limit for a script, even on a slow machine.
 const DEADLINE: Duration = Duration::from_secs(60 * 60);
+/// The prefix of a line in which a script reports its progress.
+const PROGRESS: &str = "@say ";
 
 /// Runs a script and shows its progress. `what` is the work as a phrase that fits after "failed
 /// to". `log` is the name of its log file.
@@ -23,17 +25,10 @@ pub(super) async fn run(what: &str, script: Command, log: &str, context: &Contex
     let script = script
         .deadline(DEADLINE)
         .log(context.cache.log(log))
-        .on_line(move |line| match parse(line) {
-            Some(ProgressLine::Message(message)) => shown.span().progress(message),
-            Some(ProgressLine::Amount {
-                done,
-                total,
-                unit,
-                message,
-            }) => {
-                shown.span().advance(message, done, Some(total), unit);
+        .on_line(move |line| {
+            if let Some(message) = line.strip_prefix(PROGRESS) {
+                shown.span().progress(message);
             }
-            None => {}
         });
     let result = script
         .run_async(&context.cancel)
@@ -85,70 +80,10 @@ fn name(script: &Path) -> String {
     script.file_name().unwrap_or_default().display().to_string()
 }
 
-/// A line in which a script reports its progress: `@say MESSAGE` or `@progress DONE TOTAL UNIT
-/// MESSAGE`.
-#[derive(Debug, PartialEq, Eq)]
-enum ProgressLine<'a> {
-    Message(&'a str),
-    Amount {
-        done: u64,
-        total: u64,
-        unit: &'a str,
-        message: &'a str,
-    },
-}
-
-fn parse(line: &str) -> Option<ProgressLine<'_>> {
-    if let Some(message) = line.strip_prefix("@say ") {
-        return Some(ProgressLine::Message(message));
-    }
-    let mut words = line.strip_prefix("@progress ")?.splitn(4, ' ');
-    let done = words.next()?.parse().ok()?;
-    let total = words.next()?.parse().ok()?;
-    Some(ProgressLine::Amount {
-        done,
-        total,
-        unit: words.next()?,
-        message: words.next()?,
-    })
-}
-
 /// Removes progress from the last lines that an error shows.
 fn without_progress(mut error: ProcessError) -> ProcessError {
     if let ProcessError::Status { tail, .. } = &mut error {
-        tail.retain(|line| parse(line).is_none());
+        tail.retain(|line| !line.starts_with(PROGRESS));
     }
     error
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn progress_is_distinguished_from_other_output() {
-        assert_eq!(
-            parse("@say unpacking"),
-            Some(ProgressLine::Message("unpacking"))
-        );
-        let progress = ProgressLine::Amount {
-            done: 3,
-            total: 2144,
-            unit: "packages",
-            message: "compiling pkg/api v1",
-        };
-        assert_eq!(
-            parse("@progress 3 2144 packages compiling pkg/api v1"),
-            Some(progress)
-        );
-        for line in [
-            "@progress x 2 packages y",
-            "@progress 1 2 packages",
-            "say what",
-            "E: @say",
-            "",
-        ] {
-            assert_eq!(parse(line), None, "{line}");
-        }
-    }
 }

@@ -48,23 +48,9 @@ packages() {
   say "downloading Debian's package lists"
   apt-get --quiet "${options[@]}" update
   say 'downloading packages'
-  apt-get --quiet --yes --no-install-recommends "${options[@]}" -o APT::Status-Fd=3 --download-only install "${wanted[@]}" 3>&1 | progress
+  apt-get --quiet --yes --no-install-recommends "${options[@]}" --download-only install "${wanted[@]}"
   mkdir "$parts/debs"
   ln "$work"/debs/*.deb "$parts/debs/"
-}
-
-# apt's status lines are kind:item:percent:text.
-progress() {
-  local line text percent
-  while IFS= read -r line; do
-    case $line in
-      dlstatus:*)
-        IFS=: read -r _ _ percent text <<< "$line"
-        printf '@progress %.0f 100 percent %s\n' "$percent" "$text"
-        ;;
-      *) printf '%s\n' "$line" ;;
-    esac
-  done
 }
 
 index() {
