@@ -3,7 +3,6 @@
 # Three masters with etcd behind one HAProxy.
 # Survives the loss of one master, but not of the balancer.
 name: stacked-3
-domain: example.com
 machines:
   balancer: { role: balancer, ip: 172.27.11.200, memory: 256MiB, cpus: 1 }
   master1:  { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 }

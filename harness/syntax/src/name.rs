@@ -29,15 +29,6 @@ pub fn check_label(name: &str, what: &str, place: &Place, problems: &mut Problem
     valid
 }
 
-/// Reads the name of a domain.
-pub fn decode_domain(node: &Node, problems: &mut Problems) -> Option<String> {
-    let fix =
-        "use lowercase letters, digits, hyphens and dots, and start and end with a letter or digit";
-    node.parse("a domain", fix, problems, |name| {
-        is_domain(name).then(|| name.to_owned())
-    })
-}
-
 /// Reads the name of a Kubernetes object: `NAME`, or `NAMESPACE/NAME` outside of `default`.
 pub fn decode_object(node: &Node, kind: &str, problems: &mut Problems) -> Option<String> {
     node.parse(&format!("the name of a {kind}"), OBJECT, problems, object)
@@ -71,11 +62,6 @@ pub fn is_label(name: &str) -> bool {
 /// The schema of a DNS label.
 pub fn label_schema() -> Json {
     json!({ "type": "string", "pattern": "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$" })
-}
-
-/// The schema of a domain name.
-pub fn domain_schema() -> Json {
-    json!({ "type": "string", "pattern": "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$" })
 }
 
 /// The schema of the name of an object, which may begin with its namespace.

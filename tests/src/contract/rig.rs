@@ -30,8 +30,6 @@ use super::lies::{Liar, Lie};
 use super::named;
 use crate::fixture;
 
-/// The DNS domain of the machines' host names.
-pub(super) const DOMAIN: &str = "example.com";
 /// How often to check something.
 const POLL: Duration = Duration::from_millis(50);
 const TICKS: &str = include_str!("ticks.sh");
@@ -92,7 +90,7 @@ impl Rig {
             vm_box: VmBox::new(None, &image),
         };
         let vagrantfile =
-            render_vagrantfile(&cluster, DOMAIN, &site, real_provider.name()).map_err(message)?;
+            render_vagrantfile(&cluster, &site, real_provider.name()).map_err(message)?;
         std::fs::write(folder.join("vagrant/Vagrantfile"), vagrantfile).map_err(message)?;
         let tested = match lies {
             Some(lies) => Box::new(Liar::new(named(provider), lies)),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::{MachineName, State};
 
 use super::findings::{Findings, Point};
-use super::rig::{DOMAIN, Rig, message};
+use super::rig::{Rig, message};
 
 /// An argument that shells would change without correct quoting.
 const SPECIAL_CHARACTERS: &str = r#"it's "two" words; $HOME `id` \ *"#;
@@ -63,7 +63,7 @@ pub(super) async fn address(rig: &Rig, name: &MachineName) -> Result<String, Str
 
 /// Whether a machine has its full host name.
 pub(super) async fn hostname(rig: &Rig, name: &MachineName) -> Result<String, String> {
-    let wanted = format!("{name}.{DOMAIN}");
+    let wanted = format!("{name}.example.com");
     let found = rig.run(name, &["hostname", "--fqdn"]).await?;
     if found == wanted {
         Ok(found)

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::Cluster;
@@ -63,7 +62,6 @@ fn site(cluster: &Cluster, provider: &str, folder: &Path) -> MachineSite {
 fn vagrantfile(cluster: &Cluster, provider: &dyn Provider, folder: &Path) -> String {
     render_vagrantfile(
         cluster,
-        &Recipe::of(cluster).unwrap().domain,
         &site(cluster, provider.name(), folder),
         provider.name(),
     )

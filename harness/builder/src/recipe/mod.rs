@@ -18,8 +18,6 @@ use quorate_providers::machine::fence::Destination;
 /// What the builder installs on the machines of a cluster.
 #[derive(Debug, Clone)]
 pub struct Recipe {
-    /// The DNS domain of the machines' host names.
-    pub domain: String,
     /// The version and settings of Kubernetes.
     pub kubernetes: Kubernetes,
     /// The settings of the load balancer.

@@ -40,11 +40,6 @@ static TOPOLOGY: Table = Table {
             text_schema,
         ),
         Field::optional(
-            "domain: example.com",
-            "DNS domain of the host names. Default: example.com",
-            name::domain_schema,
-        ),
-        Field::optional(
             "network: 10.0.5.0/24",
             "Private network of the machines, /8 to /29. Default: 172.27.11.0/24, or another one if that is in use",
             network::schema,
@@ -111,9 +106,6 @@ fn decode(
         // A base that was not found may have another network.
         None => complete.then_some(DEFAULT_NETWORK),
     };
-    let domain = fields
-        .read("domain", problems, name::decode_domain)
-        .unwrap_or("example.com".to_owned());
     let virtual_address = fields.read("virtual-address", problems, |n, p| {
         Some((network::decode_address(n, p)?, n))
     });
@@ -156,7 +148,6 @@ fn decode(
     // A base that was not found may have another workload.
     scope.workload = workload.clone().filter(|_| complete);
     let recipe = Recipe {
-        domain,
         kubernetes: kubernetes?,
         load_balancer: load_balancer?,
         images: images.unwrap_or_default(),

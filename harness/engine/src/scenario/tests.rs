@@ -155,13 +155,9 @@ fn value(key: &str, schema: &Json) -> String {
     } else if let Some(only) = schema["const"].as_bool() {
         format!("`{only}`")
     } else {
-        let is_name = [
-            name::label_schema(),
-            name::domain_schema(),
-            name::object_schema(),
-        ]
-        .iter()
-        .any(|it| it["pattern"] == schema["pattern"]);
+        let is_name = [name::label_schema(), name::object_schema()]
+            .iter()
+            .any(|it| it["pattern"] == schema["pattern"]);
         let other = match key {
             "hold" => "duration, or [check](#checks) with `for`",
             "kubeadm" => "path, mapping or list",

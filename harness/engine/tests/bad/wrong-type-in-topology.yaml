@@ -1,7 +1,6 @@
 network: 172.27.11.0
 kubernetes: 1.34.3
 load-balancer: readyz
-domain: Example.COM
 machines:
   - name: master1
     role: master

@@ -31,10 +31,9 @@ const DESTROY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the download of a box may take.
 const DOWNLOAD: Duration = Duration::from_secs(3600);
 
-/// Renders the Vagrantfile for a cluster. `domain` is the DNS domain of its host names.
+/// Renders the Vagrantfile for a cluster.
 pub fn render(
     cluster: &Cluster,
-    domain: &str,
     site: &MachineSite,
     provider: &str,
 ) -> Result<String, minijinja::Error> {
@@ -46,7 +45,7 @@ pub fn render(
     let machine = |machine: &Machine| {
         context! {
             name => machine.name.as_str(),
-            hostname => format!("{}.{domain}", machine.name),
+            hostname => format!("{}.example.com", machine.name),
             ip => machine.ip.to_string(),
             memory => machine.memory,
             vm_memory_mib => machine.memory.max(minimum_memory) >> 20,

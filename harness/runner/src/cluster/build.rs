@@ -53,7 +53,7 @@ pub(super) async fn run(
     let machines = &cluster.machines;
     let testbed = &cluster.testbed;
     let bring_up = async {
-        prepare(testbed, machines, recipe)?;
+        prepare(testbed, machines)?;
         start(testbed, machines, recipe).boxed_local().await?;
         provision(testbed, machines, recipe, image)
             .boxed_local()
@@ -68,7 +68,7 @@ pub(super) async fn run(
 }
 
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
-fn prepare(testbed: &Testbed, machines: &BuiltMachines, recipe: &Recipe) -> Result<()> {
+fn prepare(testbed: &Testbed, machines: &BuiltMachines) -> Result<()> {
     let Testbed {
         folder, recorder, ..
     } = testbed;
@@ -79,8 +79,7 @@ fn prepare(testbed: &Testbed, machines: &BuiltMachines, recipe: &Recipe) -> Resu
         provider: provider.name().to_owned(),
     };
     folder.enter(&entry).map_err(broken)?;
-    let vagrantfile =
-        vagrant::render(cluster, &recipe.domain, site, provider.name()).map_err(broken)?;
+    let vagrantfile = vagrant::render(cluster, site, provider.name()).map_err(broken)?;
     recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
     let path = folder.path().join("vagrant/Vagrantfile");
     std::fs::write(&path, vagrantfile)

@@ -39,7 +39,6 @@ pub(super) fn of(scenario: &Scenario) -> BTreeMap<String, String> {
     };
     // Without `..`, so that the compiler reports new settings here.
     let Recipe {
-        domain: _,
         kubernetes,
         load_balancer,
         images: _,

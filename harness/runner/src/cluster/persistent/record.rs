@@ -268,7 +268,6 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
         ("--box", format!("{:?}", options.vm_box)),
         ("fill-disk", recipe.etcd_disk.to_string()),
         ("load.database", format!("{:?}", scenario.load.database)),
-        ("domain", recipe.domain.clone()),
         (
             "ip",
             format!(
@@ -352,7 +351,6 @@ mod tests {
                 "machines: { worker1: { role: worker } }",
                 Some("machines.worker1"),
             ),
-            ("domain: other.test", Some("domain")),
         ] {
             let other = of(&format!("{{ extends: stacked-3, {keys} }}"));
             assert_eq!(
