@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_model::event::{FileRole, Phase, Verdict};
 use quorate_model::problem::Error;
 use quorate_model::record::{Recorder, Span, SpanOf};
-use quorate_model::{API_PORT, Cluster, Machine, Release, paths, secret};
+use quorate_model::{API_PORT, Cluster, Machine, paths, secret};
 use quorate_providers::artifact::NodeImage;
 use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
@@ -97,11 +97,6 @@ impl Provisioner {
             .expect("a valid topology has a balancer");
         let port = self.balancer.port;
         SocketAddrV4::new(self.cluster.virtual_address.unwrap_or(balancer.ip), port)
-    }
-
-    /// What the release of Kubernetes needs.
-    pub(super) fn release(&self) -> &'static Release {
-        self.image.software.kubernetes.release()
     }
 
     /// Runs a step, and records its start and its end.

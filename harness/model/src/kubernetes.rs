@@ -12,10 +12,6 @@ use crate::problem::Problem;
 pub struct Release {
     /// Its number: 34 for Kubernetes 1.34.
     pub minor: u64,
-    /// The version of [kubeadm's configuration files](https://kubernetes.io/docs/reference/config-api/).
-    pub kubeadm_api: &'static str,
-    /// Whether kubelet refuses cgroup v1 unless `failCgroupV1` is false.
-    pub refuses_cgroup_v1: bool,
     /// The oldest etcd that works.
     pub etcd: &'static str,
     /// The oldest containerd that works.
@@ -26,26 +22,17 @@ pub struct Release {
 
 /// The supported releases, oldest first. Each says what changed since the one before. To support a
 /// new one, add it here, test it, and record the result in docs/reference/support.md.
-pub static RELEASES: [Release; 9] = [V30, V31, V32, V33, V34, V35, V36, V37, V38];
+pub static RELEASES: [Release; 8] = [V31, V32, V33, V34, V35, V36, V37, V38];
 
 /// The newest release that was tested successfully: see docs/reference/support.md.
 pub(crate) const PROVEN: u64 = 37;
 
-const V30: Release = Release {
-    minor: 30,
-    kubeadm_api: "v1beta3",
-    refuses_cgroup_v1: false,
-    etcd: "3.4.0",
-    containerd: "1.6.0",
-    conda_forge: true,
-};
 const V31: Release = Release {
     minor: 31,
-    kubeadm_api: "v1beta4",
-    refuses_cgroup_v1: true,
     // It has the paths `/livez` and `/readyz`: <https://github.com/kubernetes/kubernetes/pull/124465>.
     etcd: "3.5.11",
-    ..V30
+    containerd: "1.6.0",
+    conda_forge: true,
 };
 const V32: Release = Release { minor: 32, ..V31 };
 const V33: Release = Release { minor: 33, ..V32 };
@@ -203,11 +190,11 @@ mod tests {
     #[test]
     fn a_minor_version_accepts_its_patch_releases() {
         for (wanted, offered, accepted) in [
-            ("1.30", "1.30.2", true),
-            ("v1.30", "1.30.15", true),
+            ("1.31", "1.31.2", true),
+            ("v1.31", "1.31.15", true),
             ("1.34", "1.33.4", false),
-            ("v1.30.2", "1.30.2", true),
-            ("1.30.2", "1.30.20", false),
+            ("v1.31.2", "1.31.2", true),
+            ("1.31.2", "1.31.20", false),
             ("1.32", "1.32.0-rc.1", false),
             ("1.32.0-rc.1", "1.32.0-rc.1", true),
         ] {
@@ -229,19 +216,19 @@ mod tests {
             "1",
             "latest",
             "1.x",
-            "1.30.2.1",
-            "1.30.-2",
-            "1.30.2-",
-            "1.30.2-../..",
+            "1.31.2.1",
+            "1.31.-2",
+            "1.31.2-",
+            "1.31.2-../..",
             "1.2/../..",
-            "1.30-rc.1",
+            "1.31-rc.1",
         ] {
             assert!(refusal(text).what.contains("is not a version"), "{text:?}");
         }
         for text in ["1.14.10", "1.29", "1.99", "2.1", "0.20.2"] {
             assert_eq!(refusal(text), Release::unsupported(text));
         }
-        assert_eq!(refusal("1.25").fix, "use Kubernetes 1.30 to 1.38");
+        assert_eq!(refusal("1.25").fix, "use Kubernetes 1.31 to 1.38");
     }
 
     #[test]

@@ -51,7 +51,7 @@ fn complete(provisioner: &Provisioner, own: &str, role: Role) -> Result<String> 
             documents::merge(document, &needed[kind]);
         }
     }
-    documents::text(documents, provisioner.release())
+    documents::text(&documents)
 }
 
 /// The configuration of `kubeadm init`.
@@ -103,7 +103,7 @@ fn kubelet(provisioner: &Provisioner, driver: &str) -> Value {
     context! {
         cgroup_driver => driver,
         // With cgroup v2, systemd is the driver.
-        tolerate_cgroup_v1 => driver == "cgroupfs" && provisioner.release().refuses_cgroup_v1,
+        tolerate_cgroup_v1 => driver == "cgroupfs",
         container => provisioner.in_containers,
     }
 }
@@ -120,7 +120,6 @@ pub(super) fn join(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) 
 
 fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
     context! {
-        api => provisioner.release().kubeadm_api,
         version => provisioner.image.software.kubernetes.programs.version.to_string(),
         etcd_tag => provisioner.image.software.etcd.version.to_string(),
         coredns_tag => provisioner.image.software.coredns.as_ref().map(|coredns| coredns.version.to_string()),
@@ -140,11 +139,9 @@ mod tests {
 
     #[test]
     fn cgroup_v1_is_tolerated_where_the_machine_has_it() {
-        for (version, driver, tolerated) in [
-            ("1.30.9", "cgroupfs", false),
-            ("1.31.0", "cgroupfs", true),
-            ("1.36.2", "systemd", false),
-        ] {
+        for (version, driver, tolerated) in
+            [("1.31.0", "cgroupfs", true), ("1.36.2", "systemd", false)]
+        {
             let provisioner = crate::testing::provisioner("stacked-3", version);
             let master = provisioner.cluster.masters().next().unwrap();
             let config = init(&provisioner, master, driver).unwrap();
@@ -158,67 +155,63 @@ mod tests {
 
     #[test]
     fn the_files_for_external_etcd_stay_the_same() {
-        for version in ["1.30.0", "1.36.2"] {
-            let provisioner = crate::testing::provisioner("external-etcd", version);
-            let master = provisioner.cluster.masters().next().unwrap();
-            let member = provisioner.cluster.members().next().unwrap();
-            let parts = [
-                etcd(&provisioner, member).unwrap(),
-                etcd_kubelet(&provisioner, "cgroupfs").unwrap(),
-                init(&provisioner, master, "cgroupfs").unwrap(),
-            ];
-            insta::assert_snapshot!(format!("external-etcd-{version}"), parts.join("======\n"));
-        }
+        let version = "1.36.2";
+        let provisioner = crate::testing::provisioner("external-etcd", version);
+        let master = provisioner.cluster.masters().next().unwrap();
+        let member = provisioner.cluster.members().next().unwrap();
+        let parts = [
+            etcd(&provisioner, member).unwrap(),
+            etcd_kubelet(&provisioner, "cgroupfs").unwrap(),
+            init(&provisioner, master, "cgroupfs").unwrap(),
+        ];
+        insta::assert_snapshot!(format!("external-etcd-{version}"), parts.join("======\n"));
     }
 
     #[test]
     fn kubeadm_waits_longer_on_a_slow_host() {
-        for (version, api) in [("1.30.0", "v1beta3"), ("1.31.0", "v1beta4")] {
-            let values = context! { api, version, timeout => timeout(DEFAULT_TIMEOUT * 8), node => "master1", control_plane => true };
-            let files = [
-                include_str!("kubeadm-init.yaml"),
-                include_str!("kubeadm-join.yaml"),
-            ];
-            let mut environment = minijinja::Environment::new();
-            environment.set_undefined_behavior(minijinja::UndefinedBehavior::Lenient);
-            let rendered = files.map(|file| environment.render_str(file, values.clone()).unwrap());
-            let provisioner = crate::testing::provisioner("stacked-3", version);
-            let complete = |own: String| complete(&provisioner, &own, Role::Master).unwrap();
-            let rendered = rendered.map(complete).join("======\n");
-            insta::assert_snapshot!(format!("slow-{version}"), rendered);
-        }
+        let version = "1.31.0";
+        let values = context! { version, timeout => timeout(DEFAULT_TIMEOUT * 8), node => "master1", control_plane => true };
+        let files = [
+            include_str!("kubeadm-init.yaml"),
+            include_str!("kubeadm-join.yaml"),
+        ];
+        let mut environment = minijinja::Environment::new();
+        environment.set_undefined_behavior(minijinja::UndefinedBehavior::Lenient);
+        let rendered = files.map(|file| environment.render_str(file, values.clone()).unwrap());
+        let provisioner = crate::testing::provisioner("stacked-3", version);
+        let complete = |own: String| complete(&provisioner, &own, Role::Master).unwrap();
+        let rendered = rendered.map(complete).join("======\n");
+        insta::assert_snapshot!(format!("slow-{version}"), rendered);
         assert_eq!(timeout(DEFAULT_TIMEOUT), None);
     }
 
     #[test]
-    fn the_settings_of_the_user_are_in_all_files_of_every_version() {
-        for version in ["1.30.0", "1.36.2"] {
-            let provisioner = crate::testing::with_settings("external-etcd", version);
-            let masters: Vec<_> = provisioner.cluster.masters().collect();
-            let member = provisioner.cluster.members().next().unwrap();
-            let parts = [
-                init(&provisioner, masters[0], "cgroupfs").unwrap(),
-                join(&provisioner, masters[1], "sha256:0123456789abcdef").unwrap(),
-                etcd(&provisioner, member).unwrap(),
-            ];
-            insta::assert_snapshot!(format!("settings-{version}"), parts.join("======\n"));
-        }
+    fn the_settings_of_the_user_are_in_all_files() {
+        let version = "1.36.2";
+        let provisioner = crate::testing::with_settings("external-etcd", version);
+        let masters: Vec<_> = provisioner.cluster.masters().collect();
+        let member = provisioner.cluster.members().next().unwrap();
+        let parts = [
+            init(&provisioner, masters[0], "cgroupfs").unwrap(),
+            join(&provisioner, masters[1], "sha256:0123456789abcdef").unwrap(),
+            etcd(&provisioner, member).unwrap(),
+        ];
+        insta::assert_snapshot!(format!("settings-{version}"), parts.join("======\n"));
     }
 
     #[test]
     fn the_files_for_kubeadm_stay_the_same() {
-        for version in ["1.30.0", "1.36.2"] {
-            let provisioner = crate::testing::provisioner("stacked-3", version);
-            let masters: Vec<_> = provisioner.cluster.masters().collect();
-            insta::assert_snapshot!(
-                format!("init-{version}"),
-                init(&provisioner, masters[0], "cgroupfs").unwrap()
-            );
-            let hash = "sha256:0123456789abcdef";
-            insta::assert_snapshot!(
-                format!("join-{version}"),
-                join(&provisioner, masters[1], hash).unwrap()
-            );
-        }
+        let version = "1.36.2";
+        let provisioner = crate::testing::provisioner("stacked-3", version);
+        let masters: Vec<_> = provisioner.cluster.masters().collect();
+        insta::assert_snapshot!(
+            format!("init-{version}"),
+            init(&provisioner, masters[0], "cgroupfs").unwrap()
+        );
+        let hash = "sha256:0123456789abcdef";
+        insta::assert_snapshot!(
+            format!("join-{version}"),
+            join(&provisioner, masters[1], hash).unwrap()
+        );
     }
 }

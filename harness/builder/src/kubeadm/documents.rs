@@ -1,8 +1,7 @@
-//! Merges the user's patches into the generated kubeadm documents, and serializes the result for one
-//! release of Kubernetes. Until then, all documents have the shape of v1beta4.
+//! Merges the user's patches into the generated kubeadm documents, which have the shape of v1beta4.
 
-use quorate_model::{Release, Role};
-use serde_json::{Map, Value as Json, json};
+use quorate_model::Role;
+use serde_json::Value as Json;
 
 use crate::provisioner::Result;
 use crate::recipe::Kubeadm;
@@ -63,52 +62,12 @@ pub(super) fn patched(generated: &str, user: &Kubeadm, role: Role) -> Result<Vec
     Ok(documents)
 }
 
-/// Serializes the documents as one YAML file, in the API version that the release reads.
-pub(super) fn text(mut documents: Vec<Json>, release: &Release) -> Result<String> {
-    if release.kubeadm_api != "v1beta4" {
-        let own = |document: &&mut Json| document["apiVersion"] == "kubeadm.k8s.io/v1beta4";
-        for document in documents.iter_mut().filter(own) {
-            downgrade(document, release.kubeadm_api);
-        }
-    }
+/// Serializes the documents as one YAML file.
+pub(super) fn text(documents: &[Json]) -> Result<String> {
     let texts = documents.iter().map(serde_saphyr::to_string);
     Ok(texts
         .collect::<std::result::Result<Vec<_>, _>>()?
         .join("---\n"))
-}
-
-/// Converts a document to v1beta3. Fields that only v1beta4 has stay, so that kubeadm reports them.
-fn downgrade(document: &mut Json, version: &str) {
-    document["apiVersion"] = format!("kubeadm.k8s.io/{version}").into();
-    // `--skip-phases` has the same effect.
-    if document["proxy"] == json!({ "disabled": true }) {
-        remove(document, "proxy");
-    }
-    for list in [
-        "/apiServer/extraArgs",
-        "/controllerManager/extraArgs",
-        "/scheduler/extraArgs",
-        "/etcd/local/extraArgs",
-        "/nodeRegistration/kubeletExtraArgs",
-    ] {
-        if let Some(flags) = document.pointer_mut(list) {
-            *flags = by_name(flags).into();
-        }
-    }
-}
-
-/// Converts a list of flags to a mapping. The values of a repeated flag are joined with commas.
-fn by_name(flags: &Json) -> Map<String, Json> {
-    let mut by_name = Map::new();
-    for flag in flags.as_array().into_iter().flatten() {
-        let [name, value] = ["name", "value"].map(|key| flag[key].as_str().unwrap_or_default());
-        let value = match by_name.get(name).and_then(Json::as_str) {
-            Some(earlier) => format!("{earlier},{value}"),
-            None => value.to_owned(),
-        };
-        by_name.insert(name.to_owned(), value.into());
-    }
-    by_name
 }
 
 fn remove(mapping: &mut Json, field: &str) {
@@ -119,6 +78,8 @@ fn remove(mapping: &mut Json, field: &str) {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

@@ -15,7 +15,7 @@ nodeRegistration:
   kubeletExtraArgs:
   - name: node-ip
     value: {{ address }}
-{%- if timeout and api == "v1beta4" %}
+{%- if timeout %}
 timeouts:
   controlPlaneComponentHealthCheck: {{ timeout }}m0s
   kubeletHealthCheck: {{ timeout }}m0s
@@ -27,10 +27,8 @@ apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: v{{ version }}
 controlPlaneEndpoint: {{ balancer }}
-{%- if api == "v1beta4" %}
 # Each new connection takes less processor time than with RSA.
 encryptionAlgorithm: ECDSA-P256
-{%- endif %}
 etcd:
 {%- if etcd %}
   external:
@@ -48,10 +46,6 @@ etcd:
 {%- if coredns_tag %}
 dns:
   imageTag: {{ coredns_tag }}
-{%- endif %}
-{%- if timeout and api != "v1beta4" %}
-apiServer:
-  timeoutForControlPlane: {{ timeout }}m0s
 {%- endif %}
 networking:
   podSubnet: {{ pod_subnet }}

@@ -6,9 +6,6 @@ discovery:
     token: {{ token }}
     caCertHashes:
     - {{ ca_hash }}
-{%- if timeout and api != "v1beta4" %}
-  timeout: {{ timeout }}m0s
-{%- endif %}
 {%- if control_plane %}
 controlPlane:
   localAPIEndpoint:
@@ -24,7 +21,7 @@ nodeRegistration:
   kubeletExtraArgs:
   - name: node-ip
     value: {{ address }}
-{%- if timeout and api == "v1beta4" %}
+{%- if timeout %}
 timeouts:
   controlPlaneComponentHealthCheck: {{ timeout }}m0s
   kubeletHealthCheck: {{ timeout }}m0s

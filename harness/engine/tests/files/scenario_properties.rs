@@ -75,7 +75,7 @@ fn every_shipped_file_is_valid_and_names_its_schema() {
 fn a_network_that_is_asked_for_moves_every_machine() {
     let options = LoadOptions {
         network: Some("10.9.8.0/24".parse().unwrap()),
-        kubernetes_version: Some("v1.30.2".parse().unwrap()),
+        kubernetes_version: Some("v1.31.2".parse().unwrap()),
         overrides: vec!["kubernetes.network-plugin=calico:3.30.0".parse().unwrap()],
         ..LoadOptions::default()
     };
@@ -93,7 +93,7 @@ fn a_network_that_is_asked_for_moves_every_machine() {
         ["10.9.8.200", "10.9.8.10", "10.9.8.20", "10.9.8.30"]
     );
     let recipe = Recipe::of(&topology).unwrap();
-    assert_eq!(recipe.kubernetes.version, "1.30.2".parse().ok());
+    assert_eq!(recipe.kubernetes.version, "1.31.2".parse().ok());
     assert_eq!(
         recipe.kubernetes.network_plugin.to_string(),
         "calico:3.30.0"

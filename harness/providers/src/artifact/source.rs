@@ -325,7 +325,7 @@ pub(super) mod tests {
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");
         let new = temp.path().join("new");
-        fake_programs(&old, "1.30.2");
+        fake_programs(&old, "1.33.2");
         fake_programs(&new, "1.31.2");
         fake_programs(
             &cache.folder("kubernetes").join("mirror-x-v1.31.2"),
@@ -338,7 +338,7 @@ pub(super) mod tests {
         ];
         for (wanted, folder) in [
             (None, &old),
-            (wanted("1.30"), &old),
+            (wanted("1.33"), &old),
             (wanted("1.31.2"), &new),
         ] {
             let found = obtain_from(&sources, &wanted, &cache).await.unwrap();
@@ -351,7 +351,7 @@ pub(super) mod tests {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");
-        fake_programs(&old, "1.30.2");
+        fake_programs(&old, "1.33.2");
         let sources = [
             SoftwareSource::Folder(old),
             SoftwareSource::Folder("/nonexistent".into()),

@@ -342,7 +342,7 @@ pub(super) mod tests {
             "lacks kubelet"
         );
         let other = temp.path().join("other");
-        fake_programs(&other, "1.30.0");
+        fake_programs(&other, "1.33.0");
         std::fs::rename(other.join("kubelet"), path.join("kubelet")).unwrap();
         let error = obtain_from(std::slice::from_ref(&source), &None, &cache)
             .await

@@ -19,23 +19,7 @@ fn errors(call: &str) -> String {
 }
 
 #[test]
-fn the_calls_of_kubeadm_and_of_our_scripts_and_docs_are_accepted() {
-    // kubeadm 1.30. Later releases do not call crictl.
-    for endpoints in ["-r unix:///c.sock", "-r unix:///c.sock -i unix:///c.sock"] {
-        for call in [
-            "info",
-            "pods -q",
-            "-D=false pods -q",
-            "stopp 1f",
-            "rmp 1f",
-            "pull r/pause:3.9",
-            "inspecti r/pause:3.9",
-            "-D=false info -o go-template --template {{.config.sandboxImage}}",
-        ] {
-            let errors = errors(&format!("{endpoints} {call}"));
-            assert!(!errors.contains("does not support"), "{call}: {errors}");
-        }
-    }
+fn the_calls_of_our_scripts_and_docs_are_accepted() {
     for call in [
         "--runtime-endpoint unix:///c.sock ps -a",
         "--runtime-endpoint=unix:///c.sock logs 1f",
@@ -63,7 +47,6 @@ fn everything_else_is_refused() {
         ("exec 1f date", "exec 1f date"),
         ("stats", "stats"),
         ("--debug ps", "--debug"),
-        ("-D=true ps", "-D=true"),
         ("ps --state exited", "ps --state"),
         ("ps --all=false", "ps --all="),
         ("ps -o json", "ps -o"),

@@ -72,7 +72,7 @@ fn cache() -> (tempfile::TempDir, Cache) {
 #[test]
 fn the_needed_etcd_depends_on_the_version_of_kubernetes() {
     for (kubernetes, tag, preferred, oldest) in [
-        ("1.30.3", "3.5.12-0", "3.5.12", "3.4.0"),
+        ("1.31.3", "3.5.12-0", "3.5.12", "3.5.11"),
         ("1.35.1", "3.6.6-0", "3.6.6", "3.5.11"),
         ("1.36.2", "3.6.8-0", "3.6.8", "3.6.0"),
     ] {
@@ -88,7 +88,7 @@ fn the_needed_etcd_depends_on_the_version_of_kubernetes() {
 async fn debians_etcd_is_used_only_if_it_is_new_enough() {
     let (_temp, cache) = cache();
     let sources = [SoftwareSource::Debian, SoftwareSource::Cache];
-    let old = obtain_from(&sources, &needed_by("1.30.3", "3.5.12-0"), &cache)
+    let old = obtain_from(&sources, &needed_by("1.31.3", "3.5.12-0"), &cache)
         .await
         .unwrap();
     assert_eq!((old.version, old.folder), (Version::new(3, 5, 16), None));

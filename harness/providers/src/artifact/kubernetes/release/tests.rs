@@ -87,13 +87,13 @@ async fn a_site_without_the_release_or_without_an_answer_is_skipped() {
     let (url, _site) = with_release("1.31.2").serve();
     let (_temp, context) = cache();
     let missing = format!(
-        "{url}/release/v1.30.0/bin/linux/{}/kubeadm.sha256: 404 Not Found",
+        "{url}/release/v1.33.0/bin/linux/{}/kubeadm.sha256: 404 Not Found",
         architecture()
     );
-    assert_eq!(refusal(&url, "1.30.0", &context).await, missing);
+    assert_eq!(refusal(&url, "1.33.0", &context).await, missing);
     assert_eq!(
-        refusal(&url, "1.30", &context).await,
-        format!("{url}/release/stable-1.30.txt: 404 Not Found")
+        refusal(&url, "1.33", &context).await,
+        format!("{url}/release/stable-1.33.txt: 404 Not Found")
     );
     let url = format!(
         "http://{}",
