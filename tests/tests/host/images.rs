@@ -96,12 +96,6 @@ async fn archives_bring_images_by_their_names_and_changes_are_noticed() {
     let old = bring(folder, &busybox(folder, "shop:dev", "old")).await;
     let new = bring(folder, &busybox(folder, "shop:dev", "new")).await;
     assert!(old.keys().eq(new.keys()) && old != new, "{old:?} {new:?}");
-
-    let to = "oci-archive:oci.tar:shop:dev";
-    let convert = cmd!("skopeo", "copy", "-q", "docker-archive:busybox.tar", to);
-    convert.dir(folder).run().unwrap();
-    let oci = bring(folder, &folder.join("oci.tar")).await;
-    assert!(oci.keys().eq(["docker.io/library/shop:dev"]), "{oci:?}");
 }
 
 #[tokio::main]

@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 use super::LoadOptions;
 
 /// How the names of archives end. Compressed ones are refused with a fix.
-const ARCHIVES: [&str; 6] = [".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.zst", ".oci"];
+const ARCHIVES: [&str; 5] = [".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.zst"];
 
 /// The schema of `images`.
 pub(super) fn schema() -> Json {

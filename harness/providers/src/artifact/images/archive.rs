@@ -1,6 +1,5 @@
-//! Finds the images in an archive, in the format of `docker save` or of OCI.
+//! Finds the images in an archive, in the format of `docker save`.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
 use std::io;
@@ -12,23 +11,10 @@ use quorate_model::problem::Problem;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-const SAVE_TIMEOUT: &str =
+const SAVE_HINT: &str =
     "write it with `docker save --output FILE NAME:TAG`, and do not compress it";
-/// The name of an image in an OCI archive. Many programs write only the tag there.
-const OCI_NAME: &str = "org.opencontainers.image.ref.name";
-/// Where those programs write the full name.
-const FULL_NAME: &str = "io.containerd.image.name";
 /// The size limit for the list of images in an archive.
 const LIST: u64 = 1 << 20;
-
-/// Where an image is in its archive.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Position {
-    /// Its index in `manifest.json`.
-    Docker(usize),
-    /// Its name in `index.json`, unless it is the only image.
-    Oci(Option<String>),
-}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -36,19 +22,8 @@ struct Saved {
     repo_tags: Option<Vec<String>>,
 }
 
-#[derive(Deserialize)]
-struct Index {
-    manifests: Vec<Listed>,
-}
-
-#[derive(Deserialize)]
-struct Listed {
-    #[serde(default)]
-    annotations: BTreeMap<String, String>,
-}
-
-/// The images in an archive, once for each name. Fails unless there is one.
-pub fn images(archive: &Path) -> Result<Vec<(ImageName, Position)>, Problem> {
+/// The images in an archive, once for each name, with their index. Fails unless there is one.
+pub fn images(archive: &Path) -> Result<Vec<(ImageName, usize)>, Problem> {
     let path = archive.display();
     let unreadable = |reason: &dyn Display| {
         let fix = "check the path, which is relative to the file that names it";
@@ -60,36 +35,22 @@ pub fn images(archive: &Path) -> Result<Vec<(ImageName, Position)>, Problem> {
     let file = File::open(archive).map_err(|error| unreadable(&error))?;
     let Ok(Some(images)) = list(&file) else {
         let problem = format!("{path} is not an archive of container images");
-        return Err(Problem::new(problem, SAVE_TIMEOUT));
+        return Err(Problem::new(problem, SAVE_HINT));
     };
     if images.is_empty() {
         let problem = format!("no image in {path} has a name");
-        return Err(Problem::new(problem, SAVE_TIMEOUT));
+        return Err(Problem::new(problem, SAVE_HINT));
     }
     Ok(images)
 }
 
-fn list(archive: &File) -> io::Result<Option<Vec<(ImageName, Position)>>> {
-    if let Some(saved) = read::<Vec<Saved>>(archive, "manifest.json")? {
-        let named = |(index, image): (usize, Saved)| {
-            let tags = image.repo_tags.into_iter().flatten();
-            tags.filter_map(move |tag| Some((ImageName::parse(&tag)?, Position::Docker(index))))
-        };
-        return Ok(Some(
-            saved.into_iter().enumerate().flat_map(named).collect(),
-        ));
-    }
-    let Some(Index { manifests }) = read(archive, "index.json")? else {
-        return Ok(None);
+fn list(archive: &File) -> io::Result<Option<Vec<(ImageName, usize)>>> {
+    let named = |(index, image): (usize, Saved)| {
+        let tags = image.repo_tags.into_iter().flatten();
+        tags.filter_map(move |tag| Some((ImageName::parse(&tag)?, index)))
     };
-    let named = |Listed { annotations }: &Listed| {
-        let short = annotations.get(OCI_NAME);
-        let full = short.filter(|name| name.contains([':', '/']));
-        let name = ImageName::parse(annotations.get(FULL_NAME).or(full)?)?;
-        let position = short.filter(|_| manifests.len() > 1).cloned();
-        Some((name, Position::Oci(position)))
-    };
-    Ok(Some(manifests.iter().filter_map(named).collect()))
+    let saved = read::<Vec<Saved>>(archive, "manifest.json")?;
+    Ok(saved.map(|saved| saved.into_iter().enumerate().flat_map(named).collect()))
 }
 
 /// Reads a JSON file at the top of an archive.

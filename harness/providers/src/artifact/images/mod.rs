@@ -260,7 +260,7 @@ impl Images {
                     .arg(&id);
                 let saved = save.deadline(SAVE_TIMEOUT).run_async(cancel).await;
                 saved.map_err(ArtifactError::command(&format!("save {name}")))?;
-                let origin = Origin::archive(name, archive::Position::Docker(0));
+                let origin = Origin::archive(name, 0);
                 origin.import(&entry, cancel).await?
             }
         };

@@ -11,7 +11,6 @@ use quorate_remote::process::{Command, ProcessError};
 use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use super::archive::Position;
 use super::store::Entry;
 use crate::artifact::error::{ArtifactError, Result};
 use crate::artifact::tools;
@@ -35,8 +34,12 @@ pub(super) struct Origin {
 
 #[derive(Debug)]
 enum Place {
-    Registry { name: ImageName, has_tls: bool },
-    Archive(Position),
+    Registry {
+        name: ImageName,
+        has_tls: bool,
+    },
+    /// The index of the image in the archive.
+    Archive(usize),
 }
 
 impl Origin {
@@ -63,17 +66,17 @@ impl Origin {
     }
 
     /// The archive in the work folder.
-    pub(super) fn archive(wanted: &ImageName, position: Position) -> Self {
+    pub(super) fn archive(wanted: &ImageName, index: usize) -> Self {
         Self {
             wanted: wanted.clone(),
-            place: Place::Archive(position),
+            place: Place::Archive(index),
         }
     }
 
     /// The same image even if its tag moves meanwhile.
     pub(super) fn with_digest(&self, digest: &str) -> Self {
         let place = match &self.place {
-            Place::Archive(position) => Place::Archive(position.clone()),
+            Place::Archive(index) => Place::Archive(position.clone()),
             Place::Registry { name, has_tls } => Place::Registry {
                 name: ImageName {
                     reference: digest.to_owned(),
@@ -185,11 +188,9 @@ impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.place {
             Place::Registry { name, .. } => write!(f, "docker://{name}"),
-            Place::Archive(Position::Docker(index)) => {
+            Place::Archive(index) => {
                 write!(f, "docker-archive:{ARCHIVE}:@{index}")
             }
-            Place::Archive(Position::Oci(None)) => write!(f, "oci-archive:{ARCHIVE}"),
-            Place::Archive(Position::Oci(Some(name))) => write!(f, "oci-archive:{ARCHIVE}:{name}"),
         }
     }
 }
