@@ -3,7 +3,7 @@
 //! Fuel stops long loops and long text, but it does not see everything. A long chain of operators
 //! overflows the stack of the compiler. A list that contains another list twice, 50 levels deep,
 //! costs almost no fuel, but printing it never ends. So a file has only short tags, and no way to
-//! put a variable into a list or to make a list longer.
+//! build or extend a list.
 
 use std::sync::Arc;
 
@@ -85,7 +85,6 @@ fn environment() -> Environment<'static> {
     environment.add_filter("last", filters::last);
     environment.add_filter("length", filters::length);
     environment.add_filter("lower", filters::lower);
-    environment.add_filter("replace", filters::replace);
     environment.add_filter("reverse", filters::reverse);
     environment.add_filter("upper", filters::upper);
     environment.add_test("defined", tests::is_defined);
@@ -100,7 +99,7 @@ fn check(template: &Arc<Source>) -> Result<(), TemplateError> {
     let in_tags = tokens.filter(|(token, _)| !matches!(token, Token::TemplateData(_)));
     let (tokens, spans): (Vec<Token<'_>>, Vec<Span>) = in_tags.take(MOST_TOKENS + 1).unzip();
     for (at, span) in spans.iter().enumerate() {
-        if let Some(problem) = unsupported(&tokens[..at], &tokens[at], &tokens[at + 1..]) {
+        if let Some(problem) = unsupported(&tokens[..at], &tokens[at]) {
             return Err(TemplateError {
                 place: Place::new(
                     template,
@@ -114,7 +113,7 @@ fn check(template: &Arc<Source>) -> Result<(), TemplateError> {
     Ok(())
 }
 
-fn unsupported(before: &[Token<'_>], token: &Token<'_>, after: &[Token<'_>]) -> Option<Problem> {
+fn unsupported(before: &[Token<'_>], token: &Token<'_>) -> Option<Problem> {
     if before.len() == MOST_TOKENS {
         let problem = format!("the tags have more than {MOST_TOKENS} words and symbols");
         return Some(Problem::new(problem, "replace some tags with their values"));
@@ -122,13 +121,6 @@ fn unsupported(before: &[Token<'_>], token: &Token<'_>, after: &[Token<'_>]) -> 
     let too_long = || {
         let problem = format!("this string is longer than {LONGEST_STRING} bytes");
         Problem::new(problem, "write the text outside of the tag")
-    };
-    let not_constant = || {
-        let problem = "a list of values or arguments can contain only numbers and strings";
-        Problem::new(
-            problem,
-            "write the values themselves, or use `masters[:2]` for some of the masters",
-        )
     };
     match token {
         Token::Str(text) if text.len() > LONGEST_STRING => Some(too_long()),
@@ -157,12 +149,11 @@ fn unsupported(before: &[Token<'_>], token: &Token<'_>, after: &[Token<'_>]) -> 
             "Quorate does not support mappings in tags",
             "use `if` instead",
         )),
-        Token::BracketOpen if !is_index(before) && !closes_after_constants(after) => {
-            Some(not_constant())
-        }
-        Token::Comma if !(opens_before_constants(before) && closes_after_constants(after)) => {
-            Some(not_constant())
-        }
+        Token::BracketOpen if is_index(before) => None,
+        Token::BracketOpen | Token::Comma => Some(Problem::new(
+            "Quorate does not support lists and commas in tags",
+            "use `or` for alternatives, or `masters[:2]` for some of the masters",
+        )),
         _ => None,
     }
 }
@@ -176,25 +167,4 @@ fn is_index(before: &[Token<'_>]) -> bool {
         Some(Token::BracketClose | Token::ParenClose) => true,
         _ => false,
     }
-}
-
-fn opens_before_constants(before: &[Token<'_>]) -> bool {
-    matches!(
-        before.iter().rfind(|token| !is_constant_or_comma(token)),
-        Some(Token::BracketOpen | Token::ParenOpen)
-    )
-}
-
-fn closes_after_constants(after: &[Token<'_>]) -> bool {
-    matches!(
-        after.iter().find(|token| !is_constant_or_comma(token)),
-        Some(Token::BracketClose | Token::ParenClose)
-    )
-}
-
-fn is_constant_or_comma(token: &Token<'_>) -> bool {
-    matches!(
-        token,
-        Token::Str(_) | Token::String(_) | Token::Int(_) | Token::Float(_) | Token::Comma
-    )
 }

@@ -245,16 +245,10 @@ fn tags_cannot_build_huge_values() {
         ("{{ masters + masters }}", "does not support `+` and `*`"),
         (
             "{% for x in [masters] %}{% endfor %}",
-            "can contain only numbers and strings",
+            "does not support lists",
         ),
-        (
-            "{{ (masters, masters) }}",
-            "can contain only numbers and strings",
-        ),
-        (
-            "{{ (masters or 1, 1) }}",
-            "can contain only numbers and strings",
-        ),
+        ("{{ (masters, masters) }}", "does not support lists"),
+        ("{{ (masters or 1, 1) }}", "does not support lists"),
         ("{{ { 1: masters } }}", "does not support mappings"),
         ("{{ namespace(x=1) }}", "unknown function"),
         ("{{ range(99999) | last }}", "unknown function"),
@@ -268,7 +262,7 @@ fn tags_cannot_build_huge_values() {
 
 #[test]
 fn ordinary_tags_work() {
-    let tags = "{% if check in ['tcp', 'readyz'] %}# {{ fall - 1 }} {{ masters[0].ip | replace('.', '-') }}{% endif %}\
+    let tags = "{% if check == 'tcp' or check == 'readyz' %}# {{ fall - 1 }} {{ masters[0].ip }}{% endif %}\
                 {% for master in masters[1:] | reverse %} {{ loop.index }} {{ master.name | upper }}{% endfor %}";
     assert_haproxy_accepted(&format!("{LISTEN}{tags}"));
 }
