@@ -4,7 +4,6 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use duct::cmd;
 use quorate_model::ImageName;
 use quorate_model::record::Recorder;
 use quorate_model::source::Source;

@@ -117,7 +117,7 @@ fn mistakes_are_shown_in_the_command_line() {
         ("load-balancer.chek=readyz", "<command line>:1:15"),
         ("load-balancer.check=redy", "<command line>:1:21"),
         ("extends=stacked-5", "with `--topology`"),
-        ("network.name=x", "is not a mapping"),
+        ("machines.master1.cpus.name=x", "is not a mapping"),
         ("workload.1.set.replicas=3", "write a number from 0 to 0"),
     ] {
         let keys = "topology: stacked-3\nworkload: [{ chart: ./shop }]";

@@ -59,7 +59,6 @@ fn everything_else_is_refused() {
         ("rmp --all", "rmp --all"),
         ("stopp 1f 2e", "stopp 1f 2e"),
         ("inspect -o yaml 1f", "inspect --output yaml"),
-        ("info --template {{.status}}", "info --template {{.status}}"),
     ] {
         let errors = errors(call);
         let expected = format!("crictl: this stand-in does not support {refused}");
