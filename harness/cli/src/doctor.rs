@@ -10,7 +10,6 @@ use quorate_providers::artifact::SoftwareRequest;
 use quorate_providers::machine::doctor;
 use quorate_providers::machine::finding::Finding;
 use quorate_providers::machine::host::Host;
-use quorate_runner::state::{Owner, RunFolder};
 use tokio_util::sync::CancellationToken;
 
 use crate::Exit;
@@ -47,7 +46,6 @@ pub(crate) async fn run(args: Args) -> Exit {
     )?;
     let mut examination =
         doctor::examine(&Host::here(), args.provider.as_deref(), &cluster).await?;
-    examination.host.extend(killed_runs());
     let kubernetes = Recipe::of(&cluster).map(|recipe| recipe.kubernetes.clone());
     let request = SoftwareRequest {
         version: kubernetes
@@ -70,14 +68,4 @@ pub(crate) async fn run(args: Args) -> Exit {
     } else {
         printed
     }
-}
-
-/// Machines of killed runs still use memory and networks.
-fn killed_runs() -> Option<Finding> {
-    let folders = RunFolder::all().ok()?;
-    let killed = folders
-        .iter()
-        .filter(|folder| matches!(folder.owner(), Ok(Owner::Orphaned) | Err(_)));
-    let killed: Vec<&str> = killed.map(RunFolder::run).collect();
-    (!killed.is_empty()).then(|| Finding::earlier_runs(&killed))
 }

@@ -56,14 +56,14 @@ fn is_requirement(text: &str) -> bool {
     }
 }
 
-fn is_key(key: &str) -> bool {
+pub(crate) fn is_key(key: &str) -> bool {
     match key.split_once('/') {
         Some((prefix, word)) => prefix.split('.').all(name::is_label) && is_word(word),
         None => is_word(key),
     }
 }
 
-fn is_word(word: &str) -> bool {
+pub(crate) fn is_word(word: &str) -> bool {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric();
     word.len() <= 63
         && word.starts_with(is_plain)

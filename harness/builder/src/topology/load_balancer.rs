@@ -9,7 +9,7 @@ use quorate_model::source::Source;
 use quorate_model::text::quoted;
 use quorate_model::{Cluster, Role, Service};
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, Value, Words, at_most, duration, file, number,
+    Field, Node, Problems, Scope, Table, Value, Words, at_most, boolean, duration, file, number,
     number_schema, overrides, text, text_schema,
 };
 use serde_json::{Value as Json, json};
@@ -29,11 +29,6 @@ static ON: Words<()> = Words {
 static CHECK: Words<&str> = Words {
     what: "a health check",
     words: &[("tcp", "tcp"), ("readyz", "readyz")],
-};
-
-static BOOLEAN: Words<bool> = Words {
-    what: "`true` or `false`",
-    words: &[("true", true), ("false", false)],
 };
 
 /// HAProxy's algorithms that make sense for API servers.
@@ -150,7 +145,7 @@ pub(super) fn decode(
         .unwrap_or("tcp");
     let settings = context! {
         check => check,
-        shutdown_sessions => fields.read("shutdown-sessions", problems, |n, p| BOOLEAN.decode(n, p)).unwrap_or(check == "readyz"),
+        shutdown_sessions => fields.read("shutdown-sessions", problems, boolean).unwrap_or(check == "readyz"),
         balance => fields.read("balance", problems, |n, p| BALANCE.decode(n, p)).unwrap_or("roundrobin"),
         fall => count("fall", 1, 3, problems),
         rise => count("rise", 1, 2, problems),

@@ -65,20 +65,6 @@ impl Finding {
         }
     }
 
-    /// Killed runs that left something behind.
-    pub fn earlier_runs(runs: &[&str]) -> Self {
-        let found = format!(
-            "killed runs left machines or networks behind: {}",
-            runs.join(", ")
-        );
-        Self::new(
-            "earlier runs",
-            Status::Limited,
-            found,
-            "remove them with `quorate clean`; `quorate runs --machines` lists them",
-        )
-    }
-
     /// An error that keeps a run from choosing its Kubernetes.
     pub fn downloads(error: &ArtifactError) -> Self {
         let message = error.to_string();

@@ -1,10 +1,10 @@
 //! The labels and taints of a machine.
 
+use quorate_model::Role;
 use quorate_model::text::quoted;
-use quorate_model::{Machine, Role};
 use serde_json::{Value as Json, json};
 
-use crate::{Node, Problems, list, name, text_schema};
+use crate::{Node, Problems, list, selector, text_schema};
 
 const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
 
@@ -66,30 +66,6 @@ pub(super) fn taints(
     Some(taints.collect())
 }
 
-/// Reports taints that leave no node for CoreDNS.
-pub(super) fn check_room_for_dns<'a>(
-    node: &Node,
-    machines: impl Iterator<Item = &'a Machine>,
-    problems: &mut Problems,
-) {
-    let repels = |taint: &String| {
-        !taint.ends_with(":PreferNoSchedule")
-            && !taint.starts_with("CriticalAddonsOnly")
-            && taint != "node-role.kubernetes.io/control-plane:NoSchedule"
-    };
-    let mut nodes = machines
-        .filter(|machine| matches!(machine.role, Role::Master | Role::Worker))
-        .peekable();
-    if nodes.peek().is_some() && nodes.all(|node| node.taints.iter().any(repels)) {
-        problems
-            .error(
-                &node.place,
-                "all nodes have taints that CoreDNS does not tolerate",
-            )
-            .fix("remove the taints of one node");
-    }
-}
-
 fn require_node(node: &Node, role: Option<Role>, problems: &mut Problems) -> Option<()> {
     if matches!(role, Some(Role::Balancer | Role::Etcd)) {
         problems
@@ -102,17 +78,5 @@ fn require_node(node: &Node, role: Option<Role>, problems: &mut Problems) -> Opt
 
 /// Whether Kubernetes allows this key and this value.
 fn is_pair(key: &str, value: &str) -> bool {
-    let is_word = |word: &str| {
-        word.len() <= 63
-            && word.starts_with(|it: char| it.is_ascii_alphanumeric())
-            && word.ends_with(|it: char| it.is_ascii_alphanumeric())
-            && word
-                .chars()
-                .all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
-    };
-    let is_key = match key.split_once('/') {
-        Some((domain, word)) => domain.split('.').all(name::is_label) && is_word(word),
-        None => is_word(key),
-    };
-    is_key && (value.is_empty() || is_word(value))
+    selector::is_key(key) && (value.is_empty() || selector::is_word(value))
 }

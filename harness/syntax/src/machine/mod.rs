@@ -186,7 +186,6 @@ pub fn decode(
     }
     let machines =
         (scope.complete && machines.len() == scope.machines.len()).then_some(machines)?;
-    label::check_room_for_dns(node, machines.values(), problems);
     Some(machines)
 }
 
@@ -243,15 +242,7 @@ fn decode_one(
         }
         Some(memory)
     });
-    let cpus = fields.read("cpus", problems, |node, problems| {
-        let cpus = number(node, 1, 256, problems)?;
-        if *role == Some(Role::Master) && cpus == 1 {
-            problems
-                .warning(&node.place, "kubeadm needs 2 CPUs on a master")
-                .fix("write `cpus: 2`");
-        }
-        Some(cpus)
-    });
+    let cpus = fields.read("cpus", problems, |n, p| number(n, 1, 256, p));
     let taints = fields.read("taints", problems, |n, p| label::taints(n, *role, p));
     let role = (*role)?;
     let Some(ip) = ip.or_else(|| free.next()) else {
