@@ -172,6 +172,18 @@ impl Engine<'_> {
                 })
                 .await
             }
+            Some(ChoiceArgument::OnePod(selector)) => {
+                search(self, target, span, async || {
+                    let mut nodes = nodes_of(self, selector, &serving_pods(self, selector).await?)?;
+                    nodes
+                        .machines
+                        .sort_by_cached_key(|name| rank(self.seed, step, name));
+                    nodes.machines.truncate(1);
+                    let why = format!("at random, seed {}; {}", self.seed, nodes.why);
+                    Ok(Selection::new(nodes.machines, why))
+                })
+                .await
+            }
             Some(ChoiceArgument::Command(command)) => {
                 search(self, target, span, async || named_by(self, command).await).await
             }

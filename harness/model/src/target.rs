@@ -34,6 +34,8 @@ pub enum ChoiceArgument {
     Pods(Selector),
     /// The pods of a fault that does not say `on`. These may also be paused or wait for a restart.
     PodsOfFault(Selector),
+    /// The pods of a fault that hits only one of them. One of their nodes is chosen at random.
+    OnePod(Selector),
     /// A command that prints the pods or nodes of [`ChoiceRule::NodeOf`].
     Command(String),
     /// The Lease of [`ChoiceRule::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
@@ -110,7 +112,11 @@ impl fmt::Display for Target {
                     Some(ChoiceArgument::Workload(of) | ChoiceArgument::Lease(of)) => {
                         write!(f, "{part} {of}")
                     }
-                    Some(ChoiceArgument::Pods(pods) | ChoiceArgument::PodsOfFault(pods)) => {
+                    Some(
+                        ChoiceArgument::Pods(pods)
+                        | ChoiceArgument::PodsOfFault(pods)
+                        | ChoiceArgument::OnePod(pods),
+                    ) => {
                         write!(f, "{part} {pods}")
                     }
                     Some(ChoiceArgument::Command(command)) => write!(f, "{part} $({command})"),

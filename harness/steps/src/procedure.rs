@@ -147,9 +147,10 @@ fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option
     lasts.then_some(fault)
 }
 
-/// Reads the value of `run`.
+/// Reads the value of `run`: a mapping, or only the command.
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Procedure> {
-    let fields = PROCEDURE.open(node, problems)?;
+    let node = node.or_value_of("command");
+    let fields = PROCEDURE.open(&node, problems)?;
     let within = fields.read("within", problems, duration::decode);
     let machines = fields.get("on").filter(|node| node.scalar() != Some(HOST));
     let on = machines.and_then(|node| target::decode(node, scope, problems));

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use indexmap::IndexMap;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
-use quorate_model::{App, MachineName, Role, Roles, Service, Target, Workload};
+use quorate_model::{
+    App, MachineName, Manifest, Role, Roles, Service, Target, Workload, WorkloadPart,
+};
 
 use crate::{Problems, did_you_mean, listed};
 
@@ -129,6 +131,28 @@ impl Scope {
         }
         .fix(fix);
         self.runs
+    }
+
+    /// Whether all manifests of the cluster are known, and none contains all of these words.
+    pub fn lacks_in_manifests(&self, words: &[&str]) -> bool {
+        let is_known = |workload: &&Workload| !self.attached && !workload.has_unknown_objects();
+        let has_all = |manifest: &Manifest| {
+            let is_separator = |letter: char| !letter.is_alphanumeric() && !"-_./".contains(letter);
+            words.iter().all(|word| {
+                manifest
+                    .text
+                    .split(is_separator)
+                    .any(|found| found == *word)
+            })
+        };
+        let workload = self.workload.as_ref().filter(is_known);
+        workload.is_some_and(|workload| {
+            !workload
+                .parts
+                .iter()
+                .filter_map(WorkloadPart::manifest)
+                .any(has_all)
+        })
     }
 
     /// Reports a name that is no machine, unless there may be more machines. Never suggests another

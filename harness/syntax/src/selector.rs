@@ -4,10 +4,25 @@ use quorate_model::Selector;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
 
-use crate::{Problems, name};
+use crate::{Problems, Scope, name};
 
-/// Reads a label selector, and the namespace after it.
-pub fn parse(text: &str, place: &Place, problems: &mut Problems) -> Option<Selector> {
+/// Labels that pods get from Kubernetes or from the add-ons of a cluster, and so from no manifest.
+const SYSTEM_LABELS: [&str; 6] = [
+    "component",
+    "tier",
+    "k8s-app",
+    "job-name",
+    "apps.kubernetes.io/pod-index",
+    "statefulset.kubernetes.io/pod-name",
+];
+
+/// Reads a label selector, and the namespace after it. Warns about a label that no manifest has.
+pub fn parse(
+    text: &str,
+    place: &Place,
+    scope: &Scope,
+    problems: &mut Problems,
+) -> Option<Selector> {
     let (labels, namespace) = match text.rsplit_once(" in ") {
         // In `tier in (web, db)`, the word belongs to the selector.
         Some((labels, namespace)) if !namespace.contains('(') => (labels, Some(namespace.trim())),
@@ -25,11 +40,30 @@ pub fn parse(text: &str, place: &Place, problems: &mut Problems) -> Option<Selec
             .fix(fix);
         return None;
     }
+    if namespace != Some("kube-system") {
+        warn_of_unknown_labels(labels, place, scope, problems);
+    }
     let is_valid = namespace.is_none_or(|it| name::check_label(it, "a namespace", place, problems));
     is_valid.then(|| Selector {
         labels: labels.to_owned(),
         namespace: namespace.map(str::to_owned),
     })
+}
+
+fn warn_of_unknown_labels(labels: &str, place: &Place, scope: &Scope, problems: &mut Problems) {
+    let required = labels.split(',').filter(|label| !label.contains("!="));
+    for (key, value) in required.filter_map(|label| label.split_once('=')) {
+        let key = key.trim();
+        let value = value.trim_start_matches('=').trim();
+        if !SYSTEM_LABELS.contains(&key) && scope.lacks_in_manifests(&[key, value]) {
+            problems
+                .warning(
+                    place,
+                    format!("the label `{key}={value}` appears in none of the manifests"),
+                )
+                .fix("check its spelling, or add the manifest of these pods to `workload`");
+        }
+    }
 }
 
 /// Whether a text is a label selector.

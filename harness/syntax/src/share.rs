@@ -16,15 +16,15 @@ impl fmt::Display for Share {
     }
 }
 
-/// Reads a percentage above 0.
+/// Reads a percentage from 0 to 100.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<Share> {
     let parse = |text: &str| {
         text.strip_suffix('%')?
             .parse()
             .ok()
-            .filter(|share| *share > 0.0 && *share <= 100.0)
+            .filter(|share| (0.0..=100.0).contains(share))
     };
-    let fix = "write a number above 0 with `%`, such as `5%` or `0.5%`";
+    let fix = "write a number from 0 to 100 with `%`, such as `5%` or `0.5%`";
     node.parse("a percentage", fix, problems, parse).map(Share)
 }
 

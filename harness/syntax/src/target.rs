@@ -208,7 +208,7 @@ fn decode_of(
                 command::decode(&node, CommandLocation::OnHost, problems)
                     .map(ChoiceArgument::Command)
             }
-            None => selector::parse(about, place, problems).map(ChoiceArgument::Pods),
+            None => selector::parse(about, place, scope, problems).map(ChoiceArgument::Pods),
         },
         ChoiceRule::HolderOf => {
             let lease = name::object(about);
@@ -403,7 +403,8 @@ pub fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Opti
         return PEER_PODS
             .open(node, problems)?
             .read("pods", problems, |node, problems| {
-                selector::parse(text(node, problems)?, &node.place, problems).map(Peers::Pods)
+                selector::parse(text(node, problems)?, &node.place, scope, problems)
+                    .map(Peers::Pods)
             });
     }
     match node.scalar() {

@@ -27,7 +27,8 @@ pub const LIMITS: [(&str, &[&str]); 7] = [
 const REQUEST_LIMITS: &[&str] = &["outage-below", "error-share-below", "latency-p99-below"];
 
 /// The keys beside a limit that say which clients it is about.
-pub const CLIENT_KEYS: [&str; 8] = [
+pub const CLIENT_KEYS: [&str; 9] = [
+    "namespace",
     "rate",
     "headers",
     "url",

@@ -318,7 +318,7 @@ impl Run<'_> {
                 &format!("{title}: has the number {value}"),
             );
             review.require(
-                (value < limit.threshold()) == (outcome == "held"),
+                (value < limit.threshold() || value == 0.0) == (outcome == "held"),
                 &format!("{title}: is {outcome} with the number {value}"),
             );
         }
@@ -331,7 +331,10 @@ impl Run<'_> {
         };
         let results = [
             ("held", may_be_below && low.evidence == Evidence::Complete),
-            ("violated", high.value >= limit.threshold() - 1e-3),
+            (
+                "violated",
+                high.value > 0.0 && high.value >= limit.threshold() - 1e-3,
+            ),
             (
                 "not-judged",
                 may_be_below && may_lack_evidence || self.is_real() && outcome == "not-judged",

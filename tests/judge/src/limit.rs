@@ -450,8 +450,17 @@ impl Limit<'_> {
                 1.0
             };
         let window = self.log.measured().widened(-favor);
+        let namespace = &self.entry["containers"]["namespace"];
+        let is_selected = |event: &&Json| {
+            let own = text(&event["pod"])
+                .split_once('/')
+                .map_or("default", |(own, _)| own);
+            namespace.is_null() || namespace == own
+        };
+        let has_pods =
+            namespace.is_null() || self.log.all("pod").iter().any(|pod| is_selected(&pod));
         let mut value = 0.0;
-        for exit in self.log.all("exit") {
+        for exit in self.log.all("exit").iter().filter(is_selected) {
             let ended = wall_time(exit, "ended").unwrap_or(at(exit));
             let life = Period::new(wall_time(exit, "started").unwrap_or(ended), ended);
             let container = Client {
@@ -482,7 +491,8 @@ impl Limit<'_> {
                 value += 1.0;
             }
         }
-        let evidence = if self.have_kubelets_reported()
+        let evidence = if has_pods
+            && self.have_kubelets_reported()
             && (self.is_lenient || !self.may_have_lost_a_report())
         {
             Evidence::Complete

@@ -9,6 +9,7 @@ crate::case::cases! {
     Ci, OwnLarge: etcd_recovers_from_a_full_database_and_a_full_disk;
     Ci, ThreeMasters: the_remaining_faults_begin_and_end;
     Ci, Workers: pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it;
+    Ci, Workers: everyday_steps_pass;
     Lifecycle, OwnLarge: the_panic_of_a_member_that_was_rolled_back_is_shown;
     Verdicts, ThreeMasters: a_master_that_gets_no_large_packets_fails_its_clients;
 }
@@ -58,6 +59,11 @@ fn pods_are_killed_deleted_and_drained_unless_their_budget_forbids_it(bench: Ben
             "fault budget on master1",
         ]
     );
+}
+
+fn everyday_steps_pass(bench: Bench) {
+    let run = bench.run(&fixture("faults/everyday.yaml"), &[]);
+    run.assert(Verdict::Passed).assert_clean(&bench);
 }
 
 fn the_panic_of_a_member_that_was_rolled_back_is_shown(bench: Bench) {

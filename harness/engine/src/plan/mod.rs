@@ -91,7 +91,7 @@ impl Step {
             Action::Expect { within, .. } => *within,
             Action::Hold { time, .. } => *time,
             Action::Run(procedure) => procedure.within,
-            Action::Fault(_) => fault::LIMIT,
+            Action::Fault(step) => fault::spec(&step.verb).time_limit.unwrap_or(fault::LIMIT),
         }
     }
 }

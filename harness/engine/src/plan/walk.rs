@@ -383,6 +383,7 @@ impl<'a> Walk<'a> {
                     Some(
                         ChoiceArgument::Pods(_)
                         | ChoiceArgument::PodsOfFault(_)
+                        | ChoiceArgument::OnePod(_)
                         | ChoiceArgument::Command(_)
                         | ChoiceArgument::Lease(_),
                     ) => 1,

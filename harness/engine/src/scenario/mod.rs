@@ -270,7 +270,10 @@ impl Scenario {
                     .checks()
                     .any(|(_, check)| check.spec().watches.contains(&OTHER_LEASES)),
             restarts: self.has_procedure(),
-            exits: self.invariants().contains(&Invariant::NoneCrashed),
+            exits: self
+                .always
+                .iter()
+                .any(|always| matches!(always.invariant, Invariant::NoneCrashed(_))),
             writes: self.load.writes,
         }
     }

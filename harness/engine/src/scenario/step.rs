@@ -11,7 +11,7 @@ use quorate_steps::procedure::Procedure;
 use quorate_steps::{fault, procedure, upgrade};
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, TableUnion, at_most, duration, finish, known_failure,
-    list, target,
+    list, target, text_schema,
 };
 use serde_json::{Value as Json, json};
 
@@ -22,7 +22,7 @@ const MOST_STEPS: usize = 1000;
 const RUN: Field = Field::required(
     "run: { command: ./replace-master.sh, within: 10m }",
     "Run a script or another command of yours, and fail if it fails",
-    || procedure::PROCEDURE.schema(),
+    || json!({ "anyOf": [text_schema(), procedure::PROCEDURE.schema()] }),
 );
 
 static OWN: [Field; 4] = [

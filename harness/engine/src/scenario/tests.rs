@@ -160,6 +160,8 @@ fn value(key: &str, schema: &Json) -> String {
             .any(|it| it["pattern"] == schema["pattern"]);
         let other = match key {
             "hold" => "duration, or [check](#checks) with `for`",
+            "run" => "command or [mapping](#run)",
+            "pods" if schema["anyOf"].is_array() => "1 to 1000, or `at-least NUMBER`",
             "kubeadm" => "path, mapping or list",
             "taints" | "containers" => "list",
             "not" => "[check](#checks)",

@@ -4,6 +4,7 @@
 mod applications;
 mod attacks;
 mod clients;
+mod everyday;
 mod generator;
 mod known_failures;
 mod language;

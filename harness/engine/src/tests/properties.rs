@@ -242,7 +242,7 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
         | Invariant::WritesNoneRepeated(_)
         | Invariant::OnePrimary(_)
         | Invariant::StalenessBelow(..)
-        | Invariant::NoneCrashed
+        | Invariant::NoneCrashed(_)
         | Invariant::Stays(_) => false,
     }
 }

@@ -808,7 +808,7 @@ impl<'a> Script<'a> {
     /// `sh-cgi` runs on each master. All other workloads have four pods on the workers.
     fn pods(&self) -> Vec<EventKind> {
         let pod = |owner: &str, index: usize, on: &MachineName, phase: &str| {
-            let booted = self.last(on, boots).unwrap_or(Moment::START);
+            let booted = self.last(on, FaultAction::boots).unwrap_or(Moment::START);
             let age = self.recorder.now() - booted;
             EventKind::Pod(Pod {
                 owner: owner.to_owned(),

@@ -109,7 +109,8 @@ pub enum Unit {
 impl Measurement {
     /// Whether the number has reached its limit.
     pub fn is_violation(&self) -> bool {
-        self.value >= self.limit
+        // A limit of zero allows only zero.
+        self.value >= self.limit && self.value > 0.0
     }
 
     /// The number with its unit, such as `at least 6.9 s`.

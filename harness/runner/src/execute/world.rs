@@ -10,7 +10,7 @@ use quorate_engine::scenario::{Step, StepSource};
 use quorate_engine::{Inspection, World};
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
-use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector, SymptomKind};
+use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
 use quorate_remote::capability::Capability;
@@ -56,7 +56,9 @@ pub(super) async fn wind_down(testbed: &Testbed, ended: &Result<()>) -> Result<(
 /// The cluster is to blame only if it has not let a fault finish.
 fn failure_of(error: FaultError) -> Failure {
     match error {
-        FaultError::Blocked { reason, .. } => failed(SymptomKind::DrainBlocked, reason),
+        FaultError::Blocked {
+            symptom, reason, ..
+        } => failed(symptom, reason),
         error => broken(error),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 
 use http::{HeaderName, HeaderValue, Uri};
 use quorate_model::event::Pod;
@@ -15,6 +16,8 @@ use quorate_syntax::{Node, Problems, Scope};
 use super::clients::{IS_REUSED, MOST_REQUESTS};
 
 const MOST_HEADERS: usize = 10;
+/// The default range of node ports in Kubernetes.
+const NODE_PORTS: RangeInclusive<u16> = 30000..=32767;
 
 /// Reads all about a client but the nodes that it runs on.
 pub(super) fn decode(
@@ -115,6 +118,18 @@ fn decode_address(
             .error(&node.place, problem)
             .fix(format!("for example, write `{}`", subject.example));
         return None;
+    }
+    if let Some(port) = uri.port_u16().filter(|port| NODE_PORTS.contains(port))
+        && scope.lacks_in_manifests(&[port.to_string().as_str()])
+    {
+        problems
+            .warning(
+                &node.place,
+                format!("the node port {port} appears in none of the manifests"),
+            )
+            .fix(format!(
+                "set `nodePort: {port}` in a Service of the `workload`, or correct the port"
+            ));
     }
     if uri.authority().is_some_and(|it| it.as_str().contains('@')) {
         problems

@@ -21,7 +21,7 @@ pub(super) const OUTAGE: Field = Field::optional(
 );
 const ERROR_SHARE: Field = Field::optional(
     "error-share-below: 5%",
-    "The share of failed requests, over the whole scenario, is smaller than this",
+    "The share of failed requests, over the whole scenario, is smaller than this. `0%`: no request fails",
     share::schema,
 );
 const LATENCY: Field = Field::optional(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::event::{Window, names};
 use quorate_model::history::{ContainerExit, History, Periods, kubelet};
-use quorate_model::{Cluster, Doubt, Moment, Obstacle, Subject, Symptom};
+use quorate_model::{Cluster, DEFAULT_NAMESPACE, Doubt, Moment, Obstacle, Subject, Symptom};
 
 use super::cluster::has_fault;
 use super::evidence;
@@ -41,9 +41,30 @@ pub(super) fn are_reported(
     Ok(())
 }
 
+/// Whether the pod with this qualified name is in the namespace. `None` stands for all namespaces.
+fn is_in(namespace: Option<&str>, pod: &str) -> bool {
+    let own = pod
+        .split_once('/')
+        .map_or(DEFAULT_NAMESPACE, |(own, _)| own);
+    namespace.is_none_or(|namespace| namespace == own)
+}
+
+/// Fails if no pod was seen in the namespace. A misspelled namespace must not pass.
+pub(super) fn has_pods(namespace: Option<&str>, history: &History) -> Result<(), Doubt> {
+    let mut pods = history.pods.values().chain(history.deleted_pods());
+    match namespace {
+        Some(name) if !pods.any(|pod| is_in(namespace, &pod.pod)) => Err(Doubt::new(
+            Obstacle::Quorate,
+            format!("no pod was seen in the namespace {name}"),
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// Fails if the scenario may have destroyed the record of a crash before a kubelet could report it:
 /// by deleting a pod without a grace period, or by powering off a node that already had a fault.
 pub(super) fn none_is_hidden(
+    namespace: Option<&str>,
     except: &[Exception],
     cluster: &Cluster,
     history: &History,
@@ -57,7 +78,7 @@ pub(super) fn none_is_hidden(
         Err(Doubt::new(Obstacle::Quorate, reason))
     };
     for deletion in &history.forced_deletions {
-        if counts(&deletion.node, deletion.at) {
+        if is_in(namespace, &deletion.pod) && counts(&deletion.node, deletion.at) {
             return inconclusive(format!("{} was deleted by force", deletion.pod));
         }
     }
@@ -91,6 +112,7 @@ fn left_out(node: &str, except: &[Exception], cluster: &Cluster, history: &Histo
 
 /// The crashes that no exception leaves out, in the order in which they were reported.
 pub(super) fn crashes(
+    namespace: Option<&str>,
     except: &[Exception],
     cluster: &Cluster,
     history: &History,
@@ -100,6 +122,7 @@ pub(super) fn crashes(
         .exits
         .iter()
         .filter(|it| it.ended + ROUNDING > window.from && it.ended <= window.to)
+        .filter(|container| is_in(namespace, &container.exit.pod))
         .filter(|it| !has_ended_with_machine(it, history))
         .filter(|it| {
             !except
@@ -198,7 +221,11 @@ mod tests {
             steps_ended: Moment::from_secs(60.0),
             to: Moment::from_secs(60.0),
         };
-        !crashes(except, &cluster(), &History::of(&events), window).is_empty()
+        let history = History::of(&events);
+        let count = |namespace| crashes(namespace, except, &cluster(), &history, window).len();
+        assert_eq!(count(Some("kube-system")), count(None));
+        assert_eq!(count(Some("default")), 0);
+        count(None) > 0
     }
 
     #[test]

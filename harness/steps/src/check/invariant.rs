@@ -15,7 +15,7 @@ use quorate_syntax::diagnostic::listed;
 use quorate_syntax::share::Share;
 use quorate_syntax::table::{Field, Fields, Table, Words, list};
 use quorate_syntax::yaml::Node;
-use quorate_syntax::{Problems, beside, duration, known_failure, share};
+use quorate_syntax::{Problems, beside, duration, known_failure, name, share};
 use serde_json::{Value as Json, json};
 
 use super::clients::{Shape, true_schema};
@@ -79,8 +79,8 @@ pub enum Invariant {
     WatchNoneMissed,
     /// The watch through the balancer delivers nothing twice.
     WatchNoneRepeated,
-    /// No container crashes.
-    NoneCrashed,
+    /// No container crashes in this namespace, or in any.
+    NoneCrashed(Option<String>),
     /// A check is always true, and is evaluated at least once.
     Stays(Check),
 }
@@ -159,11 +159,18 @@ static WATCH: Table = Table {
 
 static CONTAINERS: Table = Table {
     what: "`containers`",
-    fields: &[Field::optional(
-        "none-crashed: true",
-        "No container ends and is restarted",
-        true_schema,
-    )],
+    fields: &[
+        Field::optional(
+            "none-crashed: true",
+            "No container ends and is restarted",
+            true_schema,
+        ),
+        Field::optional(
+            "namespace: shop",
+            "Only the containers of the pods in this namespace. Default: all namespaces",
+            name::label_schema,
+        ),
+    ],
 };
 
 /// The keys whose values are limits. Those of clients can also be checks.
@@ -185,7 +192,7 @@ static LIMITS: [Field; 7] = [
     ),
     Field::required(
         "containers: { none-crashed: true }",
-        "Guarantees for the containers of all pods",
+        "Guarantees for the containers of pods",
         || limits_schema(&CONTAINERS),
     ),
     Field::required(
@@ -254,7 +261,8 @@ fn mapping(key: &'static Field) -> Table {
 /// The keys that are limits, and do not say what the limits are about.
 fn limits(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
     table.fields.iter().filter(|field| {
-        !field.required && !["connection", "from", "headers", "of", "rate"].contains(&field.name)
+        !field.required
+            && !["connection", "from", "headers", "namespace", "of", "rate"].contains(&field.name)
     })
 }
 
@@ -343,7 +351,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
     }
     let each = given.filter_map(|(name, node)| {
         Some(always(
-            decode_limit(on.clone(), name, node, problems)?,
+            decode_limit(on.clone(), &fields, name, node, problems)?,
             node,
         ))
     });
@@ -477,6 +485,7 @@ fn refuse(
 
 fn decode_limit(
     on: Traffic,
+    fields: &Fields<'_>,
     name: &str,
     node: &Node,
     problems: &mut Problems,
@@ -535,9 +544,12 @@ fn decode_limit(
         "staleness-below" => {
             Invariant::StalenessBelow(on.readers(), duration::decode(node, problems)?)
         }
-        "none-crashed" => TRUE
-            .decode(node, problems)
-            .map(|()| Invariant::NoneCrashed)?,
+        "none-crashed" => {
+            TRUE.decode(node, problems)?;
+            Invariant::NoneCrashed(fields.read("namespace", problems, |node, problems| {
+                name::decode_label(node, "a namespace", problems)
+            }))
+        }
         "none-missed" => TRUE
             .decode(node, problems)
             .map(|()| Invariant::WatchNoneMissed)?,
@@ -586,7 +598,7 @@ impl Invariant {
             | Self::OnePrimary(_)
             | Self::StalenessBelow(..)
             | Self::WatchNoneRepeated => SymptomKind::DataInconsistent,
-            Self::NoneCrashed => SymptomKind::ContainerCrashed,
+            Self::NoneCrashed(_) => SymptomKind::ContainerCrashed,
         };
         let writers = match self.traffic() {
             Some(Traffic::Clients(_, writers)) => writers.as_slice(),
@@ -607,7 +619,7 @@ impl Invariant {
             | Self::OnePrimary(on)
             | Self::StalenessBelow(on, _) => Some(on),
             Self::WatchNoneMissed | Self::WatchNoneRepeated => Some(&Traffic::Watch),
-            Self::NoneCrashed | Self::Stays(_) => None,
+            Self::NoneCrashed(_) | Self::Stays(_) => None,
         }
     }
 
@@ -658,7 +670,7 @@ impl Invariant {
     /// Why an exception makes no sense for it, with the fix.
     fn objection_to(&self, exception: &Exception) -> Option<(&'static str, &'static str)> {
         match self {
-            Self::NoneCrashed => exception.is_start_up().then_some((
+            Self::NoneCrashed(_) => exception.is_start_up().then_some((
                 "`start-up` does not apply to containers",
                 "name them with `containers` instead",
             )),
@@ -811,6 +823,9 @@ impl fmt::Display for Invariant {
                 };
                 write!(f, "{outages} stay below {}", format_duration(*bound))
             }
+            Self::ErrorShareBelow(on, bound) if bound.0 == 0.0 => {
+                write!(f, "no request to {on} fails")
+            }
             Self::ErrorShareBelow(on, bound) if !on.is_whole_api() => {
                 write!(f, "less than {bound} of all attempts to use {on} fail")
             }
@@ -841,7 +856,10 @@ impl fmt::Display for Invariant {
             ),
             Self::WatchNoneMissed => write!(f, "a watch misses no acknowledged write to the API"),
             Self::WatchNoneRepeated => write!(f, "a watch repeats no write to the API"),
-            Self::NoneCrashed => write!(f, "no container crashes"),
+            Self::NoneCrashed(None) => write!(f, "no container crashes"),
+            Self::NoneCrashed(Some(namespace)) => {
+                write!(f, "no container in the namespace {namespace} crashes")
+            }
             Self::Stays(check) => write!(f, "{check}"),
         }
     }

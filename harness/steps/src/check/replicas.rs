@@ -5,8 +5,8 @@ use quorate_model::event::Pod;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::history::History;
 use quorate_model::{Cluster, Doubt, Judgement, Moment, Replicated, SymptomKind, Target};
-use quorate_syntax::table::{Field, number, number_schema};
-use quorate_syntax::{Problems, name, target};
+use quorate_syntax::table::{Field, number_schema};
+use quorate_syntax::{Node, Problems, name, target};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, targeted};
@@ -15,12 +15,14 @@ use super::statement::Check;
 use super::{key, pods};
 use crate::constructors;
 
-const COUNT: Field = Field::required("pods: 4", "Exact number of Running and Ready pods", || {
-    number_schema(1, 1000)
-});
+const COUNT: Field = Field::required(
+    "pods: 4",
+    "Exact number of Running and Ready pods, or a minimum: `at-least 2`",
+    || json!({ "anyOf": [number_schema(1, 1000), { "type": "string", "pattern": "^at-least [0-9]+$" }] }),
+);
 const ON: Field = Field::optional(
     "on: [worker1, worker2]",
-    "Nodes that run all of these pods. Default: any node",
+    "Nodes that run all of these pods. With `at-least`, pods on other nodes are ignored. Default: any node",
     target::schema,
 );
 
@@ -54,16 +56,28 @@ pub(super) static STATEFUL_SET: Key = Key {
 
 fn decode(kind: Replicated, given: &CheckYaml<'_>, problems: &mut Problems) -> Option<Check> {
     let name = given.object(given.key, kind.as_str(), problems);
-    let pods = given.read("pods", problems, |node, problems| {
-        number(node, 1, 1000, problems)
-    });
+    let pods = given.read("pods", problems, decode_count);
     let on = given.machines("on", key::NODES, problems);
+    let (pods, is_minimum) = pods?;
     Some(Check::new(Replicas {
         kind,
         name: name?,
-        pods: pods?,
+        pods,
+        is_minimum,
         on,
     }))
+}
+
+/// Reads `N` or `at-least N`. Returns the number, and whether it is a minimum.
+fn decode_count(node: &Node, problems: &mut Problems) -> Option<(usize, bool)> {
+    let fix = "write an exact number such as `pods: 4`, or a minimum such as `pods: at-least 2`";
+    node.parse("a number of pods from 1 to 1000", fix, problems, |text| {
+        let minimum = text.strip_prefix("at-least ");
+        let count: usize = minimum.unwrap_or(text).parse().ok()?;
+        (1..=1000)
+            .contains(&count)
+            .then_some((count, minimum.is_some()))
+    })
 }
 
 /// A workload has a number of ready pods, and all of them are on the given machines, if any.
@@ -74,6 +88,8 @@ pub(crate) struct Replicas {
     pub name: String,
     /// The number of pods.
     pub pods: usize,
+    /// Whether more pods are fine too.
+    pub is_minimum: bool,
     /// The nodes that run them; any by default.
     pub on: Option<Target>,
 }
@@ -84,10 +100,12 @@ impl Definition for Replicas {
             kind,
             name,
             pods,
+            is_minimum,
             on,
         } = self;
         let place = on.as_ref().map_or(String::new(), |on| format!(" on {on}"));
-        let words = format!("{} of {name}{place}", counted(*pods));
+        let bound = if *is_minimum { "at least " } else { "" };
+        let words = format!("{bound}{} of {name}{place}", counted(*pods));
         let workload = Some((kind.as_str(), name.as_str()));
         CheckSpec {
             on: on.as_ref(),
@@ -105,6 +123,7 @@ impl Definition for Replicas {
             kind,
             name,
             pods,
+            is_minimum,
             on,
         } = self;
         let machines = targeted(on.as_ref(), cluster, history);
@@ -114,14 +133,22 @@ impl Definition for Replicas {
             .iter()
             .filter(|(_, pod)| pod.owner == owner && pod.is_live())
             .collect();
-        let nodes = targeted(None, cluster, history);
+        let nodes = if *is_minimum {
+            machines.clone()
+        } else {
+            targeted(None, cluster, history)
+        };
         let is_ready = |pod| pods::run_on(&nodes, &[pod], Vec::new(), cluster, history);
         let mut ready = mine.clone();
         ready.retain(|pod| !matches!(is_ready(*pod), Judgement::False(_)));
         let certain = ready
             .iter()
-            .filter(|pod| is_ready(**pod) == Judgement::True);
-        if (certain.count()..=ready.len()).contains(pods) {
+            .filter(|pod| is_ready(**pod) == Judgement::True)
+            .count();
+        if *is_minimum && certain >= *pods {
+            return Ok(Judgement::True);
+        }
+        if (certain..=ready.len()).contains(pods) {
             return Ok(pods::run_on(
                 &machines,
                 &ready,
@@ -135,7 +162,8 @@ impl Definition for Replicas {
                 all if all == mine.len() => counted(all),
                 some => format!("{some} of {} ready", counted(mine.len())),
             };
-            format!("the {kind} `{name}` has {ready}, not {pods}")
+            let bound = if *is_minimum { "at least " } else { "" };
+            format!("the {kind} `{name}` has {ready}, not {bound}{pods}")
         });
         Ok(pods::run_on(
             &machines,
@@ -185,6 +213,20 @@ impl constructors::Check {
     ) -> Self {
         Self(json!({ "statefulset": name.into(), "pods": pods, "on": on.into() }))
     }
+
+    /// A Deployment has at least this many Running and Ready pods, from 1 to 1000.
+    ///
+    /// YAML: `{ deployment: web, pods: at-least 2 }`
+    pub fn deployment_ready_at_least(name: impl Into<String>, pods: u32) -> Self {
+        Self(json!({ "deployment": name.into(), "pods": format!("at-least {pods}") }))
+    }
+
+    /// A StatefulSet has at least this many Running and Ready pods, from 1 to 1000.
+    ///
+    /// YAML: `{ statefulset: db, pods: at-least 2 }`
+    pub fn statefulset_ready_at_least(name: impl Into<String>, pods: u32) -> Self {
+        Self(json!({ "statefulset": name.into(), "pods": format!("at-least {pods}") }))
+    }
 }
 
 fn counted(pods: usize) -> String {
@@ -203,6 +245,8 @@ mod tests {
             Check::deployment_ready_on("web", 4, Target::Workers),
             Check::statefulset_ready("db", 4),
             Check::statefulset_ready_on("db", 4, Target::Workers),
+            Check::deployment_ready_at_least("web", 2),
+            Check::statefulset_ready_at_least("db", 2),
         ];
         assert_documented(include_str!("replicas.rs"), &values);
     }

@@ -574,6 +574,7 @@ fn web() -> (Story, Check) {
             kind: Replicated::Deployment,
             name: "web".into(),
             pods: 4,
+            is_minimum: false,
             on,
         }),
     )
@@ -657,6 +658,7 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
         kind: Replicated::Deployment,
         name: "web".into(),
         pods: 4,
+        is_minimum: false,
         on: Some(Target::Machines(vec![name("master2")])),
     });
     let mut moved = story

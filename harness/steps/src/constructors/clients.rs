@@ -171,7 +171,7 @@ impl<K> Requests<K> {
         limit(self.0, "outage-below", format_duration(time))
     }
 
-    /// Less than this share of the requests of each client fail.
+    /// Less than this share of the requests of each client fail. With 0 %, no request fails.
     ///
     /// YAML: `api: { error-share-below: 5% }`
     pub fn error_share_below(self, share: Share) -> Limit {
@@ -321,6 +321,17 @@ impl Containers {
     pub fn none_crashed() -> Limit<Self> {
         limit(json!({ "containers": {} }), "none-crashed", true)
     }
+
+    /// Like [`none_crashed`](Self::none_crashed), but only for the pods in one namespace.
+    ///
+    /// YAML: `containers: { none-crashed: true, namespace: shop }`
+    pub fn none_crashed_in(namespace: &str) -> Limit<Self> {
+        limit(
+            json!({ "containers": { "namespace": namespace } }),
+            "none-crashed",
+            true,
+        )
+    }
 }
 
 #[cfg(test)]
@@ -386,6 +397,7 @@ mod tests {
             Watch::none_repeated().sample(),
             Watch::outage_below(time).sample(),
             Containers::none_crashed().sample(),
+            Containers::none_crashed_in("shop").sample(),
         ];
         assert_documented(include_str!("clients.rs"), &values);
     }

@@ -19,7 +19,7 @@ const YAML: &str = "/// YAML: `";
 /// Keys whose values need no constructors of their own. They are faults, checks or enums.
 const TYPED: [&str; 6] = ["expect", "hold", "not", "while", "service", "certificate"];
 /// Words that mean the same as leaving out their key.
-const DEFAULTS: [&str; 2] = ["both", "new"];
+const DEFAULTS: [&str; 3] = ["all", "both", "new"];
 
 /// A value that can be a part of a scenario.
 pub(crate) trait Written: serde::Serialize {

@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 pub struct Share(f64);
 
 impl Share {
-    /// So many out of 100: above 0, and at most 100.
+    /// A percentage from 0 to 100.
     pub fn percent(percent: impl Into<f64>) -> Self {
         Self(percent.into())
     }

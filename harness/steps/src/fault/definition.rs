@@ -1,6 +1,7 @@
 //! The behavior that the module of a fault declares.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
@@ -26,6 +27,11 @@ pub struct FaultSpec {
     pub(super) details: String,
     /// The changes that a lasting fault makes, for the owner of the cluster.
     pub changes: Option<Changes>,
+
+    /// Whether a fault in pods hits only one of them. Without `on`, its node is chosen at random.
+    pub(super) hits_one_pod: bool,
+    /// The time limit that the step sets for itself, if any. It is shorter than [`super::LIMIT`].
+    pub time_limit: Option<Duration>,
 
     /// The service that the machine must have. Use kubelet for a fault that works only on nodes.
     pub acts_on: Option<Service>,

@@ -8,9 +8,9 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
-use quorate_model::{FaultAction, MachineName, Service};
+use quorate_model::{FaultAction, MachineName, Service, SymptomKind};
 use quorate_observers::probe;
-use quorate_syntax::{Field, Problems, duration, target};
+use quorate_syntax::{Field, Problems, boolean, boolean_schema, duration, target};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
@@ -23,6 +23,8 @@ use crate::constructors;
 
 /// The annotation of a node that Quorate has cordoned. It outlives a run that is killed.
 const CORDONED: &str = "quorate/cordoned";
+/// How long a refusal must last by default. A budget also delays many drains that succeed.
+const REFUSAL_TIME: Duration = Duration::from_secs(30);
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -33,6 +35,9 @@ pub(super) static KEY: Key = Key {
     doc: "\
         Evictions respect PodDisruptionBudgets. If a budget, a webhook or a pod that does not \
         stop prevents the drain, the run fails and names the pod.\n\n\
+        With `expect-refusal`, the step passes only if a PodDisruptionBudget still refuses an \
+        eviction from each node when `within` has passed. Other pods are evicted as usual, and the \
+        node stays cordoned until `restore`.\n\n\
         As with `kubectl drain --ignore-daemonsets --delete-emptydir-data`, static pods and the \
         pods of DaemonSets remain. Quorate refuses to drain a node that has a pod without a \
         controller, because that pod would be lost.\n\n\
@@ -43,31 +48,52 @@ pub(super) static KEY: Key = Key {
         Field::required("on: worker1", "Nodes to drain", target::schema),
         Field::optional(
             "within: 2m",
-            "Time until the pods must be gone. Default and maximum: 5m",
+            "Time until the pods must be gone, at most 5m. Default: 5m, or 30s with `expect-refusal`",
             duration::schema,
+        ),
+        Field::optional(
+            "expect-refusal: true",
+            "Fail unless a PodDisruptionBudget prevents the drain. Default: false",
+            boolean_schema,
         ),
     ],
     value: Shape::Short("on", decode),
-    spec: |_| Some(spec()),
+    spec,
 };
 
 fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let within = given.fields.read("within", problems, duration::decode);
-    let within = within.unwrap_or(EVICTION_TIMEOUT);
+    let expects_refusal = given
+        .fields
+        .read("expect-refusal", problems, boolean)
+        .unwrap_or_default();
+    let default = if expects_refusal {
+        REFUSAL_TIME
+    } else {
+        EVICTION_TIMEOUT
+    };
+    let within = within.unwrap_or(default);
     let problem = "a drain may take at most 5m";
     let fix = "write `within: 5m` or less";
     given.check("within", within <= EVICTION_TIMEOUT, problem, fix, problems)?;
-    Some(given.fault(json!({ "within": within })))
+    Some(given.fault(json!({ "within": within, "expect-refusal": expects_refusal })))
 }
 
-fn spec() -> FaultSpec {
-    FaultSpec {
+fn spec(fault: &FaultAction) -> Option<FaultSpec> {
+    let details = if fault.parameter("expect-refusal")? {
+        "(must be refused)"
+    } else {
+        ""
+    };
+    Some(FaultSpec {
+        details: details.to_owned(),
+        time_limit: Some(fault.parameter("within")?),
         acts_on: Some(Service::Kubelet),
         outlasts_boot: true,
         inject: Some(|tools, machine, verb| drain(tools, machine, verb).boxed_local()),
         restore: Some(|tools, machine, _| uncordon(tools, machine).boxed_local()),
         ..FaultSpec::from_outside("cordons the node, and evicts its pods")
-    }
+    })
 }
 
 async fn drain(
@@ -86,26 +112,61 @@ async fn drain(
     }
     let pods = pods_to_evict(tools, &node).await?;
     let mut remaining = pods.clone();
-    loop {
+    let obstacles = loop {
         remaining = tools.remaining(&remaining).await?;
         let mut obstacles = Vec::new();
         for pod in &remaining {
-            obstacles.push(format!("{} {}", names([pod]), evict(tools, pod).await?));
+            obstacles.push(evict(tools, pod).await?);
         }
-        if obstacles.is_empty() {
-            let proof = match pods.as_slice() {
-                [] => "cordoned; there was no pod to evict".to_owned(),
-                pods => format!("cordoned; evicted {}", names(pods)),
-            };
-            return Ok(Confirmation { begun, proof });
-        }
-        if Instant::now() >= deadline {
-            let within = format_duration(within);
-            let obstacles = obstacles.join("; ");
-            let reason = format!("{machine} was not drained within {within}: {obstacles}");
-            return Err(FaultError::Blocked { begun, reason });
+        if obstacles.is_empty() || Instant::now() >= deadline {
+            break obstacles;
         }
         tokio::time::sleep(PAUSE).await;
+    };
+    let outcome = if pods.is_empty() {
+        format!("{machine} was cordoned; there was no pod to evict")
+    } else if obstacles.is_empty() {
+        format!("{machine} was cordoned; evicted {}", names(&pods))
+    } else {
+        let reasons = Vec::from_iter(obstacles.iter().map(|obstacle| obstacle.reason.as_str()));
+        let within = format_duration(within);
+        format!(
+            "{machine} was not drained within {within}: {}",
+            reasons.join("; ")
+        )
+    };
+    let expects_refusal = verb.parameter("expect-refusal").unwrap_or_default();
+    match symptom(&obstacles, expects_refusal) {
+        None => Ok(Confirmation {
+            begun,
+            proof: outcome,
+        }),
+        Some(symptom) => Err(FaultError::Blocked {
+            begun,
+            symptom,
+            reason: if expects_refusal {
+                format!("no PodDisruptionBudget refused the drain: {outcome}")
+            } else {
+                outcome
+            },
+        }),
+    }
+}
+
+/// The reason why a pod is still on its node.
+struct Obstacle {
+    reason: String,
+    /// Whether a PodDisruptionBudget refused the latest eviction of the pod.
+    is_budget: bool,
+}
+
+/// The symptom of a drain that ended with these obstacles, or `None` if the step passes.
+fn symptom(obstacles: &[Obstacle], expects_refusal: bool) -> Option<SymptomKind> {
+    if expects_refusal {
+        let is_refused = obstacles.iter().any(|obstacle| obstacle.is_budget);
+        (!is_refused).then_some(SymptomKind::ConditionUnmet)
+    } else {
+        (!obstacles.is_empty()).then_some(SymptomKind::DrainBlocked)
     }
 }
 
@@ -172,10 +233,13 @@ fn controller(pod: &Pod) -> Option<&str> {
 }
 
 /// Evicts a pod unless it is on its way out. Returns why it may still be there.
-async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<String> {
-    const LEAVING: &str = "is still terminating";
+async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<Obstacle> {
+    let terminating = || Obstacle {
+        reason: format!("{} is still terminating", names([pod])),
+        is_budget: false,
+    };
     if pod.metadata.deletion_timestamp.is_some() {
-        return Ok(LEAVING.to_owned());
+        return Ok(terminating());
     }
     let name = pod.name_any();
     let eviction = json!({
@@ -189,14 +253,22 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<String> {
         let params = PostParams::default();
         let answer = pods.create_subresource::<_, Json>("eviction", &name, &params, &eviction);
         match answer.await {
-            Ok(_) => Ok(LEAVING.to_owned()),
+            Ok(_) => Ok(terminating()),
             // A budget or a webhook says no. Missing rights are not the cluster's fault.
             Err(kube::Error::Api(status))
                 if status.code != 401 && !status.message.contains("forbidden: User") =>
             {
                 let causes = status.details.iter().flat_map(|details| &details.causes);
+                let is_budget = causes
+                    .clone()
+                    .any(|cause| cause.reason == "DisruptionBudget");
                 let causes: String = causes.map(|cause| format!(" {}", cause.message)).collect();
-                Ok(format!("cannot be evicted: {}{causes}", status.message))
+                let reason = format!(
+                    "{} cannot be evicted: {}{causes}",
+                    names([pod]),
+                    status.message
+                );
+                Ok(Obstacle { reason, is_budget })
             }
             Err(error) => Err(error),
         }
@@ -237,6 +309,19 @@ impl constructors::Fault {
     pub fn drain_within(on: impl Into<constructors::Target>, limit: Duration) -> Self {
         Self(json!({ "drain": { "on": on.into(), "within": format_duration(limit) } }))
     }
+
+    /// Tries to drain nodes for the given time, and fails unless a PodDisruptionBudget still refuses
+    /// an eviction from each node by then. [`restore`](Self::restore) uncordons them.
+    ///
+    /// YAML: `drain: { on: worker1, within: 30s, expect-refusal: true }`
+    pub fn drain_refused(on: impl Into<constructors::Target>, time: Duration) -> Self {
+        let drain = Self::drain_within(on, time);
+        Self(constructors::with_parameter(
+            drain.0,
+            "expect-refusal",
+            true,
+        ))
+    }
 }
 
 #[cfg(test)]
@@ -267,10 +352,28 @@ mod tests {
     }
 
     #[test]
+    fn expected_refusal_must_come_from_a_budget() {
+        for (is_budget, expects_refusal, expected) in [
+            (None, false, None),
+            (Some(true), false, Some(SymptomKind::DrainBlocked)),
+            (Some(true), true, None),
+            (Some(false), true, Some(SymptomKind::ConditionUnmet)),
+            (None, true, Some(SymptomKind::ConditionUnmet)),
+        ] {
+            let obstacle = is_budget.map(|is_budget| Obstacle {
+                reason: String::new(),
+                is_budget,
+            });
+            assert_eq!(symptom(obstacle.as_slice(), expects_refusal), expected);
+        }
+    }
+
+    #[test]
     fn constructors_equal_their_yaml() {
         let values = [
             Fault::drain("worker1"),
             Fault::drain_within("worker1", Duration::from_secs(120)),
+            Fault::drain_refused("worker1", Duration::from_secs(30)),
         ];
         assert_documented(include_str!("drain.rs"), &values);
     }

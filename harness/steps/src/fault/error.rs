@@ -1,6 +1,7 @@
 //! Why work on a fault failed.
 
 use jiff::Timestamp;
+use quorate_model::SymptomKind;
 use quorate_remote::error::MachineError;
 
 /// Why a fault could not be injected or reverted. All but [`Self::Blocked`] break a run: nothing is
@@ -26,13 +27,15 @@ pub enum FaultError {
     /// It was reverted, but its effect is not proven.
     #[error("{0}")]
     Missed(String),
-    /// The fault has begun, but the cluster does not let it finish: pods do not leave. The run has
-    /// failed.
+    /// The fault has begun, but the cluster does not react as the step expects. For example, pods
+    /// do not leave. The run has failed.
     #[error("{reason}")]
     Blocked {
         /// The wall clock just before it began.
         begun: Timestamp,
-        /// What is in the way.
+        /// The kind of failure, for the diagnosis.
+        symptom: SymptomKind,
+        /// The description of the failure.
         reason: String,
     },
     /// Any other reason.

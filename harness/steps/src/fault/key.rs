@@ -162,7 +162,7 @@ impl Key {
             }
         };
         let (verb, spec) = self.declare(verb?);
-        let on = on.or_else(|| verb.pods.clone().map(nodes_of))?;
+        let on = on.or_else(|| Some(nodes_of(verb.pods.clone()?, &spec)))?;
         if matches!(
             spec.requires,
             Some(Capability::Power | Capability::Restart | Capability::Pause)
@@ -195,7 +195,7 @@ impl<'a> FaultYaml<'a> {
     /// Reads the parameter `pods`.
     pub(super) fn pods(&self, problems: &mut Problems) -> Option<Selector> {
         self.fields.read("pods", problems, |node, problems| {
-            selector::parse(text(node, problems)?, &node.place, problems)
+            selector::parse(text(node, problems)?, &node.place, self.scope, problems)
         })
     }
 
@@ -243,10 +243,15 @@ fn reject_stacked_etcd(
 }
 
 /// The target of a fault in these pods that does not say `on`.
-pub(super) fn nodes_of(pods: Selector) -> Target {
+pub(super) fn nodes_of(pods: Selector, spec: &FaultSpec) -> Target {
+    let argument = if spec.hits_one_pod {
+        ChoiceArgument::OnePod(pods)
+    } else {
+        ChoiceArgument::PodsOfFault(pods)
+    };
     Target::NewChoice {
         part: ChoiceRule::NodeOf,
-        of: Some(ChoiceArgument::PodsOfFault(pods)),
+        of: Some(argument),
         name: None,
     }
 }

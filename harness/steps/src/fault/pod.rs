@@ -6,9 +6,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
-use quorate_model::{Effect, FaultAction, MachineName, Selector, Service};
+use quorate_model::{Effect, FaultAction, MachineName, Selector, Service, SymptomKind};
 use quorate_observers::probe::locate;
-use quorate_syntax::{Field, Problems, target, text_schema};
+use quorate_syntax::{Field, Problems, Words, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
@@ -18,6 +18,12 @@ use super::error::{FaultError, Result};
 use super::key::{FaultYaml, Key, Shape};
 use super::tools::FaultTools;
 use crate::constructors;
+
+/// Whether the step hits only one pod.
+static MODE: Words<bool> = Words {
+    what: "`all` or `one`",
+    words: &[("all", false), ("one", true)],
+};
 
 const FIELDS: &[Field] = &[
     Field::required(
@@ -29,6 +35,11 @@ const FIELDS: &[Field] = &[
         "on: worker1",
         "Only the pods on these nodes. Each must run one. Default: all nodes with such a pod",
         target::schema,
+    ),
+    Field::optional(
+        "mode: one",
+        "`one`: only one pod, on a node that is chosen at random, or on each node in `on`. Default: `all`",
+        || MODE.schema(),
     ),
 ];
 
@@ -47,11 +58,10 @@ pub(super) static DELETE: Key = Key {
     what: "`delete-pod`",
     fields: FIELDS,
     value: Shape::Short("pods", decode),
-    spec: |_| {
+    spec: |fault| {
         Some(FaultSpec {
-            acts_on: Some(Service::Kubelet),
             inject: Some(|tools, machine, verb| delete(tools, machine, verb).boxed_local()),
-            ..FaultSpec::default()
+            ..spec(fault)
         })
     },
 };
@@ -69,13 +79,12 @@ pub(super) static KILL: Key = Key {
     what: "`kill-pod`",
     fields: FIELDS,
     value: Shape::Short("pods", decode),
-    spec: |_| {
+    spec: |fault| {
         Some(FaultSpec {
             effects: vec![Effect::PodsKilled],
-            acts_on: Some(Service::Kubelet),
             programs: &["ps"],
             inject: Some(|tools, machine, verb| kill(tools, machine, verb).boxed_local()),
-            ..FaultSpec::default()
+            ..spec(fault)
         })
     },
 };
@@ -85,10 +94,27 @@ fn schema(key: &Key) -> Json {
 }
 
 fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
+    let is_one = given.fields.read("mode", problems, |node, problems| {
+        MODE.decode(node, problems)
+    });
     Some(FaultAction {
         pods: Some(given.pods(problems)?),
-        ..given.fault(Json::Null)
+        ..given.fault(json!({ "one": is_one.unwrap_or_default() }))
     })
+}
+
+fn spec(fault: &FaultAction) -> FaultSpec {
+    let hits_one_pod = hits_one_pod(fault);
+    FaultSpec {
+        details: if hits_one_pod { "(one pod)" } else { "" }.to_owned(),
+        hits_one_pod,
+        acts_on: Some(Service::Kubelet),
+        ..FaultSpec::default()
+    }
+}
+
+fn hits_one_pod(fault: &FaultAction) -> bool {
+    fault.parameter("one").unwrap_or_default()
 }
 
 /// The running pods of a step on one machine. There is at least one.
@@ -101,10 +127,16 @@ pub(super) async fn find(
         .pods
         .as_ref()
         .ok_or_else(|| FaultError::Refused("no pods are named".to_owned()))?;
-    let located = locate(tools, selector).await?;
+    let mut located = locate(tools, selector).await?;
+    located.retain(|pod| pod.machine == machine.as_str());
+    if hits_one_pod(fault) {
+        // Prefer a healthy pod to one that an earlier step has already hit.
+        located.sort_by_key(|pod| pod.is_terminating || !pod.has_all_containers);
+        located.truncate(1);
+    }
     let get = async |client: Client| {
         let mut pods = Vec::new();
-        for pod in located.iter().filter(|it| it.machine == machine.as_str()) {
+        for pod in &located {
             let api: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace);
             pods.extend(api.get_opt(&pod.name).await?);
         }
@@ -170,7 +202,11 @@ async fn delete(
             };
             // The cluster is not to blame for a long grace period.
             return Err(match remaining.iter().any(is_overdue) {
-                true => FaultError::Blocked { begun, reason },
+                true => FaultError::Blocked {
+                    begun,
+                    symptom: SymptomKind::DrainBlocked,
+                    reason,
+                },
                 false => FaultError::Other(reason),
             });
         }
@@ -215,12 +251,26 @@ impl constructors::Fault {
         Self(json!({ "delete-pod": { "pods": selector.into(), "on": on.into() } }))
     }
 
+    /// Like [`delete_pod`](Self::delete_pod), but deletes only one pod, on a random node.
+    ///
+    /// YAML: `delete-pod: { pods: app=db, mode: one }`
+    pub fn delete_one_pod(selector: impl Into<String>) -> Self {
+        Self(json!({ "delete-pod": { "pods": selector.into(), "mode": "one" } }))
+    }
+
     /// Sends SIGKILL to all processes in the containers of the pods that a label selector matches.
     /// The pods stay, and kubelet starts their containers again.
     ///
     /// YAML: `kill-pod: app=db in shop`
     pub fn kill_pod(selector: impl Into<String>) -> Self {
         Self(json!({ "kill-pod": selector.into() }))
+    }
+
+    /// Like [`kill_pod`](Self::kill_pod), but kills only one pod, on a random node.
+    ///
+    /// YAML: `kill-pod: { pods: app=db, mode: one }`
+    pub fn kill_one_pod(selector: impl Into<String>) -> Self {
+        Self(json!({ "kill-pod": { "pods": selector.into(), "mode": "one" } }))
     }
 
     /// Like [`kill_pod`](Self::kill_pod), but only on these nodes.
@@ -250,7 +300,9 @@ mod tests {
         let values = [
             Fault::delete_pod("app=db"),
             Fault::delete_pod_on("app=db", "worker1"),
+            Fault::delete_one_pod("app=db"),
             Fault::kill_pod("app=db in shop"),
+            Fault::kill_one_pod("app=db"),
             Fault::kill_pod_on("app=db", "worker1"),
         ];
         assert_documented(include_str!("pod.rs"), &values);

@@ -8,7 +8,7 @@ use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, Scope, text};
 
 use super::key::nodes_of;
-use super::{KEYS, inverse};
+use super::{KEYS, inverse, spec};
 
 /// A step that injects or reverts a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,7 +67,7 @@ impl fmt::Display for Fault {
         }
         match &self.verb.pods {
             // Their nodes go without saying.
-            Some(pods) if self.on == nodes_of(pods.clone()) => {
+            Some(pods) if self.on == nodes_of(pods.clone(), &spec(&self.verb)) => {
                 write!(f, "{}{}", self.verb, self.verb.suffix())
             }
             _ => f.write_str(&self.verb.describe(&self.on)),

@@ -42,7 +42,7 @@ impl Limit<'_> {
     /// Fails while evidence from after the steps is missing. An outage must end first.
     pub fn has_last_evidence(&self) -> Result<(), Doubt> {
         let ended = self.window.steps_ended;
-        if self.always.invariant == Invariant::NoneCrashed {
+        if matches!(self.always.invariant, Invariant::NoneCrashed(_)) {
             return containers::are_reported(
                 &self.always.except,
                 self.cluster,
@@ -146,9 +146,17 @@ impl Limit<'_> {
             }
             Invariant::OnePrimary(_) => self.lacks_primaries(&clients),
             Invariant::StalenessBelow(on, _) => return self.has_read_new_writes(on, &clients),
-            Invariant::NoneCrashed => {
+            Invariant::NoneCrashed(namespace) => {
                 let except = &self.always.except;
-                return containers::none_is_hidden(except, self.cluster, self.history, self.window);
+                let namespace = namespace.as_deref();
+                containers::has_pods(namespace, self.history)?;
+                return containers::none_is_hidden(
+                    namespace,
+                    except,
+                    self.cluster,
+                    self.history,
+                    self.window,
+                );
             }
             Invariant::Stays(_) => None,
             Invariant::OutageBelow(..)

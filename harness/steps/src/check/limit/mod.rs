@@ -105,7 +105,7 @@ impl<'a> Limit<'a> {
         let mut machines = BTreeSet::new();
         clients.retain(|client| machines.insert(client.machine().map(str::to_owned)));
         let places: Vec<_> = match invariant {
-            Invariant::NoneCrashed => {
+            Invariant::NoneCrashed(_) => {
                 let nodes = self.cluster.nodes().map(|it| Some(it.name.as_str()));
                 nodes.map(|it| (it, self.exceptions(it, None))).collect()
             }

@@ -62,7 +62,7 @@ impl Limit<'_> {
             | Invariant::StalenessBelow(..)
             | Invariant::WatchNoneMissed
             | Invariant::WatchNoneRepeated
-            | Invariant::NoneCrashed => self.measure_since(checked)?.violation,
+            | Invariant::NoneCrashed(_) => self.measure_since(checked)?.violation,
             _ => None,
         }
     }
@@ -95,8 +95,9 @@ impl Limit<'_> {
                     format!("{WATCH} delivered {count} changes twice").into()
                 }))
             }
-            Invariant::NoneCrashed => {
+            Invariant::NoneCrashed(namespace) => {
                 let crashes = containers::crashes(
+                    namespace.as_deref(),
                     &self.always.except,
                     self.cluster,
                     self.history,

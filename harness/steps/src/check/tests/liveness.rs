@@ -107,6 +107,7 @@ fn pods_that_are_not_ready_do_not_count_as_replicas() {
             kind: Replicated::StatefulSet,
             name: "db".to_owned(),
             pods,
+            is_minimum: false,
             on: None,
         };
         answer(&Check::new(check), &story)
@@ -131,7 +132,7 @@ fn hides_a_crash(story: &Story) -> bool {
         steps_ended: story.0.now,
         to: story.0.now,
     };
-    containers::none_is_hidden(&[], &cluster(), &story.0, window).is_err()
+    containers::none_is_hidden(None, &[], &cluster(), &story.0, window).is_err()
 }
 
 #[test]

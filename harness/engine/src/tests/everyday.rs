@@ -1,0 +1,115 @@
+//! The steps that application owners use most, and the warnings about their typos.
+
+use std::time::Duration;
+
+use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::{EventKind, Verdict};
+
+use super::world::Timeline;
+use super::world::Trouble::{ApiDown, Exits};
+use super::{assert_verdict, events, loaded, scenario};
+
+#[track_caller]
+fn check(text: &str, timeline: &Timeline, verdict: Verdict) {
+    assert_verdict(text, timeline, verdict, "");
+}
+
+#[test]
+fn mode_one_hits_one_node_of_the_pods() {
+    for fault in ["kill-pod", "delete-pod"] {
+        for (mode, expected) in [("one", 1), ("all", 2)] {
+            let text = format!("steps: [{{ {fault}: {{ pods: app=web, mode: {mode} }} }}]");
+            let events = events(&scenario(&text).unwrap(), &[]);
+            let faults = events
+                .iter()
+                .filter(|event| matches!(event.what, EventKind::Fault { .. }));
+            assert_eq!(faults.count(), expected, "{text}");
+        }
+    }
+}
+
+/// The StatefulSet has one pod on each of the two workers.
+#[test]
+fn at_least_counts_only_pods_that_run() {
+    for (first_step, pods, verdict) in [
+        ("hold: 1s", "at-least 1", Passed),
+        ("hold: 1s", "1", Failed),
+        ("hold: 1s", "at-least 3", Failed),
+        ("kill: worker1", "at-least 1", Passed),
+        ("kill: worker1", "at-least 2", Failed),
+        ("hold: 1s", "at-least 1, on: worker1", Passed),
+        ("hold: 1s", "at-least 2, on: worker1", Failed),
+    ] {
+        let text = format!(
+            "steps:\n- {first_step}\n- expect: {{ statefulset: db, pods: {pods}, within: 30s }}"
+        );
+        check(&text, &[], verdict);
+    }
+}
+
+#[test]
+fn zero_error_share_fails_on_any_failed_request() {
+    let text = "always: [{ api: { error-share-below: 0% } }]\nsteps: [{ hold: 1m }]";
+    check(text, &[], Passed);
+    check(text, &[(10.0..11.0, ApiDown)], Failed);
+}
+
+#[test]
+fn none_crashed_needs_pods_in_its_namespace() {
+    let text = |namespace| {
+        format!(
+            "always: [{{ containers: {{ none-crashed: true, namespace: {namespace} }} }}]\nsteps: [{{ hold: 20s }}]"
+        )
+    };
+    let crash = [(5.0..6.0, Exits("worker1"))];
+    check(&text("default"), &[], Passed);
+    check(&text("default"), &crash, Failed);
+    check(&text("misspelled"), &crash, Broken);
+}
+
+#[test]
+fn run_accepts_a_plain_command() {
+    check("steps: [{ run: sleep 1 }]", &[], Passed);
+    check("steps: [{ run: 'false' }]", &[], Failed);
+    scenario("steps: [{ hold: 1s }]\nfinally: [{ run: sleep 1 }]").unwrap();
+}
+
+#[test]
+fn deadline_of_a_drain_is_its_own_time_limit() {
+    for (drain, seconds) in [
+        ("worker1", 300),
+        ("{ on: worker1, within: 45s }", 45),
+        ("{ on: worker1, expect-refusal: true }", 30),
+    ] {
+        let scenario = scenario(&format!("steps: [{{ drain: {drain} }}]")).unwrap();
+        assert_eq!(scenario.steps[0].deadline(), Duration::from_secs(seconds));
+    }
+}
+
+#[test]
+fn labels_and_node_ports_outside_the_manifests_get_a_warning() {
+    for (step, has_warning) in [
+        ("kill-pod: name=web", false),
+        ("kill-pod: name=wbe", true),
+        ("kill: node-of app=web", true),
+        ("kill-pod: app!=db", false),
+        ("kill-pod: k8s-app=kube-dns", false),
+        ("kill-pod: app=agent in kube-system", false),
+        (
+            "expect: { http: 'http://master1:30081/', within: 5s }",
+            false,
+        ),
+        (
+            "expect: { http: 'http://master1:30018/', within: 5s }",
+            true,
+        ),
+        ("expect: { tcp: 'master1:6443', within: 5s }", false),
+    ] {
+        let text = format!("topology: stacked-3-workers\nworkload: web\nsteps:\n- {step}");
+        assert_eq!(
+            !loaded(&text).unwrap().warnings.is_empty(),
+            has_warning,
+            "{step}"
+        );
+    }
+}
