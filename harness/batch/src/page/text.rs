@@ -130,10 +130,10 @@ fn labelled(label: &str, text: &str) -> Vec<String> {
 fn weakness((weakness, number): (&Weakness, usize)) -> Section {
     let mut lines = Vec::new();
     for (index, it) in weakness.evidence.iter().enumerate() {
-        let label = if index == 0 { "seen" } else { "" };
+        let label = if index == 0 { "evidence" } else { "" };
         lines.extend(labelled(label, &format!("{}: {}", it.scenario, it.text)));
     }
-    lines.extend(weakness.change.iter().flat_map(|it| labelled("change", it)));
+    lines.extend(weakness.change.iter().flat_map(|it| labelled("fix", it)));
     Section {
         title: format!("{number}. {}", weakness.title),
         lines,

@@ -205,7 +205,7 @@ impl<'a> Context<'a> {
     }
 
     /// The faults that were active when the failure was noticed.
-    pub(super) fn active(&self) -> Vec<&'a FaultSummary> {
+    fn active(&self) -> Vec<&'a FaultSummary> {
         self.suspects()
             .filter(|fault| fault.over.is_none_or(|over| over > self.at))
             .collect()

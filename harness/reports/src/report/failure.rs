@@ -1,27 +1,22 @@
-//! Why a run did not pass, and what to do next. All reports say this in the same words.
+//! Works out which expectation a run missed, when, and why. `explanation` puts that into words.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::path::Path;
-use std::slice;
 
 use quorate_diagnosis::logs::condense;
 use quorate_diagnosis::{Diagnosis, Finding, FindingKind, MOST_FINDINGS, diagnose};
-use quorate_model::event::{Event, EventKind, FileRole, NO_LINE, Phase, Stage, Verdict};
+use quorate_model::event::{Event, EventKind, NO_LINE, Phase, Verdict};
 use quorate_model::history::History;
-use quorate_model::{Moment, ScenarioPart, Symptom, paths};
+use quorate_model::{Moment, ScenarioPart, Symptom};
 
 use super::cause::{Cause, Context, CrashedContainer};
 use super::describe::shorten;
-use super::span::{FaultSummary, Outcome, Span, Step};
-use super::summary::{Always, Failure, Run, Summary, Violation};
-use super::words::{command, first_line, label};
-use super::{clients, regression};
+use super::span::{Outcome, Span, Step};
+use super::summary::{Always, Failure, Summary, Violation};
+use super::words::{first_line, label};
 
 /// How many problems that Kubernetes reported are shown.
 const WARNINGS: usize = 5;
-/// How many stopped nodes and applications are shown.
-const STOPS: usize = 8;
 /// kubelet reports these whenever its machine starts, so they explain nothing.
 const ROUTINE_WARNINGS: [&str; 2] = ["CgroupV1", "InvalidDiskCapacity"];
 
@@ -111,20 +106,11 @@ impl Failure {
             at,
             step,
             invariant,
-            stage: span.and_then(|span| span.stage),
             symptoms: symptom.kinds.clone(),
             after,
             diagnosis,
             crashes: context.other_crashes(crashed.map(|it| it.crash)),
             warnings: warnings(&context, from),
-            machine: crashed.map(|it| it.crash.machine.clone()).or_else(|| {
-                machine(
-                    events,
-                    &context.machines,
-                    &context.active(),
-                    &summary.faults,
-                )
-            }),
             logs_from: crashed
                 .map(|it| it.ended.max(Moment::START).rounded())
                 .or(since)
@@ -137,12 +123,6 @@ impl Failure {
     /// Whether the diagnosis has a finding.
     pub fn has_cause(&self) -> bool {
         !self.diagnosis.findings.is_empty()
-    }
-
-    /// Whether the cluster itself explains why the scenario has not started.
-    fn is_explained_before_the_steps(&self) -> bool {
-        let is_unhealthy = !self.symptoms.is_empty();
-        self.step.is_none() && (is_unhealthy || self.has_cause() || !self.warnings.is_empty())
     }
 }
 
@@ -189,184 +169,6 @@ fn step_at(summary: &Summary, at: Moment) -> Option<usize> {
         .iter()
         .filter(|span| span.start <= at && span.end.is_none_or(|end| end >= at))
         .find_map(|span| span.step)
-}
-
-/// What to read first about a run, with a label for each part.
-pub(super) fn explanation(summary: &Summary) -> Vec<(&'static str, String)> {
-    let mut parts = Vec::new();
-    let mut add = |label, texts: &[String]| {
-        parts.extend(texts.iter().map(|text| (label, text.clone())));
-    };
-    if let Some(known) = &summary.known_failure {
-        add("known bug", &[known.explanation()]);
-    }
-    if let Some(failure) = &summary.failure {
-        let (expected, instead) = match summary.verdict {
-            Verdict::Failed => ("expected", "instead"),
-            _ => ("during", "because"),
-        };
-        add(expected, slice::from_ref(&failure.expected));
-        add(instead, slice::from_ref(&failure.instead));
-        add("after", failure.after.as_slice());
-        if summary.verdict == Verdict::Failed || failure.diagnosis.has_remedy() {
-            for (label, text) in failure.diagnosis.lines() {
-                add(label, &[text]);
-            }
-        } else {
-            let crash = failure.diagnosis.findings.first();
-            add("crashing", crash.map(|it| it.because.clone()).as_slice());
-            add("also seen", &failure.diagnosis.also_seen);
-        }
-        // Beside a remedy, these would only be its consequences.
-        if !failure.diagnosis.has_remedy() {
-            add("crashing", &failure.crashes);
-            add("Kubernetes", &failure.warnings);
-        }
-    }
-    // Beside a failure, these would look like its cause.
-    let weaknesses = summary
-        .weaknesses
-        .iter()
-        .filter(|_| summary.failure.is_none());
-    for weakness in weaknesses.take(MOST_FINDINGS) {
-        for (label, text) in weakness.lines("weakness") {
-            add(label, &[text]);
-        }
-    }
-    add(
-        "stopped",
-        &Vec::from_iter(summary.stops.iter().take(STOPS).map(ToString::to_string)),
-    );
-    if let more @ 1.. = summary.stops.len().saturating_sub(STOPS) {
-        add(
-            "stopped",
-            &[format!("{more} more, for a shorter time: see report.json")],
-        );
-    }
-    if summary.steps.iter().any(|step| step.start.is_some()) {
-        for always in &summary.always {
-            add(always.label(), &[always.sentence()]);
-        }
-    }
-    match summary.verdict {
-        Verdict::Broken => add("meaning", &[meaning_of_broken(summary).to_owned()]),
-        Verdict::Passed | Verdict::Failed => add("clients", &clients::felt(summary)),
-        _ => {}
-    }
-    let mut clients = BTreeSet::new();
-    let outages = summary.long_outages.iter();
-    // "Not explained" would contradict a diagnosis.
-    let has_cause = summary.failure.as_ref().is_some_and(Failure::has_cause);
-    let longest = outages.filter(|it| clients.insert(&it.of) && (it.is_explained() || !has_cause));
-    add(
-        "waited",
-        &Vec::from_iter(longest.take(MOST_FINDINGS).map(ToString::to_string)),
-    );
-    for comparison in &summary.comparisons {
-        add("baseline", &regression::verdict(comparison));
-    }
-    add("note", &summary.caveats);
-    parts
-}
-
-fn meaning_of_broken(summary: &Summary) -> &'static str {
-    match &summary.failure {
-        Some(failure) if failure.stage == Some(Stage::ValidateSettings) => {
-            "the cluster was not built, so the run says nothing about failover"
-        }
-        Some(failure) if failure.is_explained_before_the_steps() => {
-            "the cluster was not ready, so the run says nothing about failover"
-        }
-        _ => "Quorate or its host had a problem, so the run says nothing about the cluster",
-    }
-}
-
-/// What to do next: commands and files, with a label for each. `evidence` is the folder of the run.
-pub(super) fn next_steps(
-    summary: &Summary,
-    evidence: Option<&Path>,
-) -> Vec<(&'static str, String)> {
-    let mut steps = summary
-        .failure
-        .as_ref()
-        .map_or_else(Vec::new, |failure| commands(summary, failure, evidence));
-    steps.extend(evidence.map(|folder| match folder.join("report.html") {
-        page if page.is_file() => ("report", page.display().to_string()),
-        _ => ("evidence", folder.display().to_string()),
-    }));
-    steps
-}
-
-fn commands(
-    summary: &Summary,
-    failure: &Failure,
-    evidence: Option<&Path>,
-) -> Vec<(&'static str, String)> {
-    let run = &summary.run;
-    let first = match (summary.verdict, &failure.machine) {
-        (verdict, Some(machine))
-            if verdict == Verdict::Failed
-                || failure.has_cause()
-                || !failure.warnings.is_empty() =>
-        {
-            // Only runs in the state folder can be named by their id.
-            let elsewhere =
-                evidence.filter(|folder| folder.parent() != Some(&paths::state().join("runs")));
-            let id =
-                elsewhere.map_or_else(|| run.id.clone(), |folder| folder.display().to_string());
-            let around = format!("{:.1}s", summary.clock().seconds(failure.logs_from));
-            // The others say why they cannot do without a machine that has a fault.
-            let has_fault = summary.faults.iter().any(|it| {
-                !it.reverts
-                    && it.machine == *machine
-                    && it.over.is_none_or(|over| over > failure.at)
-            });
-            let words: &[&str] = if has_fault {
-                &["quorate", "logs", "--errors", "--run", &id]
-            } else {
-                &[
-                    "quorate", "logs", machine, "--run", &id, "--around", &around,
-                ]
-            };
-            Some(("see logs", command(words)))
-        }
-        (Verdict::Broken, _) if failure.stage == Some(Stage::ValidateSettings) => None,
-        (Verdict::Broken, _) => Some(("check host", command(&["quorate", "doctor"]))),
-        (Verdict::Interrupted, _) if !run.ended => {
-            Some(("clean up", command(&["quorate", "clean"])))
-        }
-        _ => None,
-    };
-    first
-        .into_iter()
-        .chain([("run again", again(run))])
-        .collect()
-}
-
-/// The command that repeats a run with the same random choices.
-fn again(run: &Run) -> String {
-    let seed = run.seed.to_string();
-    if let Some(test) = &run.test {
-        return format!(
-            "QUORATE_SEED={seed} {}",
-            command(&["cargo", "nextest", "run", test])
-        );
-    }
-    let copy = run.folder.as_ref().map(|folder| {
-        let name = Path::new(&run.path).file_name().unwrap_or_default();
-        Path::new(folder).join(name).display().to_string()
-    });
-    let mut words = vec!["quorate"];
-    // The options of other commands begin with their name.
-    if run.options.first().is_none_or(|it| it.starts_with('-')) {
-        words.extend(["run", "--seed", &seed, copy.as_ref().unwrap_or(&run.path)]);
-    }
-    words.extend(run.options.iter().map(String::as_str));
-    words.extend(run.cluster.iter().flat_map(|file| ["--cluster", file]));
-    match &copy {
-        Some(copy) => command(&["cp", &run.path, copy]) + " && " + &command(&words),
-        None => command(&words),
-    }
 }
 
 /// The work that decided the verdict: the last that ended like the run. Other work is interrupted
@@ -477,44 +279,13 @@ fn warnings(context: &Context<'_>, from: Moment) -> Vec<String> {
         .collect()
 }
 
-/// The machine whose logs probably explain the failure: one with an active fault, or else one that
-/// the failure is about, or else one that had a fault.
-fn machine(
-    events: &[Event],
-    named: &BTreeSet<&str>,
-    active: &[&FaultSummary],
-    all: &[FaultSummary],
-) -> Option<String> {
-    let logged = events.iter().filter_map(|event| match &event.what {
-        EventKind::File {
-            machine,
-            role: role @ (FileRole::Journal | FileRole::PodLogs),
-            ..
-        } => Some((machine.as_ref()?, *role == FileRole::PodLogs)),
-        _ => None,
-    });
-    let has_fault = |machine: &str| active.iter().any(|fault| fault.machine == machine);
-    let had_fault = |machine: &str| all.iter().any(|fault| fault.machine == machine);
-    let is_named = |machine: &str| named.contains(machine);
-    logged
-        .min_by_key(|(it, has_pods)| {
-            (
-                !has_fault(it),
-                !is_named(it),
-                !had_fault(it),
-                !has_pods,
-                *it,
-            )
-        })
-        .map(|(machine, _)| machine.clone())
-}
-
 #[cfg(test)]
 mod tests {
     use quorate_model::event::Crash;
     use quorate_model::{Subject, SymptomKind};
 
     use super::*;
+    use crate::report::explanation::{explanation, next_steps};
     use crate::report::testing;
     use crate::report::testing::{LogBuilder, Work, work};
 
@@ -673,86 +444,5 @@ mod tests {
         });
         log.end(30.0, Verdict::Broken, "cannot add the etcd member");
         insta::assert_snapshot!("crash", text(&log.finish()));
-    }
-
-    #[test]
-    fn the_logs_of_the_machine_that_is_most_involved_come_first() {
-        let machine = |machines: &[&str]| {
-            let mut events = testing::failed();
-            events.retain(|event| !matches!(event.what, EventKind::File { .. }));
-            let mut log = LogBuilder::new("files");
-            for machine in machines {
-                log.file(
-                    126.0,
-                    &format!("machines/{machine}/journal.txt"),
-                    FileRole::Journal,
-                    Some(machine),
-                    None,
-                );
-            }
-            events.extend(log.finish().split_off(1));
-            failure(&events).machine
-        };
-        let all = ["balancer", "master1", "master2", "master3"];
-        assert_eq!(machine(&all).as_deref(), Some("master2"));
-        assert_eq!(
-            machine(&all[..2]).as_deref(),
-            Some("balancer"),
-            "there are no logs of master2"
-        );
-        assert_eq!(machine(&[]), None);
-    }
-
-    #[test]
-    fn without_a_suspect_the_logs_of_a_node_come_before_those_of_the_balancer() {
-        let mut log = LogBuilder::new("files");
-        log.file(
-            1.0,
-            "journal.txt",
-            FileRole::Journal,
-            Some("balancer"),
-            None,
-        );
-        log.file(
-            1.0,
-            "pod-logs.tar.gz",
-            FileRole::PodLogs,
-            Some("master1"),
-            None,
-        );
-        assert_eq!(
-            machine(&log.finish(), &BTreeSet::new(), &[], &[]).as_deref(),
-            Some("master1")
-        );
-    }
-
-    #[test]
-    fn a_schedule_runs_again_beside_the_files_that_it_names() {
-        let run = Run {
-            path: "/series/kill.yaml".to_owned(),
-            folder: Some("shop".to_owned()),
-            ..Run::default()
-        };
-        assert_eq!(
-            again(&run),
-            "cp /series/kill.yaml shop/kill.yaml && quorate run --seed 0 shop/kill.yaml"
-        );
-    }
-
-    #[test]
-    fn a_run_outside_of_the_state_folder_is_named_by_its_path() {
-        let summary = Summary::of(&testing::failed());
-        let at_home = paths::state().join("runs").join(&summary.run.id);
-        for (evidence, expected) in [
-            (None, summary.run.id.as_str()),
-            (Some(at_home.as_path()), summary.run.id.as_str()),
-            (Some(Path::new("of ci/run")), "'of ci/run'"),
-        ] {
-            let logs = &next_steps(&summary, evidence)[0].1;
-            assert!(
-                logs.starts_with(&format!("quorate logs --errors --run {expected}")),
-                "{logs}"
-            );
-        }
     }
 }

@@ -5,15 +5,12 @@ use quorate_model::text::time;
 
 use super::summary::{Always, Summary};
 
-/// The label of a violated invariant, which the HTML report highlights.
-pub(super) const VIOLATED: &str = "violated";
-
 impl Always {
     /// Its outcome, as reports label it.
     pub(super) fn label(&self) -> &'static str {
         match self.result.outcome {
             InvariantOutcome::NotJudged => "not judged",
-            InvariantOutcome::Violated => VIOLATED,
+            InvariantOutcome::Violated => "violated",
             InvariantOutcome::Held => "held",
         }
     }

@@ -5,8 +5,7 @@ use std::path::Path;
 use quorate_model::event::Verdict;
 use quorate_model::history::Log;
 
-use super::failure::{explanation, next_steps};
-use super::question::question;
+use super::explanation::{explanation, next_steps};
 use super::table::block;
 use super::text::details;
 use crate::report::Summary;
@@ -25,8 +24,7 @@ pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
         escape(&summary.run.scenario),
         summary.headline()
     );
-    let explained = [question(&summary), explanation(&summary)]
-        .concat()
+    let explained = explanation(&summary)
         .into_iter()
         .map(|(label, text)| (label, escape(&text)));
     let next = next_steps(&summary, evidence).into_iter();

@@ -24,6 +24,11 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
         ["seed".to_owned(), run.seed.to_string()],
         ["quorate".to_owned(), run.version.clone()],
     ];
+    let cluster = run.cluster.as_ref().or(summary.settings.get("topology"));
+    rows.extend(cluster.map(|name| ["cluster".to_owned(), name.clone()]));
+    if !run.options.is_empty() {
+        rows.push(["options".to_owned(), run.options.join(" ")]);
+    }
     rows.extend(
         summary
             .provider

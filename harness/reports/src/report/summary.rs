@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_diagnosis::{Diagnosis, Finding, LongOutage, Stop};
 use quorate_model::comparison::Comparison;
-use quorate_model::event::{Artifact, InvariantResult, Provider, Stage, Verdict, Window};
+use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use quorate_model::history::StepClock;
 use quorate_model::{Moment, SymptomKind};
 use schemars::JsonSchema;
@@ -91,9 +91,6 @@ pub struct Failure {
     /// The index in `always` of the invariant that failed the run, if one did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invariant: Option<usize>,
-    /// The stage that did not pass, if it was one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub stage: Option<Stage>,
     /// The kinds of problem that the cluster showed. Empty if Quorate or its host had the problem.
     pub symptoms: BTreeSet<SymptomKind>,
     /// What was expected.
@@ -112,9 +109,7 @@ pub struct Failure {
     /// about pods that had not started.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// The machine whose logs are worth reading first.
-    pub machine: Option<String>,
-    /// The time from which they are worth reading.
+    /// The time from which the logs are worth reading.
     pub logs_from: Moment,
 }
 

@@ -8,22 +8,16 @@ use quorate_model::history::Log;
 use quorate_model::text::time;
 
 use super::describe::highlights;
-use super::failure::{explanation, next_steps};
-use super::question::question;
-use super::rows::{about, numbers, restarts};
+use super::explanation::{details as text_sections, explanation, next_steps};
+use super::rows::{about, numbers};
 use super::table::aligned;
-use super::{Summary, paint, regression};
+use super::{Summary, paint};
 
 /// The whole report of a run, with colors. `evidence` is its folder. Lines longer than `width` are
 /// wrapped or cut.
 pub fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
     let summary = Summary::of(&log.events);
     let mut lines = verdict(&summary, evidence, width);
-    let asked = question(&summary).into_iter();
-    lines.splice(
-        1..1,
-        asked.flat_map(|(name, text)| wrapped(&text, &label(name), width)),
-    );
     let cut = |line: String| truncate_str(&line, width.unwrap_or(usize::MAX), "…").into_owned();
     lines.extend(details(&log.events, &summary).into_iter().map(cut));
     lines
@@ -54,7 +48,7 @@ pub(super) fn verdict(
 }
 
 fn label(name: &str) -> String {
-    format!("  {name:<12}  ")
+    format!("  {name:<9}  ")
 }
 
 /// Everything else about a run.
@@ -75,19 +69,13 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
             step.title.clone(),
         ]
     });
-    let mut sections = vec![
+    let mut sections = text_sections(summary);
+    sections.extend([
         ("Main events", aligned(events)),
         ("Steps", aligned(steps)),
         ("Numbers", aligned(numbers(summary))),
-        ("Restarts", aligned(restarts(summary))),
-    ];
-    sections.extend(
-        summary
-            .comparisons
-            .iter()
-            .map(|it| ("Compared with the baseline", regression::lines(it))),
-    );
-    sections.push(("Run", aligned(about(summary))));
+        ("Run", aligned(about(summary))),
+    ]);
     let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
     let lines = sections
         .flat_map(|(title, lines)| [String::new(), paint::bold(title)].into_iter().chain(lines));
@@ -100,16 +88,13 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
 pub fn wrapped(text: &str, label: &str, width: Option<usize>) -> Vec<String> {
     let width = width.map_or(usize::MAX, |width| width.max(40));
     let indent = " ".repeat(label.len());
-    let mut options = textwrap::Options::new(width)
+    // Links and paths stay whole, so that they can be copied.
+    let options = textwrap::Options::new(width)
         .initial_indent(label)
-        .subsequent_indent(&indent);
-    // A link must stay whole, so that it can be opened.
-    if text.contains("://") {
-        options = options
-            .break_words(false)
-            .word_separator(textwrap::WordSeparator::AsciiSpace)
-            .word_splitter(textwrap::WordSplitter::NoHyphenation);
-    }
+        .subsequent_indent(&indent)
+        .break_words(false)
+        .word_separator(textwrap::WordSeparator::AsciiSpace)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
     textwrap::wrap(text, options)
         .into_iter()
         .map(|line| line.into_owned())

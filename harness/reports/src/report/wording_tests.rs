@@ -77,7 +77,6 @@ fn results(events: &[Event]) -> Value {
             "findings": kinds(&failure.diagnosis.findings),
             "crashes": failure.crashes.len(),
             "warnings": failure.warnings,
-            "machine": failure.machine,
         })
     });
     let invariants = summary.always.iter().map(|always| {

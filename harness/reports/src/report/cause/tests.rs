@@ -99,10 +99,7 @@ fn a_container_that_keeps_crashing_after_a_fault_is_the_cause() {
         member_down("master2"),
     );
     assert_eq!(cause(&failure), Some("master2: etcd panics"));
-    assert_eq!(
-        (failure.machine.as_deref(), failure.logs_from.since_start()),
-        (Some("master2"), 82.0)
-    );
+    assert_eq!(failure.logs_from.since_start(), 82.0);
     assert!(failure.crashes.is_empty());
 }
 

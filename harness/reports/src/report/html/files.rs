@@ -3,8 +3,6 @@
 use quorate_model::event::{Event, EventKind, FileRole};
 use serde::Serialize;
 
-use crate::report::summary::Failure;
-
 /// A log or a configuration.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct File {
@@ -13,9 +11,8 @@ pub(super) struct File {
     machine: Option<String>,
 }
 
-/// All files in the event log. Those of the machine that is most involved in a failure come first,
-/// and configurations last.
-pub(super) fn files(events: &[Event], failure: Option<&Failure>) -> Vec<File> {
+/// All files in the event log. Configurations come last.
+pub(super) fn files(events: &[Event]) -> Vec<File> {
     let mut files: Vec<File> = Vec::new();
     for event in events {
         let EventKind::File {
@@ -35,12 +32,6 @@ pub(super) fn files(events: &[Event], failure: Option<&Failure>) -> Vec<File> {
             });
         }
     }
-    let involved = failure.and_then(|failure| failure.machine.as_ref());
-    files.sort_by_key(|file| {
-        (
-            file.role == FileRole::Config,
-            file.machine.as_ref() != involved,
-        )
-    });
+    files.sort_by_key(|file| file.role == FileRole::Config);
     files
 }

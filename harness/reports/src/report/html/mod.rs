@@ -28,11 +28,8 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::describe::story;
-use super::failure::{explanation, next_steps};
-use super::question::question;
-use super::regression;
-use super::rows::{about, numbers, restarts};
-use super::table::aligned;
+use super::explanation::{details, explanation, next_steps};
+use super::rows::{about, numbers};
 use super::words::{moment, wall};
 use crate::report::Summary;
 
@@ -72,15 +69,13 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let variables = context! {
         summary => value(&summary),
         headline => summary.headline(),
-        violated_label => super::invariants::VIOLATED,
         counts_as => summary.counts_as().as_str(),
-        explanation => value(&[question(&summary), explanation(&summary)].concat()),
+        explanation => value(&explanation(&summary)),
         // The page may be read somewhere else, so it names no folders.
         next_steps => value(&next_steps(&summary, None)),
         about => value(&about(&summary)),
         numbers => value(&numbers(&summary)),
-        restarts => aligned(restarts(&summary)).join("\n"),
-        comparisons => comparisons(&summary),
+        details => value(&details(&summary)),
         end => value(&end),
         ticks => value(&ticks),
         zero => value(&zero),
@@ -93,7 +88,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         story => value(&story),
         complete,
         event_log => "events.jsonl",
-        files => value(&files::files(&log.events, summary.failure.as_ref())),
+        files => value(&files::files(&log.events)),
         style => Value::from_safe_string(STYLE.to_owned()),
         script => Value::from_safe_string(SCRIPT.to_owned()),
         data => script_data(&history, started, &axis),
@@ -102,12 +97,6 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     template(started, axis)?
         .get_template("report.html")?
         .render(variables)
-}
-
-/// The text of each comparison with a baseline.
-fn comparisons(summary: &Summary) -> Vec<String> {
-    let text = |comparison| regression::lines(comparison).join("\n");
-    summary.comparisons.iter().map(text).collect()
 }
 
 /// The time of the run that the timeline shows: that of its steps, or all if it has taken none.

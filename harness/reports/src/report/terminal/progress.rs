@@ -133,8 +133,7 @@ impl Progress {
             EventKind::Fault { .. }
             | EventKind::Violation { .. }
             | EventKind::Unexplained { .. }
-            | EventKind::Notice { .. }
-            | EventKind::Caveat { .. } => text.map(|text| bold(&format!("! {text}"))),
+            | EventKind::Notice { .. } => text.map(|text| bold(&format!("! {text}"))),
             _ => text
                 .filter(|_| self.verbose)
                 .map(|text| dim(&format!("  {text}"))),

@@ -74,7 +74,7 @@ fn quiet_shows_only_the_verdict() {
     let text = output(Mode::Quiet, &testing::passed());
     assert!(
         text.starts_with("\nPASSED  kill-master2 in 16m25s\n")
-            && text.ends_with("  evidence      runs/x\n"),
+            && text.ends_with("  artifacts  runs/x\n"),
         "{text}"
     );
 }
