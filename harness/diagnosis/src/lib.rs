@@ -16,7 +16,6 @@ mod finding;
 mod firewall;
 pub mod logs;
 mod machines;
-mod outages;
 pub mod predict;
 mod requests;
 mod services;
@@ -24,7 +23,6 @@ mod stalls;
 mod stops;
 #[cfg(test)]
 mod tests;
-mod waits;
 mod weaknesses;
 
 use quorate_model::history::History;
@@ -37,9 +35,7 @@ use self::case::Case;
 
 use self::finding::list;
 pub use self::finding::{Finding, FindingKind};
-pub use self::outages::{LongOutage, long_outages};
 pub use self::stops::{Recovery, Stop, stops};
-pub use self::waits::Wait;
 pub use self::weaknesses::weaknesses;
 
 /// The most findings in a diagnosis.

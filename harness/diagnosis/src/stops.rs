@@ -1,4 +1,4 @@
-//! What else has stopped during a run, whether the scenario asked or not, and where that time went.
+//! What else has stopped during a run, whether the scenario asked or not.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::case::lost;
 use crate::finding::application;
-use crate::waits::{self, UNTIL_BACK, UNTIL_NOTICED, UNTIL_REVERTED, Wait};
 
 /// A shorter stop is not reported. The API reports pods with about this delay.
 const SHORTEST: Duration = Duration::from_secs(2);
@@ -41,8 +40,6 @@ pub struct Stop {
     pub machine: Option<String>,
     /// How it ended.
     pub recovery: Recovery,
-    /// The parts of its time, as far as they were observed.
-    pub waits: Vec<Wait>,
 }
 
 /// How a stop has ended.
@@ -65,15 +62,11 @@ impl fmt::Display for Stop {
         }
         write!(f, " for {}, and ", whole_seconds(self.duration))?;
         match (self.recovery, &self.machine) {
-            (Recovery::ByItself, _) => f.write_str("came back by itself")?,
-            (Recovery::AfterRevert, Some(machine)) => write!(f, "came back only with {machine}")?,
-            (Recovery::AfterRevert, None) => f.write_str("came back only after the fault")?,
-            (Recovery::Never, _) => f.write_str("was not back at the end")?,
+            (Recovery::ByItself, _) => f.write_str("came back by itself"),
+            (Recovery::AfterRevert, Some(machine)) => write!(f, "came back only with {machine}"),
+            (Recovery::AfterRevert, None) => f.write_str("came back only after the fault"),
+            (Recovery::Never, _) => f.write_str("was not back at the end"),
         }
-        if self.waits.len() > 1 {
-            write!(f, ": {}", waits::sum(&self.waits))?;
-        }
-        Ok(())
     }
 }
 
@@ -145,7 +138,6 @@ impl ObservedRun<'_> {
             duration: gap.end - gap.start,
             machine: None,
             recovery,
-            waits: Vec::new(),
         }
     }
 
@@ -182,20 +174,9 @@ impl ObservedRun<'_> {
             .gaps(&self.ready_times(node))
             .into_iter()
             .filter(|it| !explained.overlaps(it.start, it.start));
-        let each = gaps.map(|gap| {
-            let stop = self.stop(node, &gap);
-            let reverted = [(waits::reverted(&gap, self.history), UNTIL_REVERTED)];
-            let waits = match stop.recovery {
-                Recovery::AfterRevert => {
-                    waits::split(&gap, reverted, Some("until its kubelet reported"))
-                }
-                Recovery::ByItself | Recovery::Never => Vec::new(),
-            };
-            Stop {
-                is_node: true,
-                waits,
-                ..stop
-            }
+        let each = gaps.map(|gap| Stop {
+            is_node: true,
+            ..self.stop(node, &gap)
         });
         each.collect()
     }
@@ -210,7 +191,6 @@ impl ObservedRun<'_> {
             });
             if let Some((machine, _)) = last {
                 stop.machine = Some((*machine).to_owned());
-                stop.waits = self.waits(&stop, machine, reports);
             }
             stop
         });
@@ -249,48 +229,5 @@ impl ObservedRun<'_> {
             );
         }
         served
-    }
-
-    /// Splits the time of a stop at the moments that were observed.
-    fn waits(&self, stop: &Stop, machine: &str, reports: &PodReports<'_>) -> Vec<Wait> {
-        let gap = stop.start..stop.start + stop.duration;
-        let first = |is_meant: &dyn Fn(&Pod) -> bool| {
-            let meant = reports
-                .values()
-                .flatten()
-                .filter(|(at, pod)| gap.contains(at) && is_meant(pod));
-            meant.map(|(at, _)| *at).reduce(Moment::min)
-        };
-        let back = lost(self.history, machine)
-            .iter()
-            .map(|it| it.end)
-            .find(|it| gap.contains(it));
-        let noticed = self
-            .ready_times(machine)
-            .iter()
-            .map(|it| it.end)
-            .find(|it| gap.contains(it) && back.is_none_or(|back| *it < back));
-        let evicted = noticed.and(first(&|pod| pod.terminating));
-        let scheduled = first(&|pod| {
-            pod.node.as_deref().is_some_and(|it| it != machine) && pod.phase == "Pending"
-        });
-        let moments = [
-            (noticed, UNTIL_NOTICED),
-            (evicted, "until the eviction (`tolerationSeconds`)"),
-            (scheduled, "until a new pod was scheduled"),
-            (back, UNTIL_BACK),
-        ];
-        let rest = match stop.recovery {
-            Recovery::Never if evicted.is_some() && stop.name.starts_with("statefulset/") => {
-                Some("until somebody acts")
-            }
-            Recovery::Never if noticed.is_some() && evicted.or(back).is_none() => {
-                Some("without an eviction (`tolerationSeconds`)")
-            }
-            Recovery::Never if scheduled.or(back).is_some() => Some("without a ready pod"),
-            _ if scheduled.or(back).is_some() => Some("to start"),
-            _ => None,
-        };
-        waits::split(&gap, moments, rest)
     }
 }

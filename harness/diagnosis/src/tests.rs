@@ -5,7 +5,7 @@ use quorate_model::history::History;
 use quorate_model::{App, MachineName, Moment, Subject, Symptom, SymptomKind};
 use serde_json::{Value, json};
 
-use super::{diagnose, long_outages, stops, weaknesses};
+use super::{diagnose, stops, weaknesses};
 
 const API_FAILS: Option<SymptomKind> = Some(SymptomKind::ApiUnavailable);
 const STILL_READY: Option<SymptomKind> = Some(SymptomKind::LossUnnoticed);
@@ -319,34 +319,6 @@ fn a_unit_is_blamed_if_stopping_it_has_stopped_etcd() {
             lines.contains("KillMode=control-group"),
             is_blamed,
             "{lines}"
-        );
-    }
-}
-
-#[test]
-fn the_outage_of_an_application_is_put_down_only_to_what_came_just_before_its_end() {
-    for (back, expected) in [
-        (
-            58,
-            "44 s until NotReady (`node-monitor-grace-period`) + 3 s not explained",
-        ),
-        (90, "79 s not explained"),
-    ] {
-        let mut run = Run::new();
-        for at in 11..100 {
-            run.add(at.into(), json!({ "kind": "app-sample", "app": { "probe": { "to": { "http": "http://shop" } } }, "ok": at >= back, "latency-ms": 1.0 }));
-            if at == 55 {
-                run.add(55.0, json!({ "kind": "node", "node": "master1", "ready": "Unknown", "reason": "", "roles": [] }));
-            }
-        }
-        let history = History::of(&run.0);
-        let outages = long_outages(&run.0, &history, &[], Moment::START..history.now);
-        assert!(
-            outages[0]
-                .to_string()
-                .ends_with(&format!("http://shop = {expected}")),
-            "{}",
-            outages[0]
         );
     }
 }

@@ -51,8 +51,6 @@ impl Summary {
         summary.stops = quorate_diagnosis::stops(events, &history, from..summary.steps_ended());
         summary.weaknesses =
             quorate_diagnosis::weaknesses(events, &history, &summary.stops, summary.steps_ended());
-        summary.long_outages =
-            quorate_diagnosis::long_outages(events, &history, &summary.stops, from..to);
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
         let end = summary.run.ended.then_some(summary.run.last_event());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_diagnosis::{Diagnosis, Finding, LongOutage, Stop};
+use quorate_diagnosis::{Diagnosis, Finding, Stop};
 use quorate_model::comparison::Comparison;
 use quorate_model::event::{Artifact, InvariantResult, Provider, Verdict, Window};
 use quorate_model::history::StepClock;
@@ -42,9 +42,6 @@ pub struct Summary {
     /// The causes of what its faults have cost, whatever the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub weaknesses: Vec<Finding>,
-    /// Where the time of long outages went, the longest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub long_outages: Vec<LongOutage>,
     /// The provider of the machines.
     pub provider: Option<Provider>,
     /// The software that the cluster was made of.

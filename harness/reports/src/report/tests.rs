@@ -153,25 +153,3 @@ fn requests_that_hang_when_a_run_is_interrupted_count_as_failed() {
         (12, 4.0)
     );
 }
-
-#[test]
-fn long_outages_are_split_into_the_waits_that_were_observed() {
-    let mut text = String::new();
-    for name in [
-        "passed",
-        "quorum-lost",
-        "balancer-lost",
-        "dns-together",
-        "one-pod",
-    ] {
-        let summary = Summary::of(&super::testing::recorded(name));
-        text.extend(
-            summary
-                .long_outages
-                .iter()
-                .map(|it| format!("{name}: {it}\n")),
-        );
-        text.extend(summary.stops.iter().map(|it| format!("{name}: {it}\n")));
-    }
-    insta::assert_snapshot!(text);
-}

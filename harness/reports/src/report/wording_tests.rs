@@ -91,7 +91,6 @@ fn results(events: &[Event]) -> Value {
         "invariants": Vec::from_iter(invariants),
         "weaknesses": kinds(&summary.weaknesses),
         "stops": summary.stops,
-        "outages": summary.long_outages,
         "metrics": figure::whatever_the_length(&summary),
     })
 }

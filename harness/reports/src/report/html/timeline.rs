@@ -21,8 +21,6 @@ use crate::report::summary::Violation;
 const ORDER: [&str; 6] = ["machine", "node", "etcd", "api-server", "lease", "pod"];
 /// In a row with more bars than this, short neighbors are merged.
 const MAX_BARS: usize = 250;
-/// How many stops of applications are shown.
-const MAX_STOPS: usize = 8;
 
 /// A period on the timeline.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -101,48 +99,12 @@ pub(super) fn clients(summary: &Summary, history: &History, axis: &Range<Moment>
     for app in [&App::ApiWriter].into_iter().chain(history.apps.keys()) {
         rows.push(client(&app.to_string(), app, history, axis));
     }
-    let others = summary
-        .applications
-        .iter()
-        .flat_map(application)
-        .chain(waits(summary));
+    let others = summary.applications.iter().flat_map(application);
     rows.extend(others.map(|it| Row {
         bars: clipped(it.bars, axis),
         ..it
     }));
     rows
-}
-
-/// Rows that show what clients, and the nodes and applications that stopped, have waited for.
-fn waits(summary: &Summary) -> Vec<Row> {
-    let clients = summary
-        .long_outages
-        .iter()
-        .map(|it| (it.of.as_str(), it.start, &it.waits));
-    let stops = summary
-        .stops
-        .iter()
-        .take(MAX_STOPS)
-        .map(|it| (it.name.as_str(), it.start, &it.waits));
-    let mut bars: BTreeMap<&str, Vec<Bar>> = BTreeMap::new();
-    for (name, mut from, waits) in clients.chain(stops) {
-        for wait in waits {
-            let reason = wait.label();
-            let title = format!("{name}: {} {reason}", time(wait.duration));
-            let to = from + wait.duration;
-            bars.entry(name).or_default().push(Bar {
-                from,
-                to,
-                ..bar("isolated", reason, title)
-            });
-            from = to;
-        }
-    }
-    let rows = bars.into_iter().flat_map(|(name, mut bars)| {
-        bars.sort_by(|one, other| one.from.total_cmp(&other.from));
-        stack(&format!("waits of {name}"), "app", bars)
-    });
-    rows.collect()
 }
 
 /// The row of a client has no gaps, so that "fine" never looks like "not measured".
