@@ -262,10 +262,8 @@ fn a_share_of_errors_is_no_outage() {
         "",
     );
     assert_eq!(
-        summary
-            .api
-            .map(|api| (api.longest_outage, api.spells.len())),
-        Some((Duration::ZERO, 1))
+        summary.api.map(|api| (api.longest_outage, api.failed > 0)),
+        Some((Duration::ZERO, true))
     );
     let text =
         "always: [{ api: { connection: new, error-share-below: 10% } }]\nsteps: [{ hold: 20s }]";

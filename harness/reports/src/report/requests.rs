@@ -9,11 +9,7 @@ use quorate_model::{App, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Failures that are at most this far apart belong together.
-const SAME_SPELL: Duration = Duration::from_secs(5);
-/// From this length on, an outage is a trouble of its own. Shorter ones happen by chance
-/// while a share of the requests fails.
-pub(super) const NOTABLE: Duration = Duration::from_secs(1);
+use super::words::outage;
 
 /// Requests during the steps of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -36,59 +32,8 @@ pub struct Requests {
     pub longest_outage: Duration,
     /// All outages, in order.
     pub outages: Vec<Outage>,
-    /// The times in which some requests failed while others were answered, in order.
-    #[serde(default)]
-    pub spells: Vec<DegradedPeriod>,
     /// Latency of successful requests. Absent if there were none.
     pub latency_ms: Option<Latency>,
-}
-
-/// A time in which some requests failed while others were answered.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub struct DegradedPeriod {
-    /// When the first request that failed was sent, in seconds since the start of the run.
-    pub start: Moment,
-    /// When the last one was sent.
-    pub end: Moment,
-    /// How many requests were sent in this time.
-    pub samples: usize,
-    /// How many of them failed.
-    pub failed: usize,
-}
-
-impl DegradedPeriod {
-    pub(super) fn duration(&self) -> Duration {
-        self.end - self.start
-    }
-
-    /// The spells of these requests, outside of notable outages.
-    fn among<'a>(requests: impl Iterator<Item = &'a Request>, outages: &[Outage]) -> Vec<Self> {
-        let notable = || outages.iter().filter(|outage| outage.duration() >= NOTABLE);
-        let is_outside =
-            |request: &&Request| !notable().any(|it| (it.start..=it.end).contains(&request.sent));
-        let mut requests: Vec<&Request> = requests.filter(is_outside).collect();
-        requests.sort_by(|one, other| one.sent.total_cmp(&other.sent));
-        let failed: Vec<(usize, Moment)> = (0..)
-            .zip(requests)
-            .filter(|(_, it)| !it.ok)
-            .map(|(at, it)| (at, it.sent))
-            .collect();
-        let spell = |failed: &[(usize, Moment)]| {
-            let (first, start) = failed[0];
-            let (last, end) = failed[failed.len() - 1];
-            Self {
-                start,
-                end,
-                samples: last - first + 1,
-                failed: failed.len(),
-            }
-        };
-        failed
-            .chunk_by(|(_, one), (_, next)| *next - *one <= SAME_SPELL)
-            .map(spell)
-            .collect()
-    }
 }
 
 /// Attempts to use an application during the steps of the scenario.
@@ -133,6 +78,17 @@ pub struct Latency {
 }
 
 impl Requests {
+    /// How long the longest outage lasted, as text.
+    pub(super) fn longest(&self) -> String {
+        outage(self.longest_outage, self.is_cut_short())
+    }
+
+    /// Whether the longest outage was still in progress at the end.
+    pub(super) fn is_cut_short(&self) -> bool {
+        let mut outages = self.outages.iter();
+        outages.any(|outage| outage.open && outage.duration() == self.longest_outage)
+    }
+
     /// Takes over the outages, the errors and the latency of another client, each if it is worse.
     /// Thresholds choose their worst client separately too, so the report agrees with all of them.
     pub(super) fn keep_worst(&mut self, other: Self) {
@@ -145,7 +101,6 @@ impl Requests {
             self.failed = other.failed;
             self.failed_by_server = other.failed_by_server;
             self.failed_percent = other.failed_percent;
-            self.spells = other.spells;
         }
         let p99 = |latency: Option<Latency>| latency.map(|latency| latency.p99);
         if p99(other.latency_ms) > p99(self.latency_ms) {
@@ -187,7 +142,6 @@ impl Requests {
                 .map(Outage::duration)
                 .max()
                 .unwrap_or_default(),
-            spells: DegradedPeriod::among(between(requests, from, to), &outages),
             outages,
             latency_ms: latency(&good),
         })

@@ -18,11 +18,7 @@ fn page(events: Vec<Event>) -> String {
 #[test]
 fn every_verdict_is_at_the_top_with_its_reason() {
     for (events, verdict, reason) in [
-        (
-            testing::passed(),
-            "PASSED",
-            "a third of the requests failed for ",
-        ),
+        (testing::passed(), "PASSED", "36 of 542 requests failed"),
         (
             testing::failed(),
             "FAILED",
