@@ -172,7 +172,7 @@ impl Row {
             Task::Listed | Task::Schedule(_) => None,
         };
         let injected = summary.faults.iter().filter(|fault| !fault.reverts);
-        let faults: Vec<String> = injected.map(|fault| fault.with_leadership()).collect();
+        let faults: Vec<String> = injected.map(|fault| fault.title.clone()).collect();
         Self {
             run: summary.run.id.clone(),
             name: variant.unwrap_or(&summary.run.scenario).to_owned(),

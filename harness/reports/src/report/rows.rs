@@ -1,13 +1,11 @@
 //! Facts and numbers of a run as rows of tables.
 
-use quorate_model::Service;
 use quorate_model::text::time;
 
 use super::applications::Application;
-use super::numbers::{Name, Number};
+use super::numbers::Number;
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
-use super::span::FaultSummary;
 use super::summary::Summary;
 use super::words::{label, outage};
 
@@ -47,11 +45,7 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
 /// All numbers of a run. Each row has a name, the number with its unit, and details, which are
 /// often empty.
 pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
-    let mut rows: Vec<[String; 3]> = summary
-        .numbers
-        .iter()
-        .map(|it| duration(it, &summary.faults))
-        .collect();
+    let mut rows: Vec<[String; 3]> = summary.numbers.iter().map(duration).collect();
     rows.extend(summary.api.iter().flat_map(api));
     let during = summary
         .steps
@@ -128,26 +122,12 @@ fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
 }
 
 /// A duration, with the machine and the step that it belongs to.
-fn duration(number: &Number, faults: &[FaultSummary]) -> [String; 3] {
-    let mut details = number
-        .step
-        .map_or_else(String::new, |step| format!("step {}", step + 1));
-    let is_its =
-        |it: &&FaultSummary| it.step == number.step && Some(&it.machine) == number.machine.as_ref();
-    let led = faults.iter().find(is_its).map_or(&[][..], |it| &it.led);
-    if number.name == Name::FaultToNotReady && !led.is_empty() {
-        details += &format!(": it led {}", led.join(" and "));
-        if led
-            .iter()
-            .any(|it| it == Service::KubeControllerManager.as_str())
-        {
-            details += ". A new controller manager starts the grace period again";
-        }
-    }
+fn duration(number: &Number) -> [String; 3] {
+    let details = number.step.map(|step| format!("step {}", step + 1));
     [
         label(None, number.machine.as_deref(), number.name.title()),
         time(number.duration),
-        details,
+        details.unwrap_or_default(),
     ]
 }
 

@@ -3,11 +3,10 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 use quorate_model::event::{Event, EventKind, Phase, SpanId, Stage, Verdict};
 use quorate_model::history::History;
 use quorate_model::named::named;
-use quorate_model::{FaultAction, Moment, Service};
+use quorate_model::{FaultAction, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -126,20 +125,6 @@ pub struct FaultSummary {
     pub title: String,
     /// Whether it reverted a fault.
     pub reverts: bool,
-    /// What the machine led when the fault hit it: `etcd`, `kube-controller-manager` and
-    /// `kube-scheduler`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub led: Vec<String>,
-}
-
-impl FaultSummary {
-    /// Its description, with what the machine led.
-    pub fn with_leadership(&self) -> String {
-        match &self.led[..] {
-            [] => self.title.clone(),
-            led => format!("{} (it led {})", self.title, led.join(" and ")),
-        }
-    }
 }
 
 /// Since when which machine had the leader of etcd.
@@ -152,22 +137,6 @@ pub(super) fn leaders(history: &History) -> Vec<(Moment, String)> {
         .collect()
 }
 
-/// What a machine led at a time of the run, which was `wall` by the host's clock.
-fn led(history: &History, machine: &str, at: Moment, wall: Timestamp) -> Vec<String> {
-    let mut holders = history.leaders_at(wall);
-    let etcd = leaders(history).into_iter().rfind(|(since, _)| *since < at);
-    holders.extend(etcd.map(|(_, leader)| (Service::Etcd.to_string(), leader)));
-    let services = [
-        Service::Etcd,
-        Service::KubeControllerManager,
-        Service::KubeScheduler,
-    ];
-    let names = services.iter().map(ToString::to_string);
-    names
-        .filter(|name| holders.get(name).is_some_and(|it| it == machine))
-        .collect()
-}
-
 /// All faults and reverts, in the order in which they began.
 pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
     let fault = |event: &Event| {
@@ -176,7 +145,6 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
             verb,
             machine,
             reverted,
-            begun: wall,
             ..
         } = &event.what
         else {
@@ -195,11 +163,6 @@ pub(super) fn faults(events: &[Event], history: &History) -> Vec<FaultSummary> {
             machine: machine.clone(),
             title: title(verb, machine, reverted),
             reverts: verb.reverts(),
-            led: if verb.reverts() {
-                Vec::new()
-            } else {
-                led(history, machine, begun, *wall)
-            },
         })
     };
     let mut faults: Vec<FaultSummary> = events.iter().filter_map(fault).collect();
