@@ -110,7 +110,7 @@ pub(super) fn last_audit<'a>(
     (audit.at >= steps_ended || audit.lost > 0).then_some(audit)
 }
 
-pub(super) fn writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes> {
+fn writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes> {
     let requests = Requests::among(all, from, to)?;
     Some(Writes {
         acknowledged: requests.samples - requests.failed,
@@ -122,7 +122,7 @@ pub(super) fn writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes
     })
 }
 
-pub(super) fn watch(history: &History, from: Moment, to: Moment) -> Watch {
+fn watch(history: &History, from: Moment, to: Moment) -> Watch {
     let stream = &history.stream;
     let gaps = history.watch_gaps(from, to).without(&history.stalls());
     let longest = gaps.iter().max_by_key(|gap| gap.end - gap.start);

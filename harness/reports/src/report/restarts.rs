@@ -1,15 +1,12 @@
 //! The phases of upgrades and other procedures: which service was restarted where, and what clients
 //! saw meanwhile.
 
-use std::time::Duration;
-
 use quorate_model::Moment;
 use quorate_model::event::{Event, EventKind};
-use quorate_model::history::{History, Request};
+use quorate_model::history::History;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::observed::{watch, writes};
 use super::requests::Requests;
 
 /// The restart of a service by a `run` or `upgrade` step. Times are seconds since the start of the
@@ -28,15 +25,6 @@ pub struct Restart {
     pub end: Moment,
     /// The requests that were sent to the API through the balancer meanwhile.
     pub api: Option<Requests>,
-    /// Longest time between two acknowledged writes to the API, in seconds. Absent if no write was
-    /// sent.
-    #[serde(default, with = "quorate_model::seconds::optional")]
-    #[schemars(with = "Option<f64>")]
-    pub longest_write_gap: Option<Duration>,
-    /// Longest time in which the watch of these writes was cut or late, in seconds.
-    #[serde(with = "quorate_model::seconds")]
-    #[schemars(with = "f64")]
-    pub longest_watch_gap: Duration,
 }
 
 impl std::fmt::Display for Restart {
@@ -92,21 +80,18 @@ pub(super) fn restarts(
                 .or(later.first().filter(|_| !at_once));
             let end = next.map_or(to, |(at, ..)| *at);
             // A request that hangs may only fail during the next restart.
-            let sent = |all: &[Request]| {
-                all.iter()
-                    .filter(|it| (start..end).contains(&it.sent))
-                    .cloned()
-                    .collect::<Vec<_>>()
-            };
+            let requests = history.requests.iter();
+            let sent = Vec::from_iter(
+                requests
+                    .filter(|request| (start..end).contains(&request.sent))
+                    .cloned(),
+            );
             Restart {
                 machine: machine.clone(),
                 service: service.to_string(),
                 start,
                 end,
-                api: Requests::among(&sent(&history.requests), start, to),
-                longest_write_gap: writes(&sent(&history.writes), start, to)
-                    .map(|writes| writes.longest_gap),
-                longest_watch_gap: watch(history, start, end).longest_gap,
+                api: Requests::among(&sent, start, to),
             }
         });
     restarts.collect()

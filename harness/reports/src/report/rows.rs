@@ -47,18 +47,6 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
 pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
     let mut rows: Vec<[String; 3]> = summary.numbers.iter().map(duration).collect();
     rows.extend(summary.api.iter().flat_map(api));
-    let during = summary
-        .steps
-        .iter()
-        .filter_map(|step| Some((step, step.api.as_ref().filter(|api| api.failed > 0)?)));
-    rows.extend(during.map(|(step, api)| {
-        let name = format!("API: failed during step {}", step.step + 1);
-        row(
-            &name,
-            format!("{:.2} %", api.failed_percent),
-            format!("`{}`: {}", step.title, failed(api)),
-        )
-    }));
     rows.extend(summary.apps.iter().map(|app| {
         let Requests {
             samples, failed, ..
@@ -82,37 +70,19 @@ pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
     rows
 }
 
-/// What clients saw during each restart, with a header. Empty if no step restarted anything.
-pub(super) fn restarts(summary: &Summary) -> Vec<[String; 6]> {
-    let all = summary.steps.iter().flat_map(|step| {
-        step.restarts
-            .iter()
-            .map(move |restart| (step.step + 1, restart))
-    });
-    let rows = all.map(|(step, restart)| {
-        [
-            restart.to_string(),
-            step.to_string(),
-            time(restart.end - restart.start),
-            restart.longest_write_gap.map(time).unwrap_or_default(),
-            time(restart.longest_watch_gap),
-            restart.api.as_ref().map(failed).unwrap_or_default(),
-        ]
-    });
-    let mut rows: Vec<_> = rows.collect();
-    if !rows.is_empty() {
-        rows.insert(
-            0,
-            [
-                "service",
-                "step",
-                "period",
-                "API write gap",
-                "watch gap",
-                "failed requests",
-            ]
-            .map(str::to_owned),
-        );
+/// Each restart with its step, its duration and the API requests that failed meanwhile.
+pub(super) fn restarts(summary: &Summary) -> Vec<[String; 4]> {
+    let mut rows = Vec::new();
+    for step in &summary.steps {
+        for restart in &step.restarts {
+            let failed = restart.api.as_ref().map(failed);
+            rows.push([
+                restart.to_string(),
+                format!("step {}", step.step + 1),
+                time(restart.end - restart.start),
+                failed.map_or_else(String::new, |failed| format!("failed requests: {failed}")),
+            ]);
+        }
     }
     rows
 }
