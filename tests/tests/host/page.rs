@@ -126,8 +126,7 @@ fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
         "reads of the API"
     );
     assert_eq!(
-        browser
-            .eval("document.querySelectorAll('.row:not(.axis):not(:has(.bar)), .row.work').length"),
+        browser.eval("document.querySelectorAll('.row:not(.axis):not(:has(.bar))').length"),
         0
     );
 }
@@ -414,15 +413,7 @@ fn a_screen_reader_gets_names_and_roles() {
             .filter(move |it| it.0 == role)
             .map(|it| it.1.as_str())
     };
-    for role in [
-        "link",
-        "button",
-        "region",
-        "list",
-        "searchbox",
-        "heading",
-        "navigation",
-    ] {
+    for role in ["link", "button", "region", "list", "heading", "navigation"] {
         assert!(named(role).count() > 0, "there is no {role}");
         let unnamed = named(role).filter(|name| name.is_empty()).count();
         // Lists of links need no name.

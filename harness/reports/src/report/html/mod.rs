@@ -83,7 +83,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         overview => value(&timeline::overview(&summary, &faults)),
         faults => value(&faults),
         outages => value(&outages),
-        lanes => value(&timeline::lanes(&log.events, &history, &summary, &axis)),
+        lanes => value(&timeline::lanes(&log.events, &history, &axis)),
         scenario => value(&scenario.lines().collect::<Vec<_>>()),
         story => value(&story),
         complete,

@@ -185,14 +185,6 @@
     cursor.style.left = `${(100 * at) / data.end}%`;
   });
 
-  const filter = document.querySelector(".filter");
-  const lines = [...document.querySelectorAll(".events tbody tr")];
-  filter.hidden = false;
-  filter.addEventListener("input", ({ target }) => {
-    const words = target.value.toLowerCase().split(/\s+/);
-    for (const line of lines) line.hidden = !words.every((word) => line.textContent.toLowerCase().includes(word));
-  });
-
   addEventListener("beforeprint", () => {
     show(0, data.end);
     close();

@@ -1,6 +1,6 @@
 //! The timeline: rows of bars that show states over time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -14,7 +14,6 @@ use crate::report::Summary;
 use crate::report::applications::Application;
 use crate::report::describe::shorten;
 use crate::report::requests::Requests;
-use crate::report::span::Span;
 use crate::report::summary::Violation;
 
 /// The CSS classes of the rows of a machine, in display order.
@@ -241,27 +240,14 @@ pub(super) fn outages(requests: &Requests, class: &str, label: &str) -> Vec<Bar>
     outages.collect()
 }
 
-/// A lane for each machine with its state. If the run has not reached its steps, they also show the work
-/// of Quorate, with one more lane for work on the whole cluster.
-pub(super) fn lanes(
-    events: &[Event],
-    history: &History,
-    summary: &Summary,
-    axis: &Range<Moment>,
-) -> Vec<Lane> {
+/// A lane for each machine, with its state over time.
+pub(super) fn lanes(events: &[Event], history: &History, axis: &Range<Moment>) -> Vec<Lane> {
     let end = axis.end;
-    let has_steps = summary.steps.iter().any(|it| it.start.is_some());
-    let spans = if has_steps {
-        &[]
-    } else {
-        summary.spans.as_slice()
-    };
     // Nothing is known about the cluster after the observers have stopped.
     let observed = history.requests.last().map_or(end, |request| request.done);
-    let worked_on = spans.iter().filter_map(|span| span.machine.as_ref());
-    let names: BTreeSet<&String> = history.machines.keys().chain(worked_on).collect();
-    let mut lanes: Vec<Lane> = names
-        .into_iter()
+    let mut lanes: Vec<Lane> = history
+        .machines
+        .keys()
         .map(|name| Lane {
             name: name.clone(),
             rows: Vec::new(),
@@ -292,12 +278,7 @@ pub(super) fn lanes(
             row.merge(end - axis.start);
         }
         lane.rows.retain(|row| !row.bars.is_empty());
-        lane.rows.extend(work(spans, Some(&lane.name), end));
     }
-    lanes.push(Lane {
-        name: "whole cluster".to_owned(),
-        rows: work(spans, None, end),
-    });
     lanes.retain(|lane| !lane.rows.is_empty());
     lanes
 }
@@ -314,26 +295,6 @@ fn changes_state(what: &EventKind) -> bool {
             | EventKind::VirtualAddress { .. }
             | EventKind::Pod(_)
     )
-}
-
-/// The work on a machine, or on none in particular. Steps have their own row.
-fn work(spans: &[Span], machine: Option<&String>, end: Moment) -> Vec<Row> {
-    let spans = spans
-        .iter()
-        .filter(|span| span.machine.as_ref() == machine && span.step.is_none());
-    let bars = spans.map(|span| {
-        let message = span
-            .message
-            .as_ref()
-            .map_or(String::new(), |message| format!(": {message}"));
-        let title = format!("{}, {}{message}", span.title, span.outcome);
-        Bar {
-            from: span.start,
-            to: span.end.unwrap_or(end),
-            ..bar(span.outcome.as_str(), &span.title, title)
-        }
-    });
-    stack("work", "work", bars)
 }
 
 impl Lane {
@@ -593,12 +554,7 @@ mod tests {
     fn bars(events: &[Event], machine: &str) -> Vec<(String, f64, f64, String)> {
         let summary = Summary::of(events);
         let history = History::of(events);
-        let lanes = lanes(
-            events,
-            &history,
-            &summary,
-            &(Moment::START..summary.run.last_event()),
-        );
+        let lanes = lanes(events, &history, &(Moment::START..summary.run.last_event()));
         let lane = lanes.into_iter().find(|lane| lane.name == machine).unwrap();
         let bars = |row: Row| {
             row.bars.into_iter().map(move |it| {
