@@ -126,16 +126,6 @@ fn the_page_of_a_suite() {
 }
 
 #[test]
-fn repetitions_have_figures() {
-    let page = list(vec![
-        recorded("passed"),
-        recorded("passed"),
-        recorded("failed"),
-    ]);
-    insta::assert_snapshot!("repetitions", text(&page));
-}
-
-#[test]
 fn the_page_of_variants() {
     let variants = Variants {
         scenario: "frozen-leader".to_owned(),

@@ -9,7 +9,6 @@ use std::error::Error;
 use std::path::Path;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
-use quorate_model::comparison::Spread;
 use quorate_model::event::Verdict;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -20,9 +19,8 @@ use super::results::Results;
 use super::variants::Answer;
 use super::weakness;
 use super::weakness::Weakness;
-use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::html::PAGE;
-use quorate_reports::report::{Summary, clients, regression};
+use quorate_reports::report::{Summary, clients};
 
 /// The version of the format. It changes if readers of the old version would misread the new one.
 const SCHEMA: &str = "quorate-batch/1";
@@ -49,8 +47,6 @@ pub struct Page {
     pub answer: Option<Answer>,
     /// What an exploration has tried and found.
     pub coverage: Option<Coverage>,
-    /// For repetitions of one scenario: each number, with its median and range.
-    pub figures: Vec<[String; 2]>,
     /// The runs: failed ones first, then broken ones, then the rest.
     pub rows: Vec<Row>,
 }
@@ -63,16 +59,12 @@ pub struct Row {
     pub run: String,
     /// Its scenario or its variant.
     pub name: String,
-    /// Its faults in words.
-    pub faults: String,
     /// The verdict that it counts as.
     pub verdict: Verdict,
     /// Its result in a word or two.
     pub result: &'static str,
     /// Why it did not pass. Empty if it passed.
     pub why: String,
-    /// The result of each invariant of its scenario, in words.
-    pub invariants: Vec<String>,
     /// The path of its report, relative to the page.
     pub link: String,
     /// The outages and errors of its clients, one sentence each.
@@ -100,14 +92,12 @@ impl Page {
             weaknesses: None,
             answer: None,
             coverage: None,
-            figures: Vec::new(),
             rows,
         };
         match &plan.goal {
             Goal::List(_) => {
                 page.question = "What should I fix first?".to_owned();
                 page.weaknesses = Some(weakness::ranked(&runs));
-                page.figures = figures(&runs);
             }
             Goal::Variants(variants) => {
                 page.question = format!("Which variant is better in {}?", variants.scenario);
@@ -171,16 +161,12 @@ impl Row {
             Task::Variant(index) => plan.variant(*index),
             Task::Listed | Task::Schedule(_) => None,
         };
-        let injected = summary.faults.iter().filter(|fault| !fault.reverts);
-        let faults: Vec<String> = injected.map(|fault| fault.title.clone()).collect();
         Self {
             run: summary.run.id.clone(),
             name: variant.unwrap_or(&summary.run.scenario).to_owned(),
-            faults: faults.join(", "),
             verdict: summary.counts_as(),
             result: summary.headline(),
             why: summary.why().to_owned(),
-            invariants: summary.results(),
             link: link(base, &run.folder.join(PAGE)),
             clients: clients::felt(summary),
         }
@@ -255,16 +241,4 @@ fn notes(results: &Results, skipped: &[String]) -> Vec<String> {
     );
     notes.extend(skipped.iter().map(|reason| format!("Skipped {reason}.")));
     notes
-}
-
-/// The numbers of runs that repeat one scenario.
-fn figures(runs: &[&Summary]) -> Vec<[String; 2]> {
-    let baseline = Baseline::of(runs.iter().copied()).ok();
-    let baseline = baseline.filter(|it| it.runs.len() > 1);
-    let figures = baseline.into_iter().flat_map(|it| it.figures);
-    let rows = figures.filter_map(|(name, entry)| {
-        let values = Spread::of(entry.samples.0.into_iter().flatten().collect())?;
-        Some([name, regression::spread(values, entry.unit)])
-    });
-    rows.collect()
 }

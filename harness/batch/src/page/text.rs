@@ -88,7 +88,6 @@ impl Page {
             sections.extend((!lines.is_empty()).then_some(Section { title, lines }));
         };
         add("Runs", self.runs());
-        add("Median and range", aligned(self.figures.clone()));
         if let Some(answer) = &self.answer {
             add("What differs", paragraphs(&answer.differences));
             add("Measurements", measurements(answer));
@@ -108,7 +107,6 @@ impl Page {
             let result = paint::verdict(row.verdict.into(), row.result);
             lines.push(format!("  {result}  {}  {}", row.name, row.run));
             lines.extend((!row.why.is_empty()).then(|| format!("    {}", row.why)));
-            lines.extend(row.invariants.iter().map(|it| format!("    {it}")));
             lines.extend(row.clients.iter().map(|sentence| format!("    {sentence}")));
         }
         if let more @ 1.. = rows.len().saturating_sub(MOST_ROWS) {

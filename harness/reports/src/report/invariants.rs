@@ -57,7 +57,7 @@ fn left_out(all: &[LeftOut]) -> String {
 
 impl Summary {
     /// A line for each invariant.
-    pub fn results(&self) -> Vec<String> {
+    pub(super) fn results(&self) -> Vec<String> {
         self.always
             .iter()
             .map(|it| format!("{}: {}", it.label(), it.sentence()))

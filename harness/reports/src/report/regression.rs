@@ -111,7 +111,7 @@ fn row(comparison: &Comparison, finding: &FigureResult) -> [String; 7] {
 }
 
 /// The median, and the range if there are several values.
-pub fn spread(
+fn spread(
     Spread {
         count,
         min,
