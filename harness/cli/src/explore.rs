@@ -19,8 +19,8 @@ const DEFAULT: &str = include_str!("explore.yaml");
 
 /// Search for sequences of faults that a cluster does not survive
 ///
-/// Quorate tries all pairs of faults that the cluster should survive, and then longer sequences at
-/// random. It repeats and shrinks each failure, and writes it as a scenario file.
+/// Quorate tries all pairs of faults that the cluster should survive. It repeats
+/// and shrinks each failure, and writes it as a scenario file.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
 Examples:

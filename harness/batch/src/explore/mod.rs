@@ -1,5 +1,5 @@
-//! Looks for failures that nobody has thought of: tries all pairs of faults, and then longer
-//! schedules at random. A failure is repeated and shrunk before the search goes on.
+//! Looks for failures that nobody has thought of: tries all pairs of faults. A failure
+//! is repeated and shrunk before the search goes on.
 
 mod finding;
 mod schedule;
@@ -13,19 +13,15 @@ pub(crate) use finding::{Finding, Tried};
 use finding::{Investigation, Outcome, Tally};
 use quorate_engine::scenario::Scenario;
 use quorate_syntax::Problems;
+use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{RngExt, SeedableRng};
+use rand::seq::SliceRandom;
 pub(crate) use schedule::Schedule;
 use schedule::{FaultKind, FaultTarget, LONG, SHORT, ScheduledFault, Shape};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use template::Template;
 
-/// The seconds that faults can last in random schedules.
-const DURATIONS: [u32; 4] = [5, SHORT, LONG, 60];
-/// How many random schedules are drawn. That is more than a night can try.
-const DRAWS: usize = 50_000;
 /// The search gives up after this many broken runs in a row.
 const MOST_BROKEN: usize = 4;
 
@@ -53,7 +49,7 @@ pub struct Coverage {
     pub pairs: usize,
     /// Those of them without a verdict.
     pub untried: Vec<String>,
-    /// The number of other schedules with a verdict: random ones, and those of shrinking.
+    /// The number of other schedules with a verdict, from shrinking.
     pub others: usize,
     /// What was covered and what was not, in sentences.
     pub sentences: Vec<String>,
@@ -144,35 +140,18 @@ impl Exploration {
         pairs
     }
 
-    /// The schedules in the order in which they are tried. The pairs are shuffled, so that a short
-    /// search covers all kinds.
+    /// The pairs of this host, in the order in which they are tried. They are shuffled, so that a
+    /// short search covers all kinds of faults.
     fn candidates(
         &self,
         seed: u64,
         is_mine: impl Fn(usize) -> bool,
     ) -> impl Iterator<Item = Schedule> {
-        let mut random = StdRng::seed_from_u64(seed);
-        let pairs = self.pairs().into_iter().enumerate();
-        let mut pairs: Vec<_> = pairs.filter(|it| is_mine(it.0)).map(|it| it.1).collect();
-        pairs.shuffle(&mut random);
-        let drawn = (0..DRAWS).filter_map(move |index| {
-            let schedule = self.draw(&mut random)?;
-            is_mine(index).then_some(schedule)
-        });
-        pairs.into_iter().chain(drawn)
-    }
-
-    /// A random schedule of three or four faults, unless no fault fits.
-    fn draw(&self, random: &mut StdRng) -> Option<Schedule> {
-        let mut schedule = Schedule(Vec::new());
-        for _ in 0..random.random_range(3..=4) {
-            let seconds = *DURATIONS.choose(random)?;
-            let all = hits(seconds, false).chain(hits(seconds, true));
-            let longer = all.map(|hit| Schedule([&schedule.0[..], &[hit]].concat()));
-            let longer: Vec<Schedule> = longer.filter(|it| self.allows(it)).collect();
-            schedule = longer.choose(random)?.clone();
-        }
-        Some(schedule)
+        let numbered = self.pairs().into_iter().enumerate();
+        let own = numbered.filter_map(|(index, pair)| is_mine(index).then_some(pair));
+        let mut pairs = Vec::from_iter(own);
+        pairs.shuffle(&mut StdRng::seed_from_u64(seed));
+        pairs.into_iter()
     }
 
     /// The next schedule: one that a failure still needs, or else a new one. `is_mine` divides the
@@ -227,7 +206,7 @@ impl Exploration {
                 others.len()
             ),
             format!("The faults: {}.", singles.join(", ")),
-            "Never tried: other faults, such as full disks and slow networks, and more faults at once than the cluster should survive."
+            "Never tried: other faults, such as full disks and slow networks, longer sequences, and more faults at once than the cluster should survive."
                 .to_owned(),
             "A schedule that has passed once can still fail now and then.".to_owned(),
         ];

@@ -20,7 +20,7 @@ const FREEZE_ETCD: &str = "inject: 'kill -STOP $(static_pod_pid etcd)', \
     verify: 'grep --quiet stopped /proc/$(static_pod_pid etcd)/status', \
     revert: 'kill -CONT $(static_pod_pid etcd)'";
 /// The names of the machines that the faults hit.
-const NAMES: [&str; 4] = ["first", "second", "third", "fourth"];
+const NAMES: [&str; 2] = ["first", "second"];
 
 /// What a fault does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ pub(super) struct ScheduledFault {
     pub(super) overlaps: bool,
 }
 
-/// A sequence of up to four faults. One without any shows whether a failure needs a fault at all.
+/// A sequence of up to two faults. One without any shows whether a failure needs a fault at all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schedule(pub(super) Vec<ScheduledFault>);
 

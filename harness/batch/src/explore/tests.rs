@@ -78,8 +78,7 @@ fn schedules_are_valid_scenarios_on_every_kind_of_topology() {
         "external-etcd",
     ] {
         let exploration = exploration(topology);
-        let count = exploration.pairs().len() + 50;
-        let schedules = exploration.candidates(1, |_| true).take(count);
+        let schedules = exploration.candidates(1, |_| true);
         for schedule in schedules.step_by(5) {
             load(&exploration.scenario(&schedule));
         }
@@ -128,30 +127,6 @@ fn a_failure_is_repeated_and_written_as_a_scenario() {
     assert!(!finding.similar.is_empty());
     load(&finding.scenario);
     insta::assert_snapshot!(finding.scenario);
-}
-
-#[test]
-fn a_long_schedule_shrinks_to_the_faults_that_matter() {
-    let exploration = exploration("stacked-3");
-    let is_long = |it: &Schedule| it.0.len() == 4 && reconnects_late(it);
-    let long = exploration.candidates(1, |_| true).find(is_long).unwrap();
-    let mut tried = Vec::new();
-    let mut next = Some(long);
-    while let Some(schedule) = next {
-        tried.push(Tried {
-            reached: schedule.clone(),
-            run: String::new(),
-            outcome: fails_if(reconnects_late(&schedule)),
-            why: String::new(),
-            schedule,
-        });
-        let all = Investigation::all(&tried, &|it| exploration.allows(it));
-        next = all.into_iter().find_map(|it| it.next().cloned());
-    }
-    let findings = exploration.coverage(&tried).findings;
-    assert_eq!(findings.len(), 1);
-    assert_eq!(findings[0].faults, 2);
-    assert!(tried.len() <= 40, "{} runs", tried.len());
 }
 
 #[test]
@@ -246,10 +221,7 @@ fn broken_runs_cover_nothing_and_end_the_search() {
 fn parts_share_the_pairs_whatever_their_seeds() {
     let exploration = exploration("stacked-3");
     let pairs = exploration.pairs();
-    let part = |part: usize| {
-        let all = exploration.candidates(part as u64, move |index| index % 2 == part);
-        all.take_while(|it| it.0.len() == 2)
-    };
+    let part = |part: usize| exploration.candidates(part as u64, move |index| index % 2 == part);
     let both: Vec<Schedule> = part(0).chain(part(1)).collect();
     assert!(both.len() == pairs.len() && pairs.iter().all(|it| both.contains(it)));
 }
