@@ -324,7 +324,7 @@ fn a_unit_is_blamed_if_stopping_it_has_stopped_etcd() {
 }
 
 #[test]
-fn a_node_that_came_back_after_the_revert_has_waited_for_it() {
+fn stops_reports_a_node_that_came_back_only_after_the_revert() {
     let node = |ready| json!({ "kind": "node", "node": "master2", "ready": ready, "reason": "", "roles": [] });
     let mut run = Run::new();
     run.add(12.0, node("Unknown"));
@@ -335,8 +335,8 @@ fn a_node_that_came_back_after_the_revert_has_waited_for_it() {
         &History::of(&run.0),
         Moment::from_secs(5.0)..Moment::from_secs(40.0),
     );
-    let expected = "8 s until somebody reverted the fault + 5 s until its kubelet reported";
-    assert!(stops[0].to_string().ends_with(expected), "{}", stops[0]);
+    assert_eq!(stops[0].recovery, super::Recovery::AfterRevert);
+    assert_eq!(stops[0].duration.as_secs(), 13);
 }
 
 /// A run in which the reused connection to the killed master hangs from 11 s to 40 s.
