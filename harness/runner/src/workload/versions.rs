@@ -153,8 +153,11 @@ impl Versions {
                 versions.add_object(&object.kind, found);
             }
         }
-        for pod in Api::<Pod>::all(client.clone()).list(&all).await? {
-            versions.add_pod(&pod);
+        // On a persistent cluster, earlier faults move pods all the time, so that is not worth a note.
+        if testbed.standing.is_none() {
+            for pod in Api::<Pod>::all(client.clone()).list(&all).await? {
+                versions.add_pod(&pod);
+            }
         }
         for node in Api::<Node>::all(client.clone()).list(&all).await? {
             versions.add_node(node);
