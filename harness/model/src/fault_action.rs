@@ -85,8 +85,6 @@ pub enum Effect {
     Paused,
     /// The machine has no link to the private network.
     Unplugged,
-    /// The machine is no longer reachable at its address.
-    Readdressed,
     /// All packets between the machine and the peers in [`FaultAction::from`] are dropped.
     Partitioned(Direction),
     /// Packets to some ports are dropped.
@@ -199,11 +197,6 @@ impl FaultAction {
         self.has(&Effect::PoweredOn) || self.has(&Effect::Rebooted) || self.has(&Effect::Reset)
     }
 
-    /// Whether no other machine can reach the machine while the fault is active.
-    pub fn disconnects(&self) -> bool {
-        self.has(&Effect::Unplugged) || self.has(&Effect::Readdressed)
-    }
-
     /// Whether the fault keeps the machine, or one of its services or units, from running.
     pub fn stops_machine_or_service(&self) -> bool {
         let is_stop =
@@ -219,7 +212,7 @@ impl FaultAction {
     /// Whether a service of the machine is unusable while the fault is active.
     pub fn disables(&self, service: Service) -> bool {
         self.halts()
-            || self.disconnects()
+            || self.has(&Effect::Unplugged)
             || self.has(&Effect::ServiceStopped(service))
             || (service == Service::Etcd && self.has(&Effect::EtcdDataLost))
     }

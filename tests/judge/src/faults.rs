@@ -52,7 +52,7 @@ impl Fault<'_> {
         };
         match self.verb {
             "partition" => list(&self.event["from"]).iter().any(|it| it == other),
-            verb => verb == "isolate" || verb == "change-address",
+            verb => verb == "isolate",
         }
     }
 }

@@ -845,7 +845,7 @@ const FAULTS: [[&str; 2]; 14] = [
         "stop-service: { on: one-master, service: kubelet }",
     ],
     [
-        "change-address: one-master",
+        "isolate: one-master",
         "stop-service: { service: kubelet, on: one-master }",
     ],
 ];

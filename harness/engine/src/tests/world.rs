@@ -260,7 +260,7 @@ impl<'a> Script<'a> {
         let role = self.scenario.cluster.machines[other].role;
         self.faults.borrow().on(on).any(|fault| {
             let peers = fault.partitioned_from();
-            (fault.disconnects() && on != other)
+            (fault.has(&Effect::Unplugged) && on != other)
                 || peers.is_some_and(|peers| peers.include(other, role))
         })
     }

@@ -56,7 +56,7 @@ impl FaultRecord {
     /// Whether it is on one machine, and keeps that from connecting to another one.
     fn separates(&self, one: &Machine, other: &Machine) -> bool {
         let peers = self.verb.partitioned_from();
-        let drops_packets = self.verb.disconnects()
+        let drops_packets = self.verb.has(&Effect::Unplugged)
             || peers.is_some_and(|peers| peers.include(&other.name, other.role));
         drops_packets && self.machine == one.name.as_str() && one.name != other.name
     }

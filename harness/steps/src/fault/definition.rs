@@ -39,7 +39,7 @@ pub struct FaultSpec {
     pub(super) needs: &'static [Service],
     /// The services that must run on the machine to revert the fault.
     pub needs_to_restore: &'static [Service],
-    /// Whether the machine must be connected to the private network, at its usual address.
+    /// Whether the machine must be connected to the private network.
     pub(super) needs_network: bool,
     /// The capability that the provider and its host must have. `SeparateDisk` also gives the
     /// machines such a disk.

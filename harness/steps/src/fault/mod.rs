@@ -7,7 +7,6 @@
 //! `inject` injects and reverts faults, `active` tracks them, and `rules` finds conflicts.
 
 // The declarations of the faults.
-mod change_address;
 mod custom;
 mod disk;
 mod drain;
@@ -66,7 +65,6 @@ pub static KEYS: &[&Key] = &[
     &pod::KILL,
     &drain::KEY,
     &isolate::KEY,
-    &change_address::KEY,
     &network::PARTITION,
     &network::BLOCK,
     &slow::KEY,

@@ -20,9 +20,7 @@ pub fn conflict(active: &FaultAction, next: &FaultAction) -> bool {
     if next.powers_off() {
         return !active_spec.outlasts_boot;
     }
-    let lacks_network = (active.disconnects() && next_spec.needs_network)
-        || (next.has(&Effect::Readdressed) && active_spec.needs_network)
-        || (active.disconnects() && next.disconnects());
+    let lacks_network = active.has(&Effect::Unplugged) && next_spec.needs_network;
     let lacks_service = active
         .service()
         .is_some_and(|stopped| next_spec.uses(stopped))

@@ -143,8 +143,6 @@ fn conflict_follows_from_effects_and_requirements() {
     for (active, next, expected) in [
         ("isolate", slow, true),
         (slow, "isolate", false),
-        (slow, "change-address", true),
-        ("change-address", "isolate", true),
         ("isolate", "slow: { pods: app=db, rate: 1mbit }", false),
         ("block: { ports: [2380] }", "wipe", true),
         ("block: { ports: [80] }", "wipe", false),

@@ -402,7 +402,6 @@ fn machine_bar(history: &History, machine: &str) -> Option<Bar> {
         .flat_map(|fault| &fault.verb.effects)
         .find_map(|effect| match effect {
             Effect::Unplugged => Some("isolated"),
-            Effect::Readdressed => Some("at another address"),
             Effect::Partitioned(_) => Some("partitioned"),
             _ => None,
         });

@@ -20,8 +20,9 @@ const NOW: f64 = 100.0;
 fn after(verb: &FaultAction) -> Story {
     let story = Story::healthy().fault(20.0, 21.0, verb.clone(), VICTIM);
     let reporting = |story: Story| story.lease(90.0, VICTIM, 90.0).lease(NOW, VICTIM, NOW);
-    let cuts_off_kubelet =
-        verb.disconnects() || verb.partitioned_from().is_some() || verb.blocked_ports().is_some();
+    let cuts_off_kubelet = verb.has(&Effect::Unplugged)
+        || verb.partitioned_from().is_some()
+        || verb.blocked_ports().is_some();
     let mut story = match verb {
         _ if verb.has(&Effect::PoweredOff) => story.machine(21.0, VICTIM, State::Stopped),
         _ if verb.has(&Effect::Paused) => story.machine(21.0, VICTIM, State::Paused),
@@ -69,7 +70,6 @@ fn all_checks_agree_on_whether_a_pod_runs() {
         ("pause", Frozen, 'n', 2),
         ("pause: { pods: name=sh-cgi }", Frozen, 'n', 2),
         ("isolate", Unconfirmed, '?', 3),
-        ("change-address", Unconfirmed, '?', 3),
         ("partition: { from: others }", Unconfirmed, '?', 3),
         ("block: { ports: [6443] }", Unconfirmed, '?', 3),
         ("slow: { rate: 1mbit }", Running, 'y', 3),

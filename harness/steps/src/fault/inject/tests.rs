@@ -159,11 +159,6 @@ fn an_error_of_a_script_is_a_refusal_only_before_its_first_change() {
             REFUSED,
         ),
         (
-            include_str!("../change-address.sh"),
-            "change 203.0.113.1 250",
-            REFUSED,
-        ),
-        (
             include_str!("../fill-disk.sh"),
             "/no/manifests fill 0",
             REFUSED,
