@@ -499,9 +499,9 @@ pub struct Procedure<K>(pub(crate) Json, pub(crate) PhantomData<K>);
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
-/// use quorate::{Load, Rate, Size};
+/// use quorate::{Load, Rate};
 ///
-/// let busy = Load::writes(Rate::per_second(200)).and(Load::database(Size::gib(1)));
+/// let busy = Load::writes(Rate::per_second(200));
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use]

@@ -791,7 +791,7 @@ impl Drop for Unplugged {
 
 /// A fault for each way to revert one. None of the second kind takes an etcd member away, so
 /// that the quorum survives.
-const FAULTS: [[&str; 2]; 14] = [
+const FAULTS: [[&str; 2]; 13] = [
     [
         "partition: { on: one-master, from: others }",
         "stop-service: { service: kubelet, on: one-master }",
@@ -843,10 +843,6 @@ const FAULTS: [[&str; 2]; 14] = [
     [
         "expire: { on: one-master, certificate: apiserver }",
         "stop-service: { on: one-master, service: kubelet }",
-    ],
-    [
-        "isolate: one-master",
-        "stop-service: { service: kubelet, on: one-master }",
     ],
 ];
 

@@ -1,6 +1,6 @@
 name: bad-ends
 topology: stacked-3
-load: { writes: many, database: 2GiB }
+load: { writes: many }
 steps:
   - kill: one-master
 finally:

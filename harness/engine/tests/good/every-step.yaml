@@ -11,7 +11,7 @@ always:
   - writes: acknowledged
   - not: { etcd: leaderless }
   - http: { url: "http://master1:30081/", outage-below: 10s, error-share-below: 1% }
-load: { writes: 200, database: 1GiB }
+load: { writes: 200 }
 finally:
   - run: { command: "true", within: 10s }
   - run: { command: "true", within: 10s, on: masters }

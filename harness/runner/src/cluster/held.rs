@@ -121,11 +121,7 @@ fn needs(scenario: &Scenario) -> String {
         Ipv4Addr::UNSPECIFIED,
         cluster.network.prefix_len(),
     ));
-    format!(
-        "{} {:?} {cluster:?}",
-        scenario.upgrades(),
-        scenario.load.database
-    )
+    format!("{} {cluster:?}", scenario.upgrades())
 }
 
 /// Whether two scenarios can run on the same cluster, as far as this is known before a run.

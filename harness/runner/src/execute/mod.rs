@@ -64,7 +64,6 @@ impl<'a> Execution<'a> {
         host_failure: impl Future<Output = String>,
     ) -> Result<()> {
         let testbed = self.testbed;
-        testbed.fill_database().await?;
         let observers = Observers::start(
             &testbed.access,
             testbed.scenario.subjects(),

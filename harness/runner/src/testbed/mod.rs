@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use kube::api::Resource;
 use quorate_engine::Monitor;
-use quorate_engine::failure::{Failure, Result, end, stopped};
+use quorate_engine::failure::{Failure, Result, end};
 use quorate_engine::scenario::Scenario;
 use quorate_inspect::ApiServers;
 use quorate_model::event::Phase;
@@ -19,7 +19,6 @@ use quorate_model::{MachineName, Object};
 use quorate_observers::client::Driver;
 use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
-use quorate_steps::fault;
 use quorate_steps::fault::FaultContext;
 use quorate_steps::fault::active::FaultTracker;
 use quorate_syntax::command::{quote, variable};
@@ -111,24 +110,6 @@ impl Testbed {
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
     {
         self.api_servers().await.list(fields).await.ok()
-    }
-
-    /// Gives etcd a database of the size that the scenario wants.
-    pub(crate) async fn fill_database(&self) -> Result<()> {
-        let member = self.scenario.cluster.members().next();
-        let Some((size, member)) = self.scenario.load.database.zip(member) else {
-            return Ok(());
-        };
-        let span = self.recorder.span(Phase::BringUp, "fill etcd's database");
-        let report = |done| span.advance("writing", done, Some(size), "bytes");
-        let filled = fault::etcd::grow(
-            &self.faults(None, &self.cancel).tools(),
-            &member.name,
-            size,
-            report,
-        )
-        .await;
-        end(&span, filled.map_err(|error| stopped(&error, &self.cancel)))
     }
 
     pub(crate) fn faults<'a>(

@@ -112,33 +112,6 @@ pub(super) async fn size(tools: &FaultTools<'_>, machine: &MachineName) -> Resul
         .unwrap_or_default())
 }
 
-/// Writes keys until the database has this size.
-pub async fn grow(
-    tools: &FaultTools<'_>,
-    machine: &MachineName,
-    to: u64,
-    report: impl Fn(u64),
-) -> Result<()> {
-    let value = base64(vec![0; VALUE]);
-    loop {
-        let size = size(tools, machine).await?;
-        report(size.min(to));
-        if size >= to {
-            return Ok(());
-        }
-        for number in size / VALUE as u64..to.div_ceil(VALUE as u64).min(size / VALUE as u64 + 32) {
-            let key = base64(format!("/quorate/load/{number}"));
-            ask(
-                tools,
-                machine,
-                "kv/put",
-                json!({ "key": key, "value": value }),
-            )
-            .await?;
-        }
-    }
-}
-
 /// Repeats an attempt until it has a result.
 pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
     tools: &FaultTools<'_>,

@@ -28,7 +28,7 @@ pub mod active;
 mod api;
 mod definition;
 mod error;
-pub mod etcd;
+mod etcd;
 mod in_pods;
 mod inject;
 mod key;

@@ -267,7 +267,6 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
         ("quorate", env!("CARGO_PKG_VERSION").to_owned()),
         ("--box", format!("{:?}", options.vm_box)),
         ("fill-disk", recipe.etcd_disk.to_string()),
-        ("load.database", format!("{:?}", scenario.load.database)),
         (
             "ip",
             format!(
