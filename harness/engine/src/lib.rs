@@ -50,7 +50,6 @@ use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
     App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, ScenarioPart, SymptomKind,
-    Target,
 };
 use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
 use quorate_steps::fault::{Fault, RevertedFaults};
@@ -647,21 +646,11 @@ impl<'a> Engine<'a> {
     }
 
     async fn run_step(&self, index: usize, procedure: &Procedure, span: &Span) -> Result<()> {
-        let revert = match &procedure.during {
-            Some(fault) => fault.revert_on(
-                index,
-                Target::Machines(self.inject(index, fault, span).await?),
-            ),
-            None => None,
-        };
         let on = match &procedure.on {
             Some(target) => Some(self.machines(index, target, span).await?),
             None => None,
         };
         self.run_procedure(index, procedure, on.as_deref()).await?;
-        if let Some(revert) = revert {
-            self.inject(index, &revert, span).await?;
-        }
         match &procedure.repairs {
             Some(target) => {
                 let on = self.machines(index, target, span).await?;

@@ -483,12 +483,12 @@ pub struct Except(pub(crate) Json);
 /// # use quorate_steps::constructors as quorate;
 /// use std::time::Duration;
 ///
-/// use quorate::{Fault, Procedure, Target};
+/// use quorate::{Procedure, Target};
 ///
 /// let renew = Procedure::command("kubeadm certs renew all")
 ///     .on(Target::Masters)
 ///     .within(Duration::from_secs(60));
-/// let upgrade = Procedure::upgrade("master1").during(Fault::isolate("master3"));
+/// let upgrade = Procedure::upgrade("master1");
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use = "a procedure does nothing until it is run"]

@@ -1,7 +1,6 @@
 //! `run`: a procedure of the user's, such as a script that replaces a machine.
 
 use std::marker::PhantomData;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use quorate_model::text::format_duration;
@@ -9,14 +8,13 @@ use quorate_model::{KubernetesVersion, Target};
 use quorate_syntax::command::{CommandLocation, HOST};
 use quorate_syntax::table::Fields;
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, TableUnion, Words, boolean, boolean_schema, command,
-    duration, target, text, text_schema,
+    Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, command, duration, target,
+    text, text_schema,
 };
 use serde_json::json;
 
+use crate::constructors;
 use crate::constructors::kind;
-use crate::fault::Fault;
-use crate::{constructors, fault};
 
 /// The time limit of a step without `within`.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(600);
@@ -41,8 +39,6 @@ pub struct Procedure {
     pub repairs_choice: Option<Target>,
     /// What it does with a snapshot of etcd.
     pub snapshot: Option<Snapshot>,
-    /// A fault that is active exactly while it runs.
-    pub during: Option<Fault>,
     /// Whether it is a step of `finally`.
     pub cleans_up: bool,
     /// Present if this is the step `upgrade`, whose command is Quorate's own.
@@ -104,7 +100,6 @@ pub static PROCEDURE: Table = Table {
         ),
         AT_ONCE,
         FAILS_WITH,
-        WHILE,
     ],
 };
 
@@ -118,34 +113,6 @@ pub(super) const FAILS_WITH: Field = Field::optional(
     "Expect an error with this text in the last lines of the output, and go on with the next step",
     text_schema,
 );
-pub(super) const WHILE: Field = Field::optional(
-    "while: { isolate: master2 }",
-    "Fault that begins just before the step and is reverted right after it",
-    || FAULTS.schema(),
-);
-
-static FAULTS: LazyLock<TableUnion> = LazyLock::new(|| {
-    let tables = fault::KEYS.iter().map(|key| key.table()).collect();
-    TableUnion {
-        what: "a fault",
-        example: "isolate: master2",
-        tables,
-    }
-});
-
-/// Reads a fault that lasts until it is reverted.
-fn decode_lasting(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Fault> {
-    let (key, fields) = FAULTS.open(node, problems)?;
-    let fault = fault::decode(key, fields.get(key)?, scope, problems)?;
-    let lasts = fault.verb.lasts();
-    if !lasts {
-        let problem = format!("`{key}` does not last, so nothing can run during it");
-        problems
-            .error(&node.place, problem)
-            .fix("write a fault such as `isolate`, or make it a step of its own");
-    }
-    lasts.then_some(fault)
-}
 
 /// Reads the value of `run`: a mapping, or only the command.
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Procedure> {
@@ -163,7 +130,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
         .get("repairs")
         .and_then(|node| target::earlier_choice(node.scalar()?, scope));
     let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
-    let common = decode_common(&fields, scope, problems);
+    let common = decode_common(&fields, problems);
     Some(Procedure {
         command: command?,
         on,
@@ -176,17 +143,12 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
 }
 
 /// Reads the keys that `run` and `upgrade` have in common.
-pub(super) fn decode_common(
-    fields: &Fields<'_>,
-    scope: &Scope,
-    problems: &mut Problems,
-) -> Procedure {
+pub(super) fn decode_common(fields: &Fields<'_>, problems: &mut Problems) -> Procedure {
     Procedure {
         at_once: fields
             .read("at-once", problems, boolean)
             .unwrap_or_default(),
         fails_with: fields.read("fails-with", problems, |n, p| text(n, p).map(str::to_owned)),
-        during: fields.read("while", problems, |n, p| decode_lasting(n, scope, p)),
         ..Procedure::default()
     }
 }
@@ -254,14 +216,6 @@ impl<K> constructors::Procedure<K> {
         self.with("fails-with", text.into())
     }
 
-    /// Injects a fault just before the procedure, and reverts it right after it. A procedure can
-    /// have only one such fault.
-    ///
-    /// YAML: `run: { command: make, while: { isolate: master3 } }`
-    pub fn during(self, fault: constructors::Fault) -> Self {
-        self.with_only("while", fault)
-    }
-
     /// Sets a parameter that must not replace an earlier one, because the test would be weaker. Two
     /// values become a list, which the decoder refuses unless it is one of machines.
     fn with_only(self, key: &str, value: impl serde::Serialize) -> Self {
@@ -288,8 +242,8 @@ impl<K> constructors::Procedure<K> {
 mod tests {
     use std::time::Duration;
 
+    use crate::constructors::Procedure;
     use crate::constructors::tests::assert_documented;
-    use crate::constructors::{Fault, Procedure};
 
     #[test]
     fn constructors_equal_their_yaml() {
@@ -302,7 +256,6 @@ mod tests {
             Procedure::command("make").restores_snapshot(),
             Procedure::command("make").at_once(),
             Procedure::command("make").fails_with("no space left"),
-            Procedure::command("make").during(Fault::isolate("master3")),
         ];
         assert_documented(include_str!("procedure.rs"), &values);
     }

@@ -7,7 +7,7 @@ use quorate_syntax::{Field, Node, Problems, Scope, Table, target, version};
 use serde_json::{Value as Json, json};
 
 use crate::constructors;
-use crate::procedure::{AT_ONCE, FAILS_WITH, Procedure, UpgradeStep, WHILE, decode_common};
+use crate::procedure::{AT_ONCE, FAILS_WITH, Procedure, UpgradeStep, decode_common};
 
 /// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run
 /// a second time.
@@ -29,7 +29,6 @@ pub static UPGRADE: Table = Table {
         ),
         AT_ONCE,
         FAILS_WITH,
-        WHILE,
     ],
 };
 
@@ -45,11 +44,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
         Some(_) => {
             let fields = UPGRADE.open(node, problems)?;
             let to = fields.read("to", problems, version::decode);
-            (
-                fields.get("on")?,
-                to,
-                decode_common(&fields, scope, problems),
-            )
+            (fields.get("on")?, to, decode_common(&fields, problems))
         }
     };
     let attempts = if common.fails_with.is_some() { 1 } else { 2 };

@@ -21,9 +21,9 @@ fn a_busy_cluster_survives_a_stopped_unit_an_expired_certificate_and_a_command_d
     run.assert(Verdict::Passed).assert_clean(&bench);
     let log = |name: &str| std::fs::read_to_string(run.folder().join("logs").join(name)).unwrap();
     assert!(
-        log("step-10-master1.log").contains("master3 is unplugged"),
+        log("step-11-master1.log").contains("master3 is unplugged"),
         "{}",
-        log("step-10-master1.log")
+        log("step-11-master1.log")
     );
     assert!(
         log("finally-1.log").contains("100 objects of the load"),

@@ -38,7 +38,7 @@ fn a_fault_that_ends_too_early_breaks_the_run(bench: Bench) {
     bench
         .run(&fixture("fault-ends-too-early.yaml"), &[])
         .assert(Broken)
-        .assert_reason(&["step 2", "the fault did not last: unit haproxy is active"]);
+        .assert_reason(&["step 4", "the fault did not last: unit haproxy is active"]);
 }
 
 fn a_watch_that_is_cut_for_too_long_fails_the_run(bench: Bench) {

@@ -14,7 +14,6 @@ wipe: master2; restore: [master2, master3]; wipe: master3
 isolate: master1; pause: master1; restore: { on: master1, only: pause }; restore: master1; kill: master1
 drain: master1; stop-service: { service: cron, on: master1 }; kill: master1; pause: master2; restore: masters; kill: masters
 stop-service: { service: etcd, on: master1 }; stop-service: { service: kubelet, on: master1 }; restore: master1; wipe: master1
-slow: { on: master1, rate: 1mbit }; run: { command: sleep 1, within: 1m, while: { isolate: master1 } }; restore: master1
 kill-service: { service: cron, on: master1 }; restart-service: { service: cron.service, on: master1 }
 slow: { on: master1, rate: 1mbit }; isolate: master1
 stop-service: { service: kubelet, on: master1 }; kill-service: { service: etcd, on: master1 }
@@ -33,7 +32,6 @@ stop-service: { service: etcd, on: minority }; restore: chosen
 stop-service: { on: balancer, service: cron }; stop-service: { on: balancer, service: atd }; restore: balancer
 stop-service: { on: master1, service: cron }; reboot: master1; stop-service: { on: master1, service: cron }
 stacked-3-workers | kill: worker-of sh-cgi; start: chosen; kill: worker-of kube-system/coredns as lost; start: lost
-run: { command: sleep 1, within: 1m, while: { isolate: master2 } }; kill: master2
 expire: { on: master2, certificate: apiserver }; restore: master2
 drain: master2; reboot: master2; restore: master2; delete-pod: app=db; kill: chosen
 fault: { name: a, on: master1, inject: a, verify: a, revert: a }; fault: { name: b, on: masters, inject: b, verify: b, revert: b }; kill: master1; start: master1; restore: masters
@@ -113,7 +111,6 @@ kill: majority; run: { command: x, within: 1m, on: one-master }; start: chosen =
 kill: vip-holder => 0: the cluster has no virtual address => use the topology `stacked-3-vip`
 expect: { virtual-address: held, within: 1m } => 0: the cluster has no virtual address => use the topology
 kill: worker-of sh-cgi => 0: `worker-of` selects no machine out of 0 workers => use a topology
-isolate: master1; run: { command: sleep 1, within: 1m, while: { isolate: masters } } => 1: cannot `isolate master1` while `isolate` is active => write
 stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: cannot `kill-service etcd on master1` while `stop-service etcd` is active there => write `- restore
 kill: master1; stop-service: { service: etcd, on: master1 } => 1: master1 has been off since line 4 => write
 start: chosen => 0: no earlier step has chosen machines => choose them

@@ -145,7 +145,7 @@ impl<'a> Walk<'a> {
                     _ => true,
                 };
                 let is_known = !self.refused.iter().any(may_share);
-                let result = self.act(fault, step.line()).map(drop);
+                let result = self.act(fault, step.line());
                 if result.is_err() {
                     self.refused.push(on.clone());
                 }
@@ -168,11 +168,6 @@ impl<'a> Walk<'a> {
                 );
             }
             _ => {}
-        }
-        if let Some(fault) = &procedure.during {
-            for subject in self.act(fault, line)? {
-                self.active.remove(&subject, &fault.verb);
-            }
         }
         if let Some(on) = &procedure.on {
             self.choose(on, line)?;
@@ -292,15 +287,14 @@ impl<'a> Walk<'a> {
     }
 
     /// Injects a fault or reverts one, and returns what it acts on.
-    fn act(&mut self, fault: &Fault, line: u32) -> Result<Vec<PlannedTarget>, Problem> {
+    fn act(&mut self, fault: &Fault, line: u32) -> Result<(), Problem> {
         let Fault { verb, on, .. } = fault;
         let subjects = self.subjects(verb, on, line)?;
         if fault::spec(verb).acts_on.is_some_and(Service::is_balancer) {
             self.has_proxy()?;
         }
         if verb.is_restore() {
-            self.restore(&subjects, fault)?;
-            return Ok(subjects);
+            return self.restore(&subjects, fault);
         }
         if verb.has(&Effect::EtcdDataLost) {
             self.keeps_quorum(&subjects)?;
@@ -321,7 +315,7 @@ impl<'a> Walk<'a> {
                 self.injected.push(((subject.clone(), verb.clone()), line));
             }
         }
-        Ok(subjects)
+        Ok(())
     }
 
     /// What a fault or its revert acts on.

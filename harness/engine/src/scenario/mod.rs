@@ -340,11 +340,7 @@ impl Step {
     /// The fault that it injects or reverts.
     pub fn fault(&self) -> Option<&Fault> {
         match &self.action {
-            Action::Fault(fault)
-            | Action::Run(Procedure {
-                during: Some(fault),
-                ..
-            }) => Some(fault),
+            Action::Fault(fault) => Some(fault),
             _ => None,
         }
     }

@@ -223,14 +223,7 @@ impl fmt::Display for Step {
             Action::Expect { .. } => write!(f, "expect {}", self.expects().unwrap_or_default()),
             Action::Hold { check: None, time } => write!(f, "hold for {}", format_duration(*time)),
             Action::Hold { .. } => write!(f, "hold {}", self.expects().unwrap_or_default()),
-            Action::Run(
-                procedure @ Procedure {
-                    on,
-                    during,
-                    repairs,
-                    ..
-                },
-            ) => {
+            Action::Run(procedure @ Procedure { on, repairs, .. }) => {
                 if let (Some(_), Some(on)) = (&procedure.upgrade, on) {
                     write!(f, "upgrade {on}")?;
                 } else {
@@ -238,9 +231,6 @@ impl fmt::Display for Step {
                     on.iter().try_for_each(|on| write!(f, " on {on}"))?;
                 }
                 f.write_str(if procedure.at_once { " at once" } else { "" })?;
-                during
-                    .iter()
-                    .try_for_each(|fault| write!(f, " during `{fault}`"))?;
                 repairs
                     .iter()
                     .try_for_each(|on| write!(f, " to repair {on}"))?;

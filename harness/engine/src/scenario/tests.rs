@@ -168,7 +168,6 @@ fn value(key: &str, schema: &Json) -> String {
             "steps" => "list of [steps](#steps)",
             "always" => "list of [invariants](#invariants)",
             "finally" => "list of [`run`](#run) steps",
-            "while" => "one of the [faults](#steps)",
             "on" if !schema["type"].is_string() => "`host` or [target](#targets)",
             "topology" => "name, path or [mapping](#topology)",
             "extends" => "name or path",

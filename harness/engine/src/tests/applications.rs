@@ -50,14 +50,6 @@ fn a_step_acts_on_the_machines_that_run_something_or_on_the_others() {
             "worker2 worker2",
         ),
         (
-            "pause: { pods: app=web, on: worker2 }; run: { command: sleep 1, while: { pause: { pods: role=primary } } }",
-            "worker2 worker2 worker2",
-        ),
-        (
-            "pause: { pods: role=primary, on: worker2 }; run: { command: sleep 1, while: { pause: { pods: role=primary, on: worker2 } } }",
-            "worker2 worker2 worker2",
-        ),
-        (
             "kill: workers except worker1 as b; start: b",
             "worker2 worker2",
         ),

@@ -279,10 +279,7 @@ impl Generator {
         match self.0.random_range(0..24) {
             0..5 => format!("expect: {{ {check}, within: {}s }}{known}", seconds + 2),
             5..11 => format!("hold: {{ {check}, for: {seconds}s }}{known}"),
-            11..14 => format!("run: {{ command: sleep {seconds}, within: 1m }}"),
-            14 => format!(
-                "run: {{ command: sleep {seconds}, within: 1m, while: {{ isolate: worker1 }} }}"
-            ),
+            11..15 => format!("run: {{ command: sleep {seconds}, within: 1m }}"),
             15 => format!("run: {{ command: 'false', within: 1m }}{known}"),
             _ => format!("hold: {seconds}s"),
         }

@@ -420,15 +420,10 @@ fn a_step_in_another_file_names_that_file() {
 }
 
 #[test]
-fn a_second_fault_or_snapshot_of_a_procedure_does_not_replace_the_first() {
-    let command = || Procedure::command("true");
-    for twice in [
-        command()
-            .during(Fault::isolate("master1"))
-            .during(Fault::kill("master2")),
-        command().restores_snapshot().saves_snapshot(),
-    ] {
-        let code = async |test: &Code| test.take(Written::here(twice)).await;
-        assert_verdict(code, &[], Broken, "found a list");
-    }
+fn a_second_snapshot_of_a_procedure_does_not_replace_the_first() {
+    let twice = Procedure::command("true")
+        .restores_snapshot()
+        .saves_snapshot();
+    let code = async |test: &Code| test.take(Written::here(twice)).await;
+    assert_verdict(code, &[], Broken, "found a list");
 }

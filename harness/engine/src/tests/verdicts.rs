@@ -633,18 +633,6 @@ fn a_command_can_fail_run_during_a_fault_or_repair_one() {
         Failed,
         "step 1 (line 3, run `false`): `false` failed",
     );
-    let during = assert_verdict(
-        "steps: [{ run: { command: sleep 7, within: 1m, while: { kill: worker1 } } }]",
-        &[],
-        Passed,
-        "",
-    );
-    assert_eq!(
-        during.faults[0]
-            .over
-            .map(|over| (over - during.faults[0].begun).as_secs_f64().round()),
-        Some(7.0)
-    );
     let repair = |on| {
         format!(
             "steps: [{{ isolate: worker1 }}, {{ run: {{ command: 'true', within: 1m, repairs: {on} }} }}]"

@@ -21,8 +21,6 @@ steps:
   - restor: master1
   - stop-service: { on: master1, service: my unit }
   - expire: { on: master1, certificate: kubelet }
-  - run: { command: "true", within: 1m, while: { reboot: master1 } }
-  - run: { command: "true", within: 1m, while: master1 }
   - stress-memory: { on: master1, leave: 32MiB }
   - fill-disk: { on: node-of app=redis }
   - slow-disk: { rate: 1MiB }

@@ -62,7 +62,7 @@ steps:
   - restore: balancer
   - expire: { on: master2, certificate: etcd-peer }
   - restore: master2
-  - run: { command: "true", within: 1m, snapshot: saved, while: { isolate: master2 } }
+  - run: { command: "true", within: 1m, snapshot: saved }
   - partition: { on: master1 }
   - partition: { on: [balancer, master2], from: other-masters, direction: in }
   - partition: { on: minority, from: [master3, balancer], direction: out }

@@ -16,8 +16,8 @@ use crate::constructors::*;
 
 /// What comes before the YAML in the docs of a constructor.
 const YAML: &str = "/// YAML: `";
-/// Keys whose values need no constructors of their own. They are faults, checks or enums.
-const TYPED: [&str; 6] = ["expect", "hold", "not", "while", "service", "certificate"];
+/// Keys whose values need no constructors of their own. They are checks or enums.
+const TYPED: [&str; 5] = ["expect", "hold", "not", "service", "certificate"];
 /// Words that mean the same as leaving out their key.
 const DEFAULTS: [&str; 3] = ["all", "both", "new"];
 
@@ -153,8 +153,7 @@ fn documented_in(folder: &str) -> Vec<Json> {
 fn combinations() -> Vec<Json> {
     let upgrade = Procedure::upgrade("master1")
         .at_once()
-        .fails_with("no space left")
-        .during(Fault::isolate("master3"));
+        .fails_with("no space left");
     assert_valid(&upgrade);
     let negated = !Check::etcd_healthy();
     assert_valid(&negated);

@@ -31,7 +31,7 @@ pub struct Fault {
 pub enum SparedFaults {
     /// These, which may be none.
     These(Vec<FaultAction>),
-    /// All but this one: for the end of `while`, and for `revert` in Rust.
+    /// All but this one: for `revert` in Rust.
     AllBut(Box<FaultAction>),
 }
 
