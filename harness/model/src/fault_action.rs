@@ -44,7 +44,7 @@ pub struct FaultAction {
     /// select other pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub injected_by: Option<usize>,
-    /// The peers that the fault cuts its machine or pods off from.
+    /// The peers that the fault cuts its machine off from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Peers>,
     /// The commands of a custom fault. They may contain secrets, so they are never recorded. The
@@ -224,10 +224,7 @@ impl FaultAction {
 
     /// The peers that the whole machine is partitioned from.
     pub fn partitioned_from(&self) -> Option<&Peers> {
-        let is_partition = |effect: &Effect| matches!(effect, Effect::Partitioned(_));
-        self.from
-            .as_ref()
-            .filter(|_| self.effects.iter().any(is_partition))
+        self.from.as_ref()
     }
 
     /// The ports that the fault blocks on the whole machine, and the direction.
@@ -321,8 +318,6 @@ pub enum Peers {
     Others,
     /// All masters without the fault.
     OtherMasters,
-    /// The pods with these labels. Only other pods can be cut off from them.
-    Pods(Selector),
     /// Machines that are only known when the step runs. Events have their names instead.
     #[serde(skip)]
     Choice(Target),
@@ -336,7 +331,6 @@ impl Peers {
     pub fn include(&self, machine: &MachineName, role: Role) -> bool {
         match self {
             Self::Others | Self::Choice(_) => true,
-            Self::Pods(_) => false,
             Self::OtherMasters => role == Role::Master,
             Self::Machines(machines) => machines.contains(machine),
         }
@@ -348,7 +342,6 @@ impl fmt::Display for Peers {
         match self {
             Self::Others => f.write_str("all others"),
             Self::OtherMasters => f.write_str("the other masters"),
-            Self::Pods(pods) => write!(f, "{pods}"),
             Self::Choice(choice) => write!(f, "{choice}"),
             Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
         }

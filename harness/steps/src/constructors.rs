@@ -245,10 +245,10 @@ impl<T: AsRef<str>> From<&Vec<T>> for Target {
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
-/// use quorate::{Fault, Peers, Pods};
+/// use quorate::{Fault, Pods};
 ///
 /// let frozen = Fault::pause(Pods::with("app=db").on("worker1"));
-/// let split = Fault::partition(Pods::with("role=primary"), Peers::pods("app=db"));
+/// let unreachable = Fault::isolate(Pods::with("role=primary"));
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Pods {
@@ -319,18 +319,9 @@ pub enum Peers {
     Others,
     /// All other masters: `other-masters`.
     OtherMasters,
-    /// The pods with these labels, if the fault is in [`Pods`] too: `{ pods: app=db }`.
-    Pods(String),
     /// These machines.
     #[serde(untagged)]
     Target(Target),
-}
-
-impl Peers {
-    /// The running pods that a label selector matches.
-    pub fn pods(selector: impl Into<String>) -> Self {
-        Self::Pods(selector.into())
-    }
 }
 
 impl<T: Into<Target>> From<T> for Peers {

@@ -11,9 +11,7 @@ use serde_json::{Value as Json, json};
 
 use crate::command::CommandLocation;
 use crate::scope::Scope;
-use crate::{
-    Field, Node, Problems, Table, Value, command, listed, name, selector, text, text_schema,
-};
+use crate::{Node, Problems, Value, command, listed, name, selector};
 
 /// The kinds of objects that `worker-of` can name.
 const OWNERS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
@@ -388,25 +386,8 @@ fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option
     (machines.len() == items.len()).then_some(machines)
 }
 
-static PEER_PODS: Table = Table {
-    what: "`from`",
-    fields: &[Field::required(
-        "pods: app=db",
-        "Labels of the pods",
-        text_schema,
-    )],
-};
-
 /// Reads the other side of a partition.
 pub fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Peers> {
-    if node.entries().is_some() {
-        return PEER_PODS
-            .open(node, problems)?
-            .read("pods", problems, |node, problems| {
-                selector::parse(text(node, problems)?, &node.place, scope, problems)
-                    .map(Peers::Pods)
-            });
-    }
     match node.scalar() {
         Some("others") => return Some(Peers::Others),
         Some("other-masters") => return Some(Peers::OtherMasters),
@@ -448,10 +429,9 @@ pub fn schema() -> Json {
 
 /// The schema of the other side of a partition.
 pub fn peers_schema() -> Json {
-    let machines = schema_with(
+    schema_with(
         "`others`: all machines that are not in `on`; `other-masters`; or a target, such as `etcd-leader`",
-    );
-    json!({ "anyOf": [machines, PEER_PODS.schema()] })
+    )
 }
 
 fn schema_with(words: &str) -> Json {

@@ -11,14 +11,7 @@ crate::case::cases! {
     Ci, OneMaster, Images, Redis: a_power_cut_loses_only_unsynced_writes;
     Ci, Workers, Images, Redis: clients_find_two_primaries_and_duplicates;
     Ci, Workers, Images, Redis: faults_in_pods_hit_only_those_pods;
-    Verdicts, Workers, Images, Redis: a_replaced_peer_breaks_a_partition;
     Ci, Workers, Images, Redis: each_kind_of_client_survives_its_node_and_one_lost_write_is_found;
-    Verdicts, Workers, Images, Redis: a_partition_from_a_machine_covers_its_new_pods;
-    Verdicts, Workers, Images, Redis: a_peer_that_comes_and_goes_breaks_a_partition;
-    Verdicts, Workers: a_peer_in_its_init_container_breaks_a_partition;
-    Verdicts, Workers: the_successor_of_a_pod_is_no_hole_in_its_partition;
-    Verdicts, Workers, Images, Redis: a_bridge_without_a_filter_breaks_a_partition;
-    Verdicts, Workers, Images, Redis: pods_behind_the_address_of_their_node_break_a_partition;
 }
 
 /// A bench whose machines can pull `test/redis:1` as long as the registry exists.
@@ -79,15 +72,7 @@ fn faults_in_pods_hit_only_those_pods(bench: Bench) {
     bench
         .run(&fixture("clients/in-pods.yaml"), &[])
         .assert(Verdict::Broken)
-        .assert_reason(&["step 32", "the fault did not last"]);
-}
-
-fn a_replaced_peer_breaks_a_partition(bench: Bench) {
-    let (bench, _registry) = with_redis(bench);
-    bench
-        .run(&fixture("clients/new-peer.yaml"), &[])
-        .assert(Verdict::Broken)
-        .assert_reason(&["step 6", "which was not cut off"]);
+        .assert_reason(&["step 18", "the fault did not last"]);
 }
 
 fn each_kind_of_client_survives_its_node_and_one_lost_write_is_found(bench: Bench) {
@@ -110,49 +95,4 @@ fn each_kind_of_client_survives_its_node_and_one_lost_write_is_found(bench: Benc
         page.contains("the client of built-in on worker1")
             && page.contains("lost by the client of on-host")
     );
-}
-
-fn a_partition_from_a_machine_covers_its_new_pods(bench: Bench) {
-    let (bench, _registry) = with_redis(bench);
-    bench
-        .run(&fixture("clients/neighbors.yaml"), &[])
-        .assert(Verdict::Broken)
-        .assert_reason(&["step 8", "has no network of its own"]);
-}
-
-fn a_peer_that_comes_and_goes_breaks_a_partition(bench: Bench) {
-    let (bench, _registry) = with_redis(bench);
-    bench
-        .run(&fixture("clients/passing-peer.yaml"), &[])
-        .assert(Verdict::Broken)
-        .assert_reason(&["step 6", "which was not cut off"]);
-}
-
-fn a_peer_in_its_init_container_breaks_a_partition(bench: Bench) {
-    bench
-        .run(&fixture("clients/starting-peer.yaml"), &[])
-        .assert(Verdict::Broken)
-        .assert_reason(&["step 10", "which was not cut off"]);
-}
-
-fn the_successor_of_a_pod_is_no_hole_in_its_partition(bench: Bench) {
-    bench
-        .run(&fixture("clients/successor.yaml"), &[])
-        .assert(Verdict::Passed);
-}
-
-fn a_bridge_without_a_filter_breaks_a_partition(bench: Bench) {
-    let (bench, _registry) = with_redis(bench);
-    bench
-        .run(&fixture("clients/unfiltered-bridge.yaml"), &[])
-        .assert(Verdict::Broken)
-        .assert_reason(&["step 5", "still reaches"]);
-}
-
-fn pods_behind_the_address_of_their_node_break_a_partition(bench: Bench) {
-    let (bench, _registry) = with_redis(bench);
-    let run = bench.run(&fixture("clients/hidden-pods.yaml"), &[]);
-    run.assert(Verdict::Broken)
-        .assert_reason(&["step 2", "behind the address of its node"])
-        .assert_clean(&bench);
 }

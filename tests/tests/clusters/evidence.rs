@@ -28,9 +28,7 @@ crate::case::cases! {
     Verdicts, Workers: a_slow_request_counts_for_those_that_wait_behind_it;
     Verdicts, Workers: a_rule_of_the_network_plugin_does_not_bypass_a_partition;
     Verdicts, Workers: a_rule_of_a_firewall_does_not_bypass_a_block;
-    Verdicts, Workers: a_partition_of_pods_has_a_hole_if_its_peer_gains_an_address;
     Verdicts, Workers: a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime;
-    Verdicts, Workers: a_rule_of_a_firewall_does_not_bypass_a_partition_of_pods;
     Verdicts, Workers: a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped;
     Verdicts, Workers: a_command_that_stops_a_kubelet_cannot_hide_a_crash;
     Verdicts, Workers: the_containers_of_a_pod_share_a_slow_disk;
@@ -55,7 +53,6 @@ crate::case::cases! {
     Verdicts, Workers: a_lost_node_hides_no_missing_pod_of_a_daemonset;
     Verdicts, Workers: pods_and_units_can_be_killed_twice_without_the_balancer;
     Verdicts, Workers: network_faults_cover_ipv6_and_tell_no_sender;
-    Verdicts, Workers: a_partition_from_a_machine_covers_new_pods_behind_a_tunnel;
     Verdicts, Workers: a_command_must_repair_all_of_a_fault;
     Verdicts, Workers: a_disk_that_is_still_full_is_not_repaired;
     Verdicts, Workers: a_link_that_is_still_slow_is_not_repaired;
@@ -231,21 +228,8 @@ fn a_rule_of_a_firewall_does_not_bypass_a_block(bench: Bench) {
     assert_verdict(&bench, "rule-ahead-of-the-block", Passed, &[]);
 }
 
-fn a_partition_of_pods_has_a_hole_if_its_peer_gains_an_address(bench: Bench) {
-    assert_verdict(
-        &bench,
-        "peer-gains-an-address",
-        Broken,
-        &[".71, which was not cut off"],
-    );
-}
-
 fn a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime(bench: Bench) {
     assert_verdict(&bench, "runbook-stops-the-runtime", Failed, &["step 4"]);
-}
-
-fn a_rule_of_a_firewall_does_not_bypass_a_partition_of_pods(bench: Bench) {
-    assert_verdict(&bench, "rule-ahead-of-a-partition-of-pods", Passed, &[]);
 }
 
 fn a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped(bench: Bench) {
@@ -344,10 +328,6 @@ fn a_lost_node_hides_no_missing_pod_of_a_daemonset(bench: Bench) {
 
 fn network_faults_cover_ipv6_and_tell_no_sender(bench: Bench) {
     assert_verdict(&bench, "silent-drops", Passed, &[]);
-}
-
-fn a_partition_from_a_machine_covers_new_pods_behind_a_tunnel(bench: Bench) {
-    assert_verdict(&bench, "behind-a-tunnel", Passed, &[]);
 }
 
 fn a_disk_that_is_still_full_is_not_repaired(bench: Bench) {

@@ -99,11 +99,10 @@ fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<St
         on,
         repairs,
         snapshot,
-        during,
         ..
     } = &procedure;
     let is_part = matches!(on, Some(Target::NewChoice { .. }));
-    if is_part || repairs.is_some() || snapshot.is_some() || during.is_some() {
+    if is_part || repairs.is_some() || snapshot.is_some() {
         let problem =
             "a step of `finally` cannot choose machines, act on faults or have a `snapshot`";
         problems

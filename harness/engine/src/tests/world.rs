@@ -1102,7 +1102,6 @@ impl World for Script<'_> {
             _ => Vec::new(),
         };
         let pods = (0..).zip(machines).map(|(index, machine)| RunningPod {
-            host_network: false,
             is_terminating: false,
             has_all_containers: true,
             started: Some(self.recorder.wall()),

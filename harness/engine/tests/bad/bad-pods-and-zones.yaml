@@ -9,9 +9,7 @@ steps:
   - reboot: workers with zone=a except worker1
   - reboot: node-of $(echo master1 as nothing except this) as victim
   - block: { ports: [80] }
-  - partition: { on: worker1, from: { pods: app=db } }
   - pause: { pods: "app: db" }
   - pause: app=db
-  - partition: { pods: app=db, from: { pods: app=db } }
   - kill-pod: $(./primary.sh)
   - kill: zone-of app=db

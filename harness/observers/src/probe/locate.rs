@@ -17,7 +17,6 @@ use super::machine;
 use super::watch::{application, restart_policy, starts};
 
 const RUNNING: &str = "status.phase=Running";
-const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// A pod that is running.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,8 +31,6 @@ pub struct RunningPod {
     pub machine: String,
     /// Its IP address.
     pub address: Option<String>,
-    /// Whether it shares the network of its machine.
-    pub host_network: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,
     /// Whether all its containers run or have finished their work, apart from init containers and native sidecars.
@@ -67,25 +64,11 @@ pub struct Holder {
 /// The running pods that a selector matches, unless they are being deleted. They are all in one
 /// namespace.
 pub async fn pods(client: &Client, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
-    in_one_namespace(
-        staying(matching(client, selector, RUNNING).await?),
-        selector,
-    )
-}
-
-/// The pods that a selector matches and that can use the network. That includes those that run an
-/// init container or are being deleted. They may be in several namespaces.
-pub async fn pods_with_address(
-    client: &Client,
-    selector: &Selector,
-) -> Result<Vec<RunningPod>, Doubt> {
-    let mut pods = matching(client, selector, UNFINISHED).await?;
-    pods.retain(|pod| pod.address.is_some());
-    Ok(pods)
+    in_one_namespace(staying(matching(client, selector).await?), selector)
 }
 
 /// All running pods that are not being deleted.
-pub async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Doubt> {
+async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Doubt> {
     let params = ListParams::default().fields(RUNNING);
     list(&Api::all(client.clone()), &params).await.map(staying)
 }
@@ -159,17 +142,13 @@ fn in_one_namespace(pods: Vec<RunningPod>, selector: &Selector) -> Result<Vec<Ru
     Err(Doubt::new(Obstacle::Quorate, reason))
 }
 
-async fn matching(
-    client: &Client,
-    selector: &Selector,
-    phases: &str,
-) -> Result<Vec<RunningPod>, Doubt> {
+async fn matching(client: &Client, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
     let api = match &selector.namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     };
     let params = ListParams::default().labels(&selector.labels);
-    list(&api, &params.fields(phases)).await
+    list(&api, &params.fields(RUNNING)).await
 }
 
 async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Doubt> {
@@ -182,7 +161,6 @@ async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Do
             has_all_containers: has_all_containers(pod),
             started: starts(pod).max(),
             address: pod.status.as_ref().and_then(|it| it.pod_ip.clone()),
-            host_network: pod.spec.as_ref()?.host_network == Some(true),
             is_terminating: pod.metadata.deletion_timestamp.is_some(),
             machine: machine(pod.spec.as_ref()?.node_name.as_ref()?),
         })
@@ -266,7 +244,6 @@ mod tests {
             application: None,
             machine: machine.to_owned(),
             address: None,
-            host_network: false,
             is_terminating: false,
             has_all_containers: true,
             started: None,

@@ -37,7 +37,6 @@ pub(super) async fn guard(
         change = watched => return Err(Failure::Broken(change)),
         reason = host_failure => return Err(Failure::Broken(reason)),
         never = faults.renew_leases() => match never {},
-        never = faults.keep_looking_up() => match never {},
         never = faults.await_runtimes() => match never {},
     };
     // The cluster is neither to blame nor to praise if somebody else has just switched off a

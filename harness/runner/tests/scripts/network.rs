@@ -65,8 +65,3 @@ fn without_nft_injection_is_refused_and_restore_fails() {
 fn block_and_isolate_act_on_one_pod() {
     run("faults_in_a_pod");
 }
-
-#[test]
-fn partition_of_a_pod_works_unless_its_address_is_translated() {
-    run("partition_of_a_pod");
-}

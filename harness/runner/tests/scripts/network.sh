@@ -210,21 +210,4 @@ faults_in_a_pod() {
   [ -z "$(ls /run/quorate)" ] || die 'files are left'
 }
 
-partition_of_a_pod() {
-  local peers
-  for peers in 'pods 10.244.2.2 10.244.1.2' 'others 192.0.2.2 10.244.1.2' 'machines 192.0.2.2,10.244.2.2 10.244.1.2 10.244.2.2'; do
-    # shellcheck disable=SC2086 # several arguments
-    expect 0 'gets no answer' in-pods partition-1 partition both $peers -- "$pod"
-    hangs pod1 10.244.2.2
-    hangs pod2 10.244.1.2
-    sends_without_error pod1 10.244.2.2
-    reaches m1 10.244.1.2
-    expect 0 "$dropped\$" in-pods partition-1 restore
-    reaches pod1 10.244.2.2
-    has_no_tables m1
-  done
-  on m1 nft 'table ip plugin { chain hide { type nat hook postrouting priority srcnat; masquerade; }; }'
-  expect 1 'hides app behind' in-pods partition-1 partition both pods 10.244.2.2 10.244.1.2 -- "$pod"
-}
-
 "$2"

@@ -162,7 +162,6 @@ fn combinations() -> Vec<Json> {
     for fault in [
         Fault::pause(pods()),
         Fault::isolate(pods()),
-        Fault::partition(pods(), Peers::pods("app=db")),
         Fault::block(pods(), [80]),
         Fault::slow(pods(), Slowdown::rate(Bandwidth::mbit(1))),
     ] {

@@ -103,8 +103,6 @@ struct Known {
     faults: ActiveFaults<MachineName>,
     /// When a step last acted on a machine, and whether it still does.
     touched: BTreeMap<MachineName, (Instant, bool)>,
-    /// What the look-ups of each fault have found since its injection.
-    found: Vec<(MachineName, FaultAction, BTreeSet<String>)>,
     /// What each step has injected, the latest last.
     steps: Vec<StepFault>,
     /// The pods that each fault in pods has hit, the latest fault last.
@@ -170,9 +168,6 @@ impl FaultTracker {
         known
             .touched
             .insert(machine.clone(), (Instant::now(), false));
-        known
-            .found
-            .retain(|(on, fault, _)| on != machine || fault != verb);
         let reverted = known.faults.revert(machine, verb);
         self.save_reverted(&known);
         reverted
@@ -203,20 +198,6 @@ impl FaultTracker {
         step.machines.retain(|it| faults.has(it, fault));
         step.had_effect |= !has_missed;
         step.machines.is_empty() && !step.had_effect
-    }
-
-    /// Adds what a look-up of a fault has found, and returns all that it has found so far.
-    pub(super) fn add_found(
-        &self,
-        machine: &MachineName,
-        verb: &FaultAction,
-        new: Vec<String>,
-    ) -> BTreeSet<String> {
-        let found = &mut self.known().found;
-        let earlier = found.extract_if(.., |(on, fault, _)| on == machine && fault == verb);
-        let all: BTreeSet<String> = earlier.flat_map(|(_, _, all)| all).chain(new).collect();
-        found.push((machine.clone(), verb.clone(), all.clone()));
-        all
     }
 
     /// The active faults in words, in the order in which they were injected.

@@ -66,9 +66,6 @@ pub struct FaultSpec {
     pub(super) script: Option<ScriptFn>,
     /// Finds more arguments for the script, just before it injects the fault.
     pub(super) look_up: Option<LookUp>,
-    /// Runs repeatedly while the fault is active. The script gets all results when it reverts the
-    /// fault.
-    pub(super) look_up_again: Option<LookUp>,
     /// Bash that precedes the script when it injects the fault.
     pub(super) input: Option<Input>,
     /// Injects a fault that has no script.

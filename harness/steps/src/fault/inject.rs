@@ -27,7 +27,7 @@ use super::rules::conflict;
 use super::tools::{FaultTools, LIMIT};
 use super::{inverse, restore, spec};
 
-const LOOK_UP_INTERVAL: Duration = Duration::from_secs(1);
+const RUNTIME_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit of runtime.sh, which gives the runtime 10 s.
 const RUNTIME_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -146,7 +146,7 @@ impl FaultContext<'_> {
         let each = on
             .iter()
             .zip(vec![PowerCutBarrier::default(); on.len()])
-            .map(|(machine, together)| self.inject_into(machine, verb, on, together));
+            .map(|(machine, together)| self.inject_into(machine, verb, together));
         let results = join_all(each).await;
         results.into_iter().collect()
     }
@@ -155,14 +155,12 @@ impl FaultContext<'_> {
         &self,
         machine: &MachineName,
         verb: &FaultAction,
-        step_machines: &[MachineName],
         together: PowerCutBarrier,
     ) -> Result<()> {
         // Before anything changes on the machine: what fails or is killed halfway may have
         // happened.
         self.active.begin(machine, verb)?;
         let tools = FaultTools {
-            step_machines,
             together: Cell::new(together),
             ..self.tools()
         };
@@ -211,7 +209,7 @@ impl FaultContext<'_> {
     /// Keeps checking the container runtimes that do not respond, until this future is dropped.
     pub async fn await_runtimes(&self) -> Infallible {
         loop {
-            tokio::time::sleep(LOOK_UP_INTERVAL).await;
+            tokio::time::sleep(RUNTIME_INTERVAL).await;
             for machine in self.active.unresponsive_runtimes() {
                 self.check_runtime(&machine).await;
             }
@@ -330,20 +328,6 @@ impl FaultContext<'_> {
             let found = look_up(&tools, machine, verb).await;
             script.inject.extend(found.map_err(FaultError::refused)?);
         }
-        let mut has_lasted = Ok(());
-        if let Some(look_up) = spec.look_up_again.filter(|_| restores) {
-            // The revert must not depend on the API.
-            let found = look_up(&tools, machine, verb).await;
-            let found = found.unwrap_or_else(|error| {
-                has_lasted = Err(FaultError::Missed(format!(
-                    "cannot check that `{name}` has lasted: {error}"
-                )));
-                Vec::new()
-            });
-            script
-                .undo
-                .extend(self.active.add_found(machine, verb, found));
-        }
         if !restores && spec.changes.is_some_and(|changes| changes.ends_itself) {
             self.take_lease(machine, verb, &script)
                 .await
@@ -359,23 +343,7 @@ impl FaultContext<'_> {
         };
         let text = input + script.text;
         let proof = tools.script(machine, name, &text, args).await?;
-        has_lasted.map(|()| Confirmation { begun, proof })
-    }
-
-    /// Repeats the look-ups of the active faults until this is dropped. What undermines a fault
-    /// may be gone again before its revert.
-    pub async fn keep_looking_up(&self) -> Infallible {
-        let tools = self.tools();
-        loop {
-            tokio::time::sleep(LOOK_UP_INTERVAL).await;
-            for (machine, verb) in self.active.faults().0 {
-                if let Some(look_up) = spec(&verb).look_up_again
-                    && let Ok(found) = look_up(&tools, &machine, &verb).await
-                {
-                    self.active.add_found(&machine, &verb, found);
-                }
-            }
-        }
+        Ok(Confirmation { begun, proof })
     }
 
     /// What the modules of the faults can use.
@@ -388,7 +356,6 @@ impl FaultContext<'_> {
             active: self.active,
             layout: self.layout,
             answering: Cell::default(),
-            step_machines: &[],
             together: Cell::default(),
         }
     }

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::definition::{FaultSpec, Script, args};
 use super::error::{FaultError, Result};
 use super::in_pods;
-use super::key::{FaultYaml, Key, Shape};
+use super::key::{FaultYaml, Key, ON, Shape};
 use super::tools::FaultTools;
 use crate::constructors;
 
@@ -35,7 +35,7 @@ static DIRECTION: Words<Direction> = Words {
 pub(super) static PARTITION: Key = Key {
     field: Field::required(
         "partition: { on: master2, from: others }",
-        "Drop all packets between machines or pods",
+        "Drop all packets between machines",
         || PARTITION.schema(),
     ),
     doc: "\
@@ -43,7 +43,7 @@ pub(super) static PARTITION: Key = Key {
         connections, including those of their pods. As on a real network, the sender gets no \
         error. Firewall rules cannot override the fault. TCP needs both directions, so a \
         partition in one `direction` is enough to prevent new connections.\n\n\
-        `partition`, `block` and `isolate` with `pods` need `nft` 1.0.1 and Linux 5.16 or newer \
+        `partition`, `block`, and `isolate` with `pods` need `nft` 1.0.1 and Linux 5.16 or newer \
         on the machines, which Quorate checks before the run. Machines that are containers use \
         the kernel of the host.\n\n\
         Quorate recognizes a machine in `from` by its IP address, its pods and its MAC address. \
@@ -53,11 +53,10 @@ pub(super) static PARTITION: Key = Key {
         machines in `from` must be running, because Quorate asks them for their addresses.",
     what: "`partition`",
     fields: &[
-        in_pods::ON,
-        in_pods::PODS,
+        ON,
         Field::optional(
             "from: others",
-            "The machines to cut them off from. With `pods`, also `{ pods: LABELS }`. Default: `others`",
+            "The machines to cut them off from. Default: `others`",
             target::peers_schema,
         ),
         Field::optional(
@@ -106,37 +105,17 @@ fn decode_partition(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Fa
     let direction = fields
         .read("direction", problems, |n, p| DIRECTION.decode(n, p))
         .unwrap_or(Direction::Both);
-    if fields.get("pods").is_none() {
-        given.check(
-            "from",
-            !matches!(from, Peers::Pods(_)),
-            "only pods can be cut off from pods",
-            "add `pods: LABEL=VALUE`, or write `from: node-of LABEL=VALUE`",
-            problems,
-        )?;
-        given.check(
-            "from",
-            has_peers(given, &from),
-            "no machine is left to be cut off from",
-            "name fewer machines in `on`, or other machines in `from`",
-            problems,
-        )?;
-    }
-    if let Peers::Pods(peers) = &from {
-        let has_others = fields.get("on").is_some() || given.pods(problems)? != *peers;
-        given.check(
-            "from",
-            has_others,
-            "the pods of a partition still reach each other, so this would do nothing",
-            "name fewer pods in `pods`, or add `on: NODE`",
-            problems,
-        )?;
-    }
-    let fault = FaultAction {
+    given.check(
+        "from",
+        has_peers(given, &from),
+        "no machine is left to be cut off from",
+        "name fewer machines in `on`, or other machines in `from`",
+        problems,
+    )?;
+    Some(FaultAction {
         from: Some(from),
         ..given.fault(json!({ "direction": direction }))
-    };
-    in_pods::decode(fault, given, problems)
+    })
 }
 
 fn decode_block(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
@@ -188,15 +167,6 @@ fn describe(direction: Direction) -> &'static str {
 fn partition(fault: &FaultAction) -> Option<FaultSpec> {
     let direction: Direction = fault.parameter("direction")?;
     let details = describe(direction).to_owned();
-    if fault.hits_only_pods() {
-        let how =
-            "drops the packets of the pods with nftables tables named `quorate-…` on their nodes";
-        return Some(FaultSpec {
-            details,
-            programs: &["nft", "ping"],
-            ..in_pods::spec(fault, how, move |_, _| args(&[&direction]))
-        });
-    }
     // The peers are listed by name before the script runs.
     let named = match &fault.from {
         Some(Peers::Machines(machines)) => machines.clone(),
@@ -314,17 +284,17 @@ impl constructors::Fault {
     ///
     /// YAML: `partition: { on: master1, from: others }`
     pub fn partition(
-        on: impl Into<constructors::MachinesOrPods>,
+        on: impl Into<constructors::Target>,
         from: impl Into<constructors::Peers>,
     ) -> Self {
-        Self(json!({ "partition": on.into().with(json!({ "from": from.into() })) }))
+        Self(json!({ "partition": { "on": on.into(), "from": from.into() } }))
     }
 
     /// Like [`partition`](Self::partition), but drops only packets to the machines `on`.
     ///
     /// YAML: `partition: { on: master1, from: others, direction: in }`
     pub fn partition_incoming(
-        on: impl Into<constructors::MachinesOrPods>,
+        on: impl Into<constructors::Target>,
         from: impl Into<constructors::Peers>,
     ) -> Self {
         Self::partition(on, from).only(Direction::In)
@@ -334,7 +304,7 @@ impl constructors::Fault {
     ///
     /// YAML: `partition: { on: master1, from: others, direction: out }`
     pub fn partition_outgoing(
-        on: impl Into<constructors::MachinesOrPods>,
+        on: impl Into<constructors::Target>,
         from: impl Into<constructors::Peers>,
     ) -> Self {
         Self::partition(on, from).only(Direction::Out)

@@ -20,6 +20,14 @@ rules() { # [OPTION...]
 }
 rules_without_state() { rules --stateless --terse; }
 
+# The pings that prove a partition have an unusual size, so that `lose_chain` can leave them out of its count.
+answers_ping() { ping -n -q -c 1 -W 1 -s 33 "$1" > /dev/null 2>&1; } # ADDRESS
+
+# Prints the networks that are routed through an address: routed ADDRESS
+routed() {
+  ip "-$([[ $1 == *:* ]] && echo 6 || echo 4)" route show | awk -v peer="$1" '$1 != "default" && $2 == "via" && $3 == peer { print $1 }'
+}
+
 answering() { # PEER...
   local peer
   for peer; do

@@ -1,14 +1,6 @@
 #!/usr/bin/env bash
 # Functions for faults that drop packets. This text comes before network.sh and in-pods.sh.
 
-# The pings that prove a partition have an unusual size, so that `lose_chain` can leave them out of its count.
-answers_ping() { "${@:2}" ping -n -q -c 1 -W 1 -s 33 "$1" > /dev/null 2>&1; } # ADDRESS [WRAPPER...]
-
-# Prints the networks that are routed through an address: routed ADDRESS
-routed() {
-  ip "-$([[ $1 == *:* ]] && echo 6 || echo 4)" route show | awk -v peer="$1" '$1 != "default" && $2 == "via" && $3 == peer { print $1 }'
-}
-
 # Joins the lines of its input with commas, for a set of nftables.
 commas() { paste -s -d ,; }
 

@@ -152,10 +152,7 @@ pub(super) async fn find(
 }
 
 /// The running pods with some labels, on all machines.
-pub(super) async fn locate(
-    tools: &FaultTools<'_>,
-    selector: &Selector,
-) -> Result<Vec<locate::RunningPod>> {
+async fn locate(tools: &FaultTools<'_>, selector: &Selector) -> Result<Vec<locate::RunningPod>> {
     tools
         .list_pods(async |client| locate::pods(client, selector).await)
         .await

@@ -55,7 +55,7 @@ fn every_fault_can_be_injected_and_every_lasting_fault_reverted() {
 #[test]
 fn recorded_faults_keep_their_effects_and_their_spec() {
     let others = [
-        "partition: { pods: app=db, from: { pods: app=web }, direction: in }",
+        "block: { pods: app=db, ports: [80], direction: in }",
         "slow: { delay: 1500ms, loss: 5% }",
         "skew-clock: { by: -5m }",
         "stop-service: { service: cron }",
@@ -126,7 +126,6 @@ fn faults_in_pods_have_no_effect_on_their_machine() {
         ("pause: { pods: app=db }", vec![Effect::PodsFrozen]),
         ("kill-pod: { pods: app=db }", vec![Effect::PodsKilled]),
         ("isolate: { pods: app=db }", vec![]),
-        ("partition: { pods: app=db }", vec![]),
         ("block: { pods: app=db, ports: [2380] }", vec![]),
         ("fill-disk: { pods: app=db }", vec![]),
     ] {

@@ -60,8 +60,6 @@ pub struct FaultTools<'a> {
     pub(super) layout: &'static Layout,
     /// The client whose last request to the API was answered.
     pub(super) answering: Cell<Option<kube::Client>>,
-    /// All machines that the step injects its fault into.
-    pub(super) step_machines: &'a [MachineName],
     /// Waits for the other machines of the step.
     pub(super) together: Cell<PowerCutBarrier>,
 }
