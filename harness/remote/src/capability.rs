@@ -27,6 +27,4 @@ pub enum Capability {
     PowerLoss,
     /// Limiting the rate of disk writes.
     DiskRate,
-    /// Also limiting what the kernel writes in the background.
-    WritebackRate,
 }

@@ -7,7 +7,7 @@ use quorate_scenarios::registry::{MIRROR, Registry, image};
 use quorate_scenarios::{Bench, fixture};
 
 crate::case::cases! {
-    Ci, OneMaster, Images, Redis: volumes_can_be_slow_and_full;
+    Ci, OneMaster, Images, Redis: volumes_can_be_full;
     Ci, OneMaster, Images, Redis: a_power_cut_loses_only_unsynced_writes;
     Ci, Workers, Images, Redis: clients_find_two_primaries_and_duplicates;
     Ci, Workers, Images, Redis: faults_in_pods_hit_only_those_pods;
@@ -30,12 +30,12 @@ fn with_redis(bench: Bench) -> (Bench, Registry) {
     (bench, registry)
 }
 
-fn volumes_can_be_slow_and_full(bench: Bench) {
+fn volumes_can_be_full(bench: Bench) {
     let (bench, _registry) = with_redis(bench);
     bench
         .run(&fixture("power/volumes.yaml"), &[])
         .assert(Verdict::Broken)
-        .assert_reason(&["step 9", "has no volume"]);
+        .assert_reason(&["step 6", "has no volume"]);
 }
 
 fn a_power_cut_loses_only_unsynced_writes(bench: Bench) {

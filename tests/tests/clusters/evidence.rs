@@ -31,7 +31,6 @@ crate::case::cases! {
     Verdicts, Workers: a_pod_is_not_known_to_be_ready_after_a_command_has_stopped_its_runtime;
     Verdicts, Workers: a_runtime_that_does_not_answer_kubelet_is_as_good_as_stopped;
     Verdicts, Workers: a_command_that_stops_a_kubelet_cannot_hide_a_crash;
-    Verdicts, Workers: the_containers_of_a_pod_share_a_slow_disk;
     Verdicts, Workers: a_process_is_killed_even_if_it_has_changed_its_title;
     Verdicts, Workers: a_node_that_is_being_drained_need_not_keep_its_pods;
     Verdicts, Workers: a_paused_client_has_no_outage;
@@ -243,10 +242,6 @@ fn a_command_that_stops_a_kubelet_cannot_hide_a_crash(bench: Bench) {
         Broken,
         &["was deleted by force"],
     );
-}
-
-fn the_containers_of_a_pod_share_a_slow_disk(bench: Bench) {
-    assert_verdict(&bench, "two-writers-on-a-slow-disk", Passed, &[]);
 }
 
 fn a_process_is_killed_even_if_it_has_changed_its_title(bench: Bench) {

@@ -59,7 +59,6 @@ isolate: master1; isolate: masters => 1: cannot `isolate master1` while `isolate
 isolate: master1; partition: { on: master1 } => 1: cannot `partition master1 from all others` while `isolate` is active => write
 skew-clock: { on: master1, by: 5m }; pause: master1 => 1: cannot `pause master1` while `skew-clock` is active => write
 partition: { on: master1 }; kill: master1 => 1: cannot `kill master1` while `partition` is active there => write
-slow-disk: { pods: app=db, on: master1, rate: 1MiB }; kill-pod: { pods: app=db, on: master1 } => 1: cannot `kill-pod app=db on master1` while `slow-disk app=db` is active => write `- restore: master1`
 slow-disk: { on: master1, rate: 1MiB }; reboot: master1 => 1: cannot `reboot master1` while `slow-disk` is active => write
 isolate: minority; stop: chosen => 1: cannot `stop minority from line 4` while `isolate` is active => write `- restore: chosen`
 kill: one-worker => 0: `one-worker` selects no machine out of 0 workers => use a topology with more workers

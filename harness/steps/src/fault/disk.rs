@@ -1,5 +1,4 @@
-//! `fill-disk` and `slow-disk`: a disk is full, or takes writes no faster than a limit. The disk is
-//! that of etcd, or the volumes of some pods.
+//! `fill-disk` fills etcd's disk or the volumes of some pods. `slow-disk` limits how fast etcd can write.
 
 use futures::FutureExt;
 use kube::ResourceExt;
@@ -17,7 +16,7 @@ use super::error::Result;
 use super::in_pods::ON;
 use super::key::{FaultYaml, Key, Shape};
 use super::tools::FaultTools;
-use super::{etcd, pod};
+use super::{etcd, key, pod};
 use crate::constructors;
 
 /// etcd takes two logs of 64 MB as soon as it starts, so this much is never free.
@@ -63,21 +62,16 @@ pub(super) static FILL: Key = Key {
 pub(super) static SLOW: Key = Key {
     field: Field::required(
         "slow-disk: { on: master2, rate: 1MiB }",
-        "Limit how fast etcd can write to its disk, or pods to their volumes",
+        "Limit how fast etcd can write to its disk",
         || SLOW.schema(),
     ),
-    doc: "\
-        Acts on the same disks as [`fill-disk`](#fill-disk). Each volume is a separate disk, and \
-        the containers of a pod share its rate. With cgroup v1, a new process or restarted \
-        container can write faster for up to 0.1 s. If the whole pod is replaced, the run is \
-        `broken`.",
+    doc: "If etcd's pod is replaced while the fault is active, the run is `broken`.",
     what: "`slow-disk`",
     fields: &[
-        ON,
-        PODS,
+        key::ON,
         Field::required(
             "rate: 1MiB",
-            "Bytes per second for each disk or volume, at most 128MiB",
+            "Bytes per second, at most 128MiB",
             size::schema,
         ),
     ],
@@ -115,7 +109,7 @@ fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Selecto
     None
 }
 
-/// Turns a fault of etcd's disk into one of volumes if the step names pods.
+/// Turns the fault of etcd's disk into one of volumes if the step names pods.
 fn on_disk_of(fault: &FaultAction, of_etcd: FaultSpec) -> FaultSpec {
     if !fault.hits_only_pods() {
         return of_etcd;
@@ -125,7 +119,6 @@ fn on_disk_of(fault: &FaultAction, of_etcd: FaultSpec) -> FaultSpec {
         acts_on: Some(Service::Kubelet),
         requires: Some(Capability::Volumes),
         look_up: Some(|tools, machine, verb| pod_ids(tools, machine, verb).boxed_local()),
-        needs: &[],
         needs_to_restore: &[],
         ..of_etcd
     }
@@ -166,7 +159,6 @@ fn decode_fill(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAc
 }
 
 fn decode_slow(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
-    let pods = decode_pods(given, problems);
     let rate = given.fields.read("rate", problems, size::decode)?;
     let problem = format!("{}/s is too fast to slow anything down", format_size(rate));
     given.check(
@@ -176,10 +168,7 @@ fn decode_slow(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAc
         "write at most `rate: 128MiB`",
         problems,
     )?;
-    Some(FaultAction {
-        pods,
-        ..given.fault(json!({ "rate": rate }))
-    })
+    Some(given.fault(json!({ "rate": rate })))
 }
 
 fn fill(leave: u64) -> FaultSpec {
@@ -213,7 +202,7 @@ fn fill(leave: u64) -> FaultSpec {
 
 fn slow(fault: &FaultAction) -> Option<FaultSpec> {
     let rate: u64 = fault.parameter("rate")?;
-    let of_etcd = FaultSpec {
+    Some(FaultSpec {
         details: format!("to {}/s", format_size(rate)),
         acts_on: Some(Service::Etcd),
         needs: &[Service::Etcd],
@@ -230,22 +219,6 @@ fn slow(fault: &FaultAction) -> Option<FaultSpec> {
             next.name == SLOW.name() || spec.uses(Service::Etcd)
         })),
         ..FaultSpec::on_machine("limits the control groups of etcd's pod")
-    };
-    if !fault.hits_only_pods() {
-        return Some(of_etcd);
-    }
-    let pods = fault.pods.clone();
-    Some(FaultSpec {
-        // Unlike etcd, pods may not sync what they write.
-        milder_without: Some((
-            Capability::WritebackRate,
-            "slows down only the writes that pods sync",
-        )),
-        // A pod that is killed or deleted comes back without the limit.
-        excludes: Some(Box::new(move |next, _| {
-            next.name == SLOW.name() || (!next.lasts() && next.pods == pods)
-        })),
-        ..on_disk_of(fault, of_etcd)
     })
 }
 
@@ -283,20 +256,6 @@ impl constructors::Fault {
     pub fn fill_volumes(selector: impl Into<String>, on: impl Into<constructors::Target>) -> Self {
         Self(json!({ "fill-disk": { "pods": selector.into(), "on": on.into() } }))
     }
-
-    /// Like [`slow_disk`](Self::slow_disk), but for the volumes of the pods that a label selector
-    /// matches on these nodes.
-    ///
-    /// YAML: `slow-disk: { pods: app=db, on: worker1, rate: 1MiB }`
-    pub fn slow_volumes(
-        selector: impl Into<String>,
-        on: impl Into<constructors::Target>,
-        per_second: constructors::Size,
-    ) -> Self {
-        Self(
-            json!({ "slow-disk": { "pods": selector.into(), "on": on.into(), "rate": per_second } }),
-        )
-    }
 }
 
 #[cfg(test)]
@@ -311,7 +270,6 @@ mod tests {
             Fault::fill_disk_leaving("master2", Size::mib(1)),
             Fault::slow_disk("master2", Size::mib(1)),
             Fault::fill_volumes("app=db", "worker1"),
-            Fault::slow_volumes("app=db", "worker1", Size::mib(1)),
         ];
         assert_documented(include_str!("disk.rs"), &values);
     }

@@ -138,7 +138,6 @@ fn conflict_follows_from_effects_and_requirements() {
     let stop_kubelet = "stop-service: { service: kubelet.service }";
     let stop_cron = "stop-service: { service: cron }";
     let slow = "slow: { rate: 1mbit }";
-    let slow_volumes = "slow-disk: { pods: app=db, rate: 1MiB }";
     for (active, next, expected) in [
         ("isolate", slow, true),
         (slow, "isolate", false),
@@ -149,10 +148,6 @@ fn conflict_follows_from_effects_and_requirements() {
         (stop_cron, "kill-service: { service: cron }", true),
         (stop_cron, "crash", false),
         (slow, "crash", true),
-        (slow_volumes, slow_volumes, true),
-        (slow_volumes, "kill-pod: { pods: app=db }", true),
-        (slow_volumes, "kill-pod: { pods: app=web }", false),
-        (slow_volumes, "restart-service: { service: etcd }", false),
     ] {
         let found = conflict(&action(active), &action(next));
         assert_eq!(found, expected, "{active}, then {next}");

@@ -50,10 +50,6 @@ pub(super) async fn lacks(capability: Capability, host: &Host) -> Option<Problem
             "the control groups of this host cannot limit disk writes".to_owned(),
             "boot the host with the cgroup controller `io` (or `blkio`), or use virtual machines",
         ),
-        Capability::WritebackRate if !host.has_file("/sys/fs/cgroup/cgroup.controllers") => (
-            "this host has cgroup v1".to_owned(),
-            "boot the host with cgroup v2, or use virtual machines",
-        ),
         _ => return None,
     };
     Some(Problem::new(reason, alternative))
