@@ -79,12 +79,6 @@ impl Failure {
             Self::Violated(_) | Self::Interrupted => self,
         }
     }
-
-    /// Adds details to the reason, if there are any.
-    pub(super) fn with_details(self, details: Option<String>) -> Self {
-        let Some(details) = details else { return self };
-        self.map(|reason| format!("{reason}; {details}"))
-    }
 }
 
 /// The failure when nobody could look for too long. The run has failed only if the cluster is why.

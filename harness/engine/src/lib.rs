@@ -52,9 +52,9 @@ use quorate_model::{
     App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, ScenarioPart, SymptomKind,
 };
 use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
+use quorate_steps::fault;
 use quorate_steps::fault::{Fault, RevertedFaults};
 use quorate_steps::procedure::Procedure;
-use quorate_steps::{check, fault};
 pub use request::{Line, OwnStep, PassedStep, TestRequest};
 pub use server::StepServer;
 use tokio::sync::RwLock;
@@ -582,7 +582,6 @@ impl<'a> Engine<'a> {
             ),
         }
         .with(check.symptom())
-        .with_details(self.details(check, tracker))
     }
 
     /// The failure of a check that must stay true, if it has not.
@@ -598,20 +597,7 @@ impl<'a> Engine<'a> {
                 doubt,
             ),
         };
-        Some(
-            failure
-                .with(check.symptom())
-                .with_details(self.details(check, &tracker)),
-        )
-    }
-
-    fn details(&self, check: &Check, tracker: &CheckTracker) -> Option<String> {
-        check::details(
-            check,
-            &self.scenario.cluster,
-            &self.monitor.judged(),
-            tracker.since,
-        )
+        Some(failure.with(check.symptom()))
     }
 
     /// Waits until `find` finds something, or the time is up. Fails if an invariant is breached or

@@ -8,7 +8,7 @@ use quorate_scenarios::{Bench, Finished, fixture, host, workspace};
 
 crate::case::cases! {
     Ci, OneMaster: the_users_own_checks_pass_until_an_open_connection_hangs;
-    Ci, Workers: the_share_of_an_applications_failed_requests_is_explained_by_the_fault;
+    Ci, Workers: failed_requests_to_an_application_violate_its_error_share;
     Ci, Separate: an_etcd_machine_that_is_cut_off_gives_stale_reads;
     Verdicts, Workers: a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work;
     Verdicts, OwnSmall: a_pod_whose_token_is_rejected_has_no_api;
@@ -49,13 +49,9 @@ fn the_users_own_checks_pass_until_an_open_connection_hangs(bench: Bench) {
     );
 }
 
-fn the_share_of_an_applications_failed_requests_is_explained_by_the_fault(bench: Bench) {
-    let reason = [
-        "% of the attempts to use http://master1:30081/ failed (limit 1 %)",
-        "during `kill worker1`",
-    ];
+fn failed_requests_to_an_application_violate_its_error_share(bench: Bench) {
+    let reason = ["% of the attempts to use http://master1:30081/ failed (limit 1 %)"];
     let run = assert_fails(&bench, "half-of-the-pods.yaml", &reason);
-    run.assert_reason(&["(2 of 4 pods of deployment/web are on worker1)"]);
     // The pods on the other worker keep answering.
     let apps = run.summary().apps;
     let web = apps.iter().find(|it| it.name == "http://master1:30081/");

@@ -542,7 +542,7 @@ fn hold_notices_a_single_moment_in_which_its_check_is_false() {
         text,
         &[(10.0..10.25, ApiDown)],
         Failed,
-        "connection refused; 1 of 41 requests since",
+        "connection refused",
     );
     let text = "steps: [{ hold: { nodes: ready, for: 20s } }]";
     assert_verdict(

@@ -180,12 +180,6 @@ impl Definition for ApiIs {
             }
         }
     }
-
-    fn details(&self, cluster: &Cluster, history: &History, since: Moment) -> Option<String> {
-        (matches!(self, Self::Reachable | Self::Unreachable) && !cluster.has_local_balancers())
-            .then(|| requests(history, since))
-            .flatten()
-    }
 }
 
 /// Judges the requests of a client. Its first argument is the balancer that they go through.
@@ -237,39 +231,6 @@ fn unreachable(
         "the API",
         &format!(" through {balancer}"),
         sent,
-    ))
-}
-
-/// Summarizes the requests since `since`: how many failed, at which servers, and which servers
-/// answered the others.
-fn requests(history: &History, since: Moment) -> Option<String> {
-    let all = sent_since(history, since).count();
-    if all == 0 {
-        return None;
-    }
-    let failed = sent_since(history, since)
-        .filter(|request| !request.ok)
-        .count();
-    let failing = by_server(sent_since(history, since), false)
-        .into_keys()
-        .flatten();
-    let unready: String = failing
-        .filter_map(|name| unready(name, history))
-        .map(|it| format!("; {it}"))
-        .collect();
-    let answered: Vec<_> = by_server(sent_since(history, since), true)
-        .into_keys()
-        .flatten()
-        .collect();
-    let by = if answered.is_empty() {
-        String::new()
-    } else {
-        format!("; {} answered the others", answered.join(", "))
-    };
-    let at = failures(sent_since(history, since)).map_or(String::new(), |at| format!(" ({at})"));
-    Some(format!(
-        "{failed} of {all} requests since {} failed{at}{by}{unready}",
-        history.clock.show(since)
     ))
 }
 

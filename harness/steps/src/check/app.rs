@@ -1,14 +1,12 @@
-//! Reads the client of a limit or a check, and says during which faults its requests failed.
+//! Reads the client of a limit or a check.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use http::{HeaderName, HeaderValue, Uri};
-use quorate_model::event::Pod;
-use quorate_model::history::{History, Request};
 use quorate_model::text::quoted;
-use quorate_model::{App, Destination, MachineName, Probe, Replicated, Subject, Symptom, Target};
+use quorate_model::{App, Destination, MachineName, Probe, Subject, Symptom, Target};
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table, at_most, number, text};
 use quorate_syntax::{Node, Problems, Scope};
@@ -168,54 +166,4 @@ pub(super) fn symptom_of(client: &App) -> Symptom {
     };
     let machines = client.machine().into_iter().chain(server);
     Symptom::from_iter(machines.map(Subject::machine)).with(Subject::Client(client.clone()))
-}
-
-/// The last error of these attempts, and how many failed during each fault.
-pub(super) fn failures<'a>(
-    tried: &(impl DoubleEndedIterator<Item = &'a Request> + Clone),
-    history: &History,
-) -> String {
-    let error = tried
-        .clone()
-        .rfind(|request| !request.ok)
-        .map_or("none", Request::why);
-    let mut text = format!("last error: {error}");
-    for fault in &history.faults {
-        let until = fault.over.unwrap_or(history.now);
-        let during = tried
-            .clone()
-            .filter(|request| request.done >= fault.begun && request.sent <= until);
-        let failed = during.clone().filter(|request| !request.ok).count();
-        if failed > 0 {
-            let name = fault.verb.describe(&fault.machine);
-            let pods = pods_on(&fault.machine, history);
-            text += &format!("; during `{name}`, {failed} of {}{pods}", during.count());
-        }
-    }
-    text
-}
-
-/// The share of each workload's pods that a machine runs.
-fn pods_on(machine: &str, history: &History) -> String {
-    let mut workloads: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-    // Every machine has its own pod of a DaemonSet.
-    let is_replica = |pod: &&Pod| {
-        Replicated::WORDS
-            .iter()
-            .any(|(_, kind)| pod.owner.starts_with(&kind.owner("")))
-    };
-    for pod in history
-        .pods
-        .values()
-        .filter(|pod| pod.is_live())
-        .filter(is_replica)
-    {
-        let (here, all) = workloads.entry(&pod.owner).or_default();
-        *here += usize::from(pod.node.as_deref() == Some(machine));
-        *all += 1;
-    }
-    let shares = workloads.into_iter().filter(|(_, (here, _))| *here > 0);
-    shares
-        .map(|(owner, (here, all))| format!(" ({here} of {all} pods of {owner} are on {machine})"))
-        .collect()
 }

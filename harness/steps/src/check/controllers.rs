@@ -3,13 +3,12 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use futures::future::join_all;
 use k8s_openapi::api::core::v1::{Endpoints, Service as KubeService};
-use kube::api::{DeleteParams, GetParams, PostParams};
+use kube::api::{DeleteParams, PostParams};
 use kube::{Api, ResourceExt};
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
-use quorate_model::{Judgement, Machine, Service, SymptomKind};
+use quorate_model::{Judgement, Service, SymptomKind};
 use quorate_observers::probe::{NAMESPACE, NoAnswer, within};
 use quorate_syntax::table::{Field, Words};
 use serde_json::{Value as Json, json};
@@ -63,11 +62,8 @@ impl Definition for ControllersWorking {
 
     async fn test(&self, context: &TestContext<'_>) -> Tested {
         match react(context).await {
-            Ok(None) => (Judgement::True, Json::Null),
-            Ok(Some(stale)) => (
-                Judgement::fails(ignored(&context.history, &stale)),
-                json!({ "stale": stale }),
-            ),
+            Ok(true) => (Judgement::True, Json::Null),
+            Ok(false) => (Judgement::fails(ignored(&context.history)), Json::Null),
             Err(error) => {
                 let what = "the API could not be asked whether controllers react to a new Service";
                 (
@@ -79,9 +75,8 @@ impl Definition for ControllersWorking {
     }
 }
 
-/// Creates a Service and waits until it has Endpoints. If it gets none, returns the masters whose
-/// API server does not have it in its watch cache: controllers there cannot see it.
-async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswer> {
+/// Creates a Service, and returns whether it gets Endpoints in time.
+async fn react(context: &TestContext<'_>) -> Result<bool, NoAnswer> {
     let balancer = context.observers.balancer();
     let services: Api<KubeService> = Api::namespaced(balancer.clone(), NAMESPACE);
     let endpoints: Api<Endpoints> = Api::namespaced(balancer.clone(), NAMESPACE);
@@ -105,19 +100,10 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswe
         }
     };
     let created = Instant::now();
-    let stale = loop {
+    let has_reacted = loop {
         match within(TIMEOUT, "answer", endpoints.get_opt(&name)).await {
-            Ok(Some(_)) => break Ok(None),
-            last if created.elapsed() >= REACTION * slowness() => {
-                let masters = join_all(
-                    context
-                        .cluster
-                        .masters()
-                        .map(|master| lacks(context, master, &name)),
-                )
-                .await;
-                break last.map(|_| Some(masters.into_iter().flatten().collect()));
-            }
+            Ok(Some(_)) => break Ok(true),
+            last if created.elapsed() >= REACTION * slowness() => break last.map(|_| false),
             _ => tokio::time::sleep(INTERVAL).await,
         }
     };
@@ -128,21 +114,11 @@ async fn react(context: &TestContext<'_>) -> Result<Option<Vec<String>>, NoAnswe
         services.delete(&name, &DeleteParams::default()),
     )
     .await;
-    stale
+    has_reacted
 }
 
-/// The name of a master if its API server does not have the Service in its watch cache.
-async fn lacks(context: &TestContext<'_>, master: &Machine, service: &str) -> Option<String> {
-    let services: Api<KubeService> =
-        Api::namespaced(context.access.directly(master.ip).await.ok()?, NAMESPACE);
-    let cached =
-        tokio::time::timeout(TIMEOUT, services.get_with(service, &GetParams::at("0"))).await;
-    matches!(cached, Ok(Err(kube::Error::Api(status))) if status.is_not_found())
-        .then(|| master.name.to_string())
-}
-
-fn ignored(history: &History, stale: &[String]) -> String {
-    let leader = match history.leaders.get(Service::KubeControllerManager.as_str()) {
+fn ignored(history: &History) -> String {
+    match history.leaders.get(Service::KubeControllerManager.as_str()) {
         Some(machine) if history.lost(machine).is_ongoing() => {
             format!("no controller manager has taken over from {machine}")
         }
@@ -152,13 +128,6 @@ fn ignored(history: &History, stale: &[String]) -> String {
         None => {
             "a new Service is ignored, because no controller manager holds the lease".to_owned()
         }
-    };
-    match stale {
-        [] => leader,
-        stale => format!(
-            "{leader}; the watch cache of the API server is stale on {}",
-            stale.join(", ")
-        ),
     }
 }
 
@@ -179,7 +148,7 @@ mod tests {
     fn a_service_without_endpoints_is_explained() {
         let mut history = History::default();
         assert_eq!(
-            ignored(&history, &[]),
+            ignored(&history),
             "a new Service is ignored, because no controller manager holds the lease"
         );
         history
@@ -187,9 +156,7 @@ mod tests {
             .insert("kube-controller-manager".to_owned(), "master2".to_owned());
         let ignores =
             "the controller manager on master2 holds the lease, but ignores a new Service";
-        assert_eq!(ignored(&history, &[]), ignores);
-        let stale = format!("{ignores}; the watch cache of the API server is stale on master2");
-        assert_eq!(ignored(&history, &["master2".to_owned()]), stale);
+        assert_eq!(ignored(&history), ignores);
     }
 
     #[test]

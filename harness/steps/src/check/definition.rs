@@ -44,12 +44,6 @@ pub trait Definition: Any + Debug + Send + Sync {
             Json::Null,
         )
     }
-
-    /// Details for the message of a failed check. They change all the time, so they are not a part
-    /// of the [`Judgement`].
-    fn details(&self, _: &Cluster, _: &History, _: Moment) -> Option<String> {
-        None
-    }
 }
 
 /// The result of a test, and what it found, for the event log.

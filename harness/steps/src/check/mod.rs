@@ -50,7 +50,7 @@ pub use lease::{HolderChanged, LeaseMoved};
 pub use limit::Limit;
 pub use nodes::NodesAre;
 pub use reach::{PodsConnected, network_checks};
-pub use statement::{Check, details, judge};
+pub use statement::{Check, judge};
 pub use virtual_address::VirtualAddressHeld;
 
 /// The registry: all checks, in the order of the reference. `not` must be the last.

@@ -134,14 +134,3 @@ pub fn judge(check: &Check, cluster: &Cluster, history: &History, since: Moment)
         judged
     }
 }
-
-/// Details for the message of a failed check. They change with every request, so they are not a
-/// part of the [`Judgement`].
-pub fn details(
-    check: &Check,
-    cluster: &Cluster,
-    history: &History,
-    since: Moment,
-) -> Option<String> {
-    check.definition.details(cluster, history, since)
-}

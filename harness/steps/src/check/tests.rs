@@ -14,7 +14,7 @@ use super::invariant::Traffic;
 use super::nodes::NodeState;
 use super::replicas::Replicas;
 use super::writes::WritesAre;
-use super::{ApiIs, EtcdIs, LeaseMoved, NodesAre, details, judge};
+use super::{ApiIs, EtcdIs, LeaseMoved, NodesAre, judge};
 use crate::check::{Check, Invariant, VirtualAddressHeld};
 use crate::fault::testing::action;
 
@@ -376,52 +376,6 @@ fn the_latest_request_since_the_step_began_decides_whether_the_api_is_reachable(
         &Check::new(ApiIs::Reachable),
         10.0,
         &["does not answer through the balancer: connection refused"],
-    );
-}
-
-#[test]
-fn if_one_api_server_hangs_the_details_name_it_and_the_servers_that_answered() {
-    let mut story = Story::default()
-        .served(105.2, 0.02, "master3", true)
-        .readyz(107.9, "master3", Some("no answer within 2s"));
-    for (sent, server) in [(106.3, "master1"), (106.5, "master2"), (107.2, "master1")] {
-        story = story.served(sent, 0.02, server, true);
-    }
-    let story = story
-        .served(105.81, 4.0, "master3", false)
-        .served(106.05, 4.0, "master3", false);
-    let told = details(
-        &Check::new(ApiIs::Reachable),
-        &cluster(),
-        &story.0,
-        Moment::from_secs(105.8),
-    )
-    .unwrap();
-    assert_eq!(
-        told,
-        "2 of 5 requests since 105.8 s failed (2 at master3); master1, master2 answered the others; the API server on \
-        master3 has not been ready since 107.9 s: no answer within 2s"
-    );
-    let silent = Story::default().sample(10.0, 10.1, false);
-    let told = details(
-        &Check::new(ApiIs::Reachable),
-        &cluster(),
-        &silent.0,
-        Moment::from_secs(10.0),
-    )
-    .unwrap();
-    assert_eq!(
-        told,
-        "1 of 1 requests since 10.0 s failed (1 reached no server)"
-    );
-    assert_eq!(
-        details(
-            &Check::new(ApiIs::Reachable),
-            &cluster(),
-            &silent.0,
-            Moment::from_secs(10.2)
-        ),
-        None
     );
 }
 

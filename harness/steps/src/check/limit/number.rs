@@ -224,7 +224,10 @@ impl Limit<'_> {
                 let (what, details) = match &client.traffic {
                     Traffic::App(app) => (
                         format!("attempts to use {app}"),
-                        app::failures(&client.counted(), self.history),
+                        format!(
+                            "last error: {}",
+                            failures.clone().next_back().map_or("none", Request::why)
+                        ),
                     ),
                     _ => (
                         "requests to the API".to_owned(),

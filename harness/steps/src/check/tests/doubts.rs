@@ -157,20 +157,6 @@ fn a_member_that_leads_is_named() {
 }
 
 #[test]
-fn a_dead_node_explains_nothing_about_the_pods_on_other_nodes() {
-    let (story, check) = web();
-    assert_eq!(
-        details(
-            &check,
-            &cluster(),
-            &story.node(60.0, "master3", Ready::Unknown).0,
-            Moment::from_secs(10.0)
-        ),
-        None
-    );
-}
-
-#[test]
 fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
     let check = Check::new(ApiIs::Ready {
         on: Target::Machines(vec![name("master1")]),
@@ -186,19 +172,6 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
             since: Some(Moment::from_secs(10.0))
         }
         .into()
-    );
-}
-
-#[test]
-fn most_checks_have_no_details() {
-    assert_eq!(
-        details(
-            &all_ready(),
-            &cluster(),
-            &Story::healthy().0,
-            Moment::from_secs(10.0)
-        ),
-        None
     );
 }
 

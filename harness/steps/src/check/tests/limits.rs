@@ -251,34 +251,6 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
 }
 
 #[test]
-fn failed_attempts_name_only_the_faults_and_the_workloads_that_they_can_be_about() {
-    let app = App::Probe(Probe::to(Destination::Tcp("master1:80".to_owned())));
-    let attempt = |ok| EventKind::AppSample {
-        app: app.clone(),
-        ok,
-        latency_ms: 0.0,
-        error: None,
-    };
-    let story = Story::default()
-        .owned_pod("deployment/web", 1.0, "web-a", Some("master1"), 0.0)
-        .owned_pod("statefulset/db", 1.0, "db-0", Some("master2"), 0.0)
-        .add(2.0, attempt(true));
-    let story = (0..40)
-        .fold(story, |story, _| story.add(2.0, attempt(true)))
-        .fault(3.0, 4.0, action("reboot"), "master1")
-        .fault(5.0, 5.0, action("kill"), "master2")
-        .add(6.0, attempt(false));
-    let message = final_violation(
-        &Invariant::ErrorShareBelow(Traffic::App(app), Share(1.0)),
-        &story.0,
-        0.0,
-    )
-    .unwrap();
-    let end = "no reason given; during `kill master2`, 1 of 1 (1 of 1 pods of statefulset/db are on master2)";
-    assert!(message.ends_with(end), "{message}");
-}
-
-#[test]
 fn a_watch_without_errors_violates_nothing() {
     let story = Story::default().stream(1.0, Delivers, 0.0, 0, 0);
     assert_eq!(

@@ -721,15 +721,12 @@ fn error_share_and_latency_are_judged_at_the_end_if_there_were_enough_requests()
 }
 
 #[test]
-fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
+fn error_share_counts_the_failed_attempts_of_an_application() {
     let app = App::Probe(Probe::to(Destination::Http(
         "http://master1:30081/".to_owned(),
     )));
     let share = Invariant::ErrorShareBelow(Traffic::App(app.clone()), Share(1.0));
-    let mut story =
-        Story::healthy().owned_pod("deployment/web", 10.0, "web-a", Some("master2"), 8.0);
-    story = story.owned_pod("deployment/web", 10.0, "web-b", Some("master1"), 8.0);
-    story = story.fault(20.0, 20.0, action("kill"), "master2");
+    let mut story = Story::healthy();
     for index in 0..80 {
         let at = 10.25 + f64::from(index) * 0.25;
         let ok = index < 40 || index % 2 == 0;
@@ -746,8 +743,7 @@ fn the_share_of_failed_attempts_says_during_which_fault_they_failed() {
     }
     assert!(is_judged(&share, &story.0, 10.0) && !is_judged(&share, &story.0, 25.0));
     let message = final_violation(&share, &story.0, 10.0).unwrap();
-    let expected = "25.00 % of the attempts to use http://master1:30081/ failed (limit 1 %): 20 of 80; last error: no answer; during \
-                    `kill master2`, 20 of 41 (1 of 2 pods of deployment/web are on master2)";
+    let expected = "25.00 % of the attempts to use http://master1:30081/ failed (limit 1 %): 20 of 80; last error: no answer";
     assert_eq!(message, expected);
     assert_eq!(
         final_violation(
