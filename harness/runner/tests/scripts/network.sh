@@ -197,7 +197,7 @@ faults_in_a_pod() {
   sends_without_error pod1 192.0.2.2 53
   reaches pod1 192.0.2.2 81
   reaches m1 10.244.1.2 80
-  expect 0 "$dropped\$" in-pods block-1 restore
+  expect 0 "$dropped.*packets\$" in-pods block-1 restore
   has_no_tables pod1
 
   expect 0 'app drops all packets' in-pods isolate-1 isolate -- "$pod"
@@ -206,7 +206,7 @@ faults_in_a_pod() {
   reaches pod1 10.244.1.2
   ip -netns m1 link delete pod
   ip netns delete pod1
-  expect 0 "$dropped; all of them had ended" in-pods isolate-1 restore
+  expect 0 "pods-remaining=0.*$dropped" in-pods isolate-1 restore
   [ -z "$(ls /run/quorate)" ] || die 'files are left'
 }
 
