@@ -129,18 +129,12 @@ impl CheckReport {
 
     /// Lists the unknown parts, with one line for each reason.
     fn not_checked(&self) -> Vec<String> {
-        let mut by_reason: Vec<(&str, Vec<&str>)> = Vec::new();
+        let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for unknown in &self.forecast.not_checked {
-            match by_reason
-                .iter_mut()
-                .find(|(reason, _)| *reason == unknown.reason)
-            {
-                Some((_, parts)) => parts.push(&unknown.what),
-                None => by_reason.push((unknown.reason.as_str(), vec![unknown.what.as_str()])),
-            }
-        }
-        if by_reason.is_empty() {
-            return Vec::new();
+            by_reason
+                .entry(&unknown.reason)
+                .or_default()
+                .push(&unknown.what);
         }
         let mut lines = vec![bold("Not checked")];
         let each = by_reason.iter();

@@ -3,11 +3,18 @@
 //! Each rule is a pure function over a [`Snapshot`]. Rules must accept snapshots from earlier
 //! releases, in which newer fields are absent: absent means unknown.
 
+mod balancer;
+mod clients;
 mod control_plane;
-mod instances;
-mod machines;
+mod drift;
+mod etcd_peers;
+mod inventory;
+mod keepalived;
+#[cfg(test)]
+mod machine_tests;
 mod prediction;
 mod quorum;
+mod restart;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -20,13 +27,19 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 pub use self::prediction::{Component, Prediction, Rule, Severity, Subject, Trigger};
+use crate::finding::list;
 
 /// The groups of rules, in the order in which they run.
-const RULES: [fn(&Snapshot, &mut Forecast); 5] = [
+const RULES: [fn(&Snapshot, &mut Forecast); 10] = [
     quorum::predict,
     control_plane::predict,
     timers::predict,
-    machines::predict,
+    clients::predict,
+    balancer::predict,
+    keepalived::predict,
+    etcd_peers::predict,
+    restart::predict,
+    drift::predict,
     workloads::predict,
 ];
 
@@ -59,6 +72,12 @@ pub fn predict(snapshot: &Snapshot) -> Forecast {
     for unknown in &snapshot.unknown {
         forecast.unknown(&unknown.what, &unknown.reason);
     }
+    if snapshot.machines.is_empty() {
+        forecast.unknown(
+            "load balancers, and the effects of reboots",
+            "no ssh access",
+        );
+    }
     for rules in RULES {
         rules(snapshot, &mut forecast);
     }
@@ -82,4 +101,13 @@ fn merge(predictions: Vec<Prediction>) -> Vec<Prediction> {
         }
     });
     with_machines.collect()
+}
+
+/// Joins names for a sentence. Of more than five, it names four and counts the others.
+pub fn abbreviated(names: &[impl AsRef<str>]) -> String {
+    if names.len() <= 5 {
+        return list(names);
+    }
+    let named = Vec::from_iter(names[..4].iter().map(|name| name.as_ref()));
+    format!("{} and {} more", named.join(", "), names.len() - 4)
 }

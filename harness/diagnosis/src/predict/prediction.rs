@@ -71,6 +71,11 @@ impl Prediction {
         self.fix = fix.into();
         self
     }
+
+    pub(super) fn downtime(mut self, seconds: u64) -> Self {
+        self.downtime_seconds = Some(seconds);
+        self
+    }
 }
 
 /// How serious a problem is.

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::snapshot::Snapshot;
 
-use super::instances::{self, ETCD};
+use super::inventory::{ETCD, instances, running};
 use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
 use crate::finding::list;
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
-    let instances = instances::of(snapshot, ETCD);
-    let mut machines = BTreeSet::from_iter(instances::running(&instances));
+    let instances = instances(snapshot, ETCD);
+    let mut machines = BTreeSet::from_iter(running(&instances));
     let reporters = snapshot.machines.iter();
     let reporters = reporters.filter(|(_, machine)| !machine.etcd_members.is_empty());
     machines.extend(reporters.map(|(name, _)| name.as_str()));

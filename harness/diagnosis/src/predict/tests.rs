@@ -5,7 +5,7 @@ use quorate_model::snapshot::{
     PodSnapshot, ServiceSnapshot,
 };
 
-use super::instances::{API_SERVER, CONTROLLER_MANAGER, ETCD, SCHEDULER};
+use super::inventory::{API_SERVER, CONTROLLER_MANAGER, ETCD, SCHEDULER};
 use super::*;
 
 const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
@@ -266,7 +266,7 @@ fn flags_are_reported_only_with_harmful_values() {
             "--election-timeout",
             "5000",
             "30000",
-            format!("Warning SlowFailover Etcd Fails {all} 45"),
+            format!("Warning SlowFailover Etcd Fails {all} 30"),
         ),
         (
             CONTROLLER_MANAGER,
@@ -287,7 +287,7 @@ fn flags_are_reported_only_with_harmful_values() {
             "--leader-elect-lease-duration",
             "15s",
             "300s",
-            format!("Warning SlowFailover Scheduler Fails {all} 304"),
+            format!("Warning SlowFailover Scheduler Fails {all} 300"),
         ),
     ] {
         let mut snapshot = healthy();
@@ -322,10 +322,9 @@ fn downtime_follows_the_clusters_timers() {
 #[test]
 fn time_until_not_ready_is_within_a_quarter_of_recorded_runs() {
     let snapshot = healthy();
-    let timers = timers::NodeTimers::of(&snapshot);
     for (node, measured) in [("master1", [66, 73]), ("master2", [41, 52])] {
-        let phases = timers.until_not_ready(node);
-        let predicted: u64 = phases.iter().map(|(seconds, _)| seconds).sum();
+        let takeover = timers::takeover_seconds(&snapshot, node).unwrap_or_default();
+        let predicted = takeover + timers::grace_seconds(&snapshot);
         for seconds in measured {
             assert!(
                 4 * predicted.abs_diff(seconds) <= seconds,
@@ -435,4 +434,10 @@ fn a_cluster_with_one_node_gets_one_finding_for_all_workloads() {
         &snapshot,
         &["Critical SingleInstance Machine Fails worker1"],
     );
+}
+
+#[test]
+fn abbreviated_counts_the_rest_of_a_long_list() {
+    assert_eq!(abbreviated(&["a", "b"]), "a and b");
+    assert_eq!(abbreviated(&["a"; 200]), "a, a, a, a and 196 more");
 }

@@ -4,15 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::snapshot::{NodeConstraint, Obstacle, PodSnapshot, Snapshot};
 
-use super::timers::{NodeTimers, about};
-use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger};
-use crate::finding::{application, list};
+use super::timers::{about, grace_seconds, takeover_seconds};
+use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger, abbreviated};
+use crate::finding::application;
 
 const SPREAD: &str = "run two or more pods on different nodes (`topologySpreadConstraints`)";
 /// The assumed time from scheduling a pod until it is ready, if the snapshot does not show it.
 const STARTUP_SECONDS: u64 = 5;
-/// The most workloads that one line names.
-const MOST_NAMES: usize = 5;
 
 /// The ready pods of one controller.
 struct Workload<'a> {
@@ -73,14 +71,8 @@ fn workloads<'a>(snapshot: &'a Snapshot, forecast: &mut Forecast) -> Vec<Workloa
     }
     let (down, up): (Vec<_>, Vec<_>) = by_owner.into_iter().partition(|(_, pods)| pods.is_empty());
     if !down.is_empty() {
-        let mut names = Vec::from_iter(
-            down.iter()
-                .take(MOST_NAMES)
-                .map(|(owner, _)| application(owner)),
-        );
-        names
-            .extend((down.len() > MOST_NAMES).then(|| format!("{} more", down.len() - MOST_NAMES)));
-        forecast.unknown(list(names), "no pod is ready");
+        let names = Vec::from_iter(down.iter().map(|(owner, _)| application(owner)));
+        forecast.unknown(abbreviated(&names), "no pod is ready");
     }
     let each = up.into_iter().map(|(owner, pods)| Workload {
         owner,
@@ -102,11 +94,10 @@ fn workloads<'a>(snapshot: &'a Snapshot, forecast: &mut Forecast) -> Vec<Workloa
 
 /// The facts about the whole cluster that the rules need for each workload.
 struct Context<'a> {
-    timers: NodeTimers<'a>,
+    snapshot: &'a Snapshot,
+    grace_seconds: u64,
     /// The nodes with ready pods of each Service.
     service_nodes: BTreeMap<&'a str, BTreeSet<&'a str>>,
-    /// The names of the required webhooks, by their Services.
-    webhooks: BTreeMap<&'a str, Vec<&'a str>>,
     /// The Services with a cluster IP that also route to pods that are not ready.
     unready_services: BTreeSet<&'a str>,
     /// The machines without which the control plane cannot replace pods.
@@ -121,10 +112,6 @@ impl<'a> Context<'a> {
                 service_nodes.entry(service).or_default().insert(&pod.node);
             }
         }
-        let mut webhooks: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (name, service) in &snapshot.webhooks {
-            webhooks.entry(service).or_default().push(name);
-        }
         let services = snapshot.services.iter();
         let unready =
             services.filter(|service| service.publishes_not_ready && !service.address.is_empty());
@@ -134,9 +121,9 @@ impl<'a> Context<'a> {
                 && matches!(finding.rule, Rule::Quorum | Rule::SingleInstance)
         });
         Self {
-            timers: NodeTimers::of(snapshot),
+            snapshot,
+            grace_seconds: grace_seconds(snapshot),
             service_nodes,
-            webhooks,
             unready_services: unready.map(|service| service.name.as_str()).collect(),
             essential: outages
                 .flat_map(|finding| finding.machines.clone())
@@ -153,9 +140,10 @@ impl<'a> Context<'a> {
             if is_dns(service) {
                 return Some((Component::Dns, "meanwhile, no pod can resolve names".to_owned()));
             }
-            let webhooks = list(self.webhooks.get(service)?);
+            let mut webhooks = self.snapshot.webhooks.iter();
+            let (webhook, _) = webhooks.find(|(_, target)| *target == service)?;
             let consequence =
-                format!("meanwhile, the API rejects requests that need its webhook {webhooks} (`failurePolicy: Fail`)");
+                format!("meanwhile, the API rejects requests that need its webhook {webhook} (`failurePolicy: Fail`)");
             Some((Component::Webhook, consequence))
         })
     }
@@ -227,16 +215,20 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
     let pods = || workload.pods.iter();
     let toleration = pods().filter_map(|pod| pod.toleration_seconds).min()?;
     let startup = pods().filter_map(|pod| pod.startup_seconds).min();
-    let mut phases = context.timers.until_not_ready(node);
-    phases.push((u64::try_from(toleration).unwrap_or_default(), "toleration"));
-    phases.push((startup.unwrap_or(STARTUP_SECONDS), "to start"));
-    let seconds: u64 = phases.iter().map(|(seconds, _)| seconds).sum();
-    let phases = Vec::from_iter(
-        phases
-            .iter()
-            .map(|(seconds, phase)| format!("{seconds} s {phase}")),
-    );
-    let phases = phases.join(" + ");
+    let phases = [
+        (
+            takeover_seconds(context.snapshot, node),
+            "until another controller manager leads",
+        ),
+        (Some(context.grace_seconds), "until NotReady"),
+        (u64::try_from(toleration).ok(), "toleration"),
+        (startup.or(Some(STARTUP_SECONDS)), "to start"),
+    ];
+    let seconds: u64 = phases.iter().filter_map(|(seconds, _)| *seconds).sum();
+    let phases = phases
+        .into_iter()
+        .filter_map(|(seconds, phase)| Some(format!("{} s {phase}", seconds?)));
+    let phases = Vec::from_iter(phases).join(" + ");
 
     let quota = workload
         .obstacles
@@ -254,10 +246,7 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
         )));
     }
     let outage = format!("for {} ({phases})", about(seconds));
-    Some(Prediction {
-        downtime_seconds: Some(seconds),
-        ..finding(Severity::Warning, Rule::SingleInstance, &outage)
-    })
+    Some(finding(Severity::Warning, Rule::SingleInstance, &outage).downtime(seconds))
 }
 
 /// Returns the reasons why Kubernetes would not replace the pods of a failed node.
@@ -279,10 +268,7 @@ fn blockers(workload: &Workload<'_>, node: &str, context: &Context<'_>) -> Vec<B
                 }),
         );
     }
-    let is_tied = !blockers.is_empty();
-    let obstacles = workload.obstacles.iter().copied();
-    let obstacles = obstacles.filter(|obstacle| !(is_tied && **obstacle == Obstacle::NoOtherNode));
-    blockers.extend(obstacles.filter_map(blocker));
+    blockers.extend(workload.obstacles.iter().copied().filter_map(blocker));
 
     let of_controller = match workload.kind() {
         "pod" => Some(("the pod has no controller", "use a Deployment")),

@@ -11,7 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use futures::future::{OptionFuture, join_all, join3, join4};
+use futures::future::{OptionFuture, join3, join4};
+use futures::{StreamExt, stream};
+use quorate_diagnosis::predict::abbreviated;
 use quorate_model::snapshot::{Snapshot, Unknown};
 use quorate_model::{Layout, Machine};
 use quorate_remote::ssh::Ssh;
@@ -28,6 +30,8 @@ const BOOT: &str = include_str!("boot.sh");
 const CALLS: &str = include_str!("calls.sh");
 const LOGS: &str = include_str!("logs.sh");
 
+/// The number of machines that are read at once. Each one needs about twenty file descriptors.
+const CONCURRENCY: usize = 32;
 /// An error that was logged this long before the fault is not new.
 const BEFORE_FAULT: Duration = Duration::from_secs(20);
 /// For how many seconds to look for connections that get no answer during a fault.
@@ -69,7 +73,8 @@ pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
     let mut all_flags = Vec::new();
     // The machines on which a part is unknown, by that part and the reason.
     let mut unknown: BTreeMap<(String, String), Vec<&str>> = BTreeMap::new();
-    for (machine, reading) in join_all(each).await {
+    let mut readings = stream::iter(each).buffered(CONCURRENCY);
+    while let Some((machine, reading)) = readings.next().await {
         let name = machine.name.as_str();
         let address = machine.ip.to_string();
         snapshot.addresses.insert(name.to_owned(), address.clone());
@@ -91,7 +96,7 @@ pub(crate) async fn read(machines: &Machines<'_>) -> Snapshot {
     }
     snapshot.differences = flags::differences(&all_flags);
     for ((what, reason), names) in unknown {
-        let what = format!("{what} on {}", names.join(", "));
+        let what = format!("{what} on {}", abbreviated(&names));
         snapshot.unknown.push(Unknown::new(what, reason));
     }
     snapshot

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use quorate_model::snapshot::{MachineSnapshot, Snapshot};
 
-use super::{lines, proxy, runs, runs_api_server};
+use super::inventory::{API_SERVER, instances, lines, proxy, runs};
+use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
 use crate::finding::list;
-use crate::predict::{Component, Forecast, Prediction, Rule, Severity, Trigger};
 
 const CONFIG: &str = "/etc/keepalived/keepalived.conf";
 
@@ -14,11 +14,13 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     // The machines that can hold the virtual IP, each with the service that answers there.
     let mut holders = BTreeMap::new();
     let mut unusable = Vec::new();
+    let masters = instances(snapshot, API_SERVER);
     for (name, machine) in &snapshot.machines {
         if !machine.files.contains_key(CONFIG) {
             continue;
         }
-        let service = proxy(machine).or(runs_api_server(machine).then_some("kube-apiserver"));
+        let is_master = masters.iter().any(|master| master.machine == *name);
+        let service = proxy(machine).or(is_master.then_some(API_SERVER));
         match service {
             _ if !runs(machine, "keepalived") => unusable.push((name, "keepalived")),
             Some(service) => _ = holders.insert(name.as_str(), (machine, service)),

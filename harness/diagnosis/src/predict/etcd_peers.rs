@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::snapshot::{EtcdMember, Snapshot};
 
-use crate::predict::{Component, Forecast, Prediction, Rule, Severity, Trigger};
+use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
     // The machines on which etcd has answered, by peer address.

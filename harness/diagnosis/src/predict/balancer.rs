@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use quorate_model::snapshot::{MachineSnapshot, Snapshot, host_and_port};
 
-use super::{api_servers, has_static_pod, lines, proxy, resolve};
+use super::inventory::{API_SERVER, has_static_pod, instances, lines, proxy, resolve};
+use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger};
 use crate::finding::list;
-use crate::predict::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger};
 
 const DEFAULT_API_PORT: u16 = 6443;
 /// A health check is slow if it needs at least this many seconds to notice a failed server.
@@ -32,7 +32,8 @@ struct Server<'a> {
 }
 
 pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
-    let masters = api_servers(snapshot);
+    let api_servers = instances(snapshot, API_SERVER);
+    let masters = BTreeSet::from_iter(api_servers.iter().map(|server| server.machine.as_str()));
     for (name, machine) in &snapshot.machines {
         let backends = backends(snapshot, name, machine);
         // A node may run a proxy for another purpose.
@@ -183,9 +184,9 @@ impl Backend<'_> {
 
     /// The problem that remains after the machine of a server has failed, if any.
     fn after_loss(&self, server: &Server<'_>) -> Option<Prediction> {
-        let slow = |consequence: &str, seconds: u64| Prediction {
-            downtime_seconds: Some(seconds),
-            ..self.prediction(Severity::Warning, Rule::SlowFailover, consequence)
+        let slow = |consequence: &str, seconds: u64| {
+            self.prediction(Severity::Warning, Rule::SlowFailover, consequence)
+                .downtime(seconds)
         };
         if self.program == "nginx" {
             return (!self.has_setting("proxy_connect_timeout")).then(|| {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::snapshot::{Difference, Snapshot};
 
-use super::component;
+use super::inventory::component;
+use super::{Forecast, Prediction, Rule, Severity, Trigger};
 use crate::machines::describe;
-use crate::predict::{Forecast, Prediction, Rule, Severity, Trigger};
 
 /// A program fails, or allocates wrong addresses, if these differ from those of its predecessor.
 const MUST_AGREE: [&str; 2] = ["--cluster-cidr", "--service-cluster-ip-range"];

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use quorate_model::snapshot::{BootChangeKind, MachineSnapshot, ProgramFile, Snapshot};
 
-use super::{component, has_static_pod};
-use crate::predict::Severity::{Critical, Warning};
-use crate::predict::{Component, Forecast, Prediction, Rule, Severity, Trigger};
+use super::Severity::{Critical, Warning};
+use super::inventory::{component, has_static_pod};
+use super::{Component, Forecast, Prediction, Rule, Severity, Trigger};
 
 /// The values of systemd's `UnitFileState` with which a unit does not start at the next boot.
 const NOT_AT_BOOT: [&str; 5] = [

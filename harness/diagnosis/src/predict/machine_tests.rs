@@ -1,4 +1,4 @@
-//! Each test changes a healthy cluster, and checks the findings before and after.
+//! Tests of the rules that need ssh. Each test changes a healthy cluster, and checks the findings before and after.
 
 use quorate_model::snapshot::{
     BootChange, BootChangeKind, Difference, EtcdMember, MachineSnapshot, ProgramFile, Snapshot,
@@ -79,7 +79,16 @@ impl Cluster {
 
     fn forecast(&self) -> Forecast {
         let mut forecast = Forecast::default();
-        super::predict(&self.0, &mut forecast);
+        for rules in [
+            super::clients::predict,
+            super::balancer::predict,
+            super::keepalived::predict,
+            super::etcd_peers::predict,
+            super::restart::predict,
+            super::drift::predict,
+        ] {
+            rules(&self.0, &mut forecast);
+        }
         forecast.findings = crate::predict::merge(forecast.findings);
         forecast
     }

@@ -1,0 +1,160 @@
+//! Clients that reach the API or etcd through only one machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_model::snapshot::{Instance, Snapshot, host_and_port};
+
+use super::inventory::{
+    API_SERVER, CONTROLLER_MANAGER, SCHEDULER, api_endpoints, component, instances, proxy, resolve,
+    running, runs,
+};
+use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger, abbreviated};
+
+/// Programs, and how the paths of their kubeconfig files end.
+const KUBECONFIGS: [(&str, &str); 4] = [
+    ("kubelet", "/kubelet.conf"),
+    (CONTROLLER_MANAGER, "/controller-manager.conf"),
+    (SCHEDULER, "/scheduler.conf"),
+    ("kube-proxy", "/kubeproxy.kubeconfig"),
+];
+const PODS: &str = "every pod";
+const USER: &str = "this kubeconfig";
+
+/// A client that knows only one address.
+struct Client<'a> {
+    name: &'static str,
+    /// Empty if the setting applies to the whole cluster.
+    machine: &'a str,
+    /// Where the address is set.
+    source: &'a str,
+    url: &'a str,
+}
+
+fn clients<'a>(snapshot: &'a Snapshot, api_servers: &'a [Instance]) -> Vec<Client<'a>> {
+    let mut clients = Vec::new();
+    let mut add = |name: &'static str, machine: &'a str, source: &'a str, url: &'a str| {
+        if !url.is_empty() && !url.contains(',') {
+            clients.push(Client {
+                name,
+                machine,
+                source,
+                url,
+            });
+        }
+    };
+    add(USER, "", "the kubeconfig", &snapshot.api);
+    if let Some(url) = &snapshot.kube_proxy_server {
+        add("kube-proxy", "", "ConfigMap kube-system/kube-proxy", url);
+    }
+    if let [address] = api_endpoints(snapshot) {
+        add(PODS, "", "the only endpoint of default/kubernetes", address);
+    }
+    for server in api_servers {
+        if let Some(urls) = server.flags.get("--etcd-servers") {
+            add(API_SERVER, &server.machine, "--etcd-servers", urls);
+        }
+    }
+    for (machine, state) in &snapshot.machines {
+        for (path, lines) in &state.files {
+            // With several clusters in one file, the one in use is unknown.
+            if let Some(&(name, _)) = KUBECONFIGS.iter().find(|(_, end)| path.ends_with(end))
+                && let [line] = &lines[..]
+                && let Some(url) = line.strip_prefix("server: ")
+            {
+                add(name, machine, path, url.trim_matches(['"', '\'', ' ']));
+            }
+        }
+    }
+    clients
+}
+
+fn evidence(clients: &[Client<'_>]) -> BTreeSet<String> {
+    let each = clients.iter();
+    each.map(|client| format!("{}: {}", client.source, client.url))
+        .collect()
+}
+
+pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
+    let api_servers = instances(snapshot, API_SERVER);
+    let masters = running(&api_servers);
+    let mut machines = snapshot.machines.values();
+    let has_virtual_ip =
+        machines.any(|machine| runs(machine, "keepalived") || runs(machine, "kube-vip"));
+    let mut by_balancer: BTreeMap<&str, Vec<Client<'_>>> = BTreeMap::new();
+    let mut by_server: BTreeMap<(&str, &str), Vec<Client<'_>>> = BTreeMap::new();
+    for client in clients(snapshot, &api_servers) {
+        let (host, _) = host_and_port(client.url);
+        let Some(server) = resolve(snapshot, client.machine, host) else {
+            if !has_virtual_ip {
+                forecast.unknown(
+                    format!("the load balancer at {host}"),
+                    "it is not an inspected machine",
+                );
+            }
+            continue;
+        };
+        if server == client.machine {
+            continue;
+        }
+        if !masters.contains(&server) && snapshot.machines.get(server).and_then(proxy).is_some() {
+            by_balancer.entry(server).or_default().push(client);
+        // If there is only one master, another rule reports that.
+        } else if masters.iter().any(|master| *master != server) {
+            by_server
+                .entry((server, client.name))
+                .or_default()
+                .push(client);
+        }
+    }
+
+    for (balancer, clients) in by_balancer {
+        let summary = format!("the API is unreachable: {balancer} is its only load balancer");
+        let subject = Component::LoadBalancer.into();
+        forecast.add(
+            Prediction::new(Severity::Critical, Rule::SingleInstance, subject, summary)
+                .when(Trigger::Fails, [balancer])
+                .evidence(evidence(&clients))
+                .fix("run two load balancers that share a virtual IP, and point clients at it"),
+        );
+    }
+    for ((server, name), clients) in by_server {
+        let (component, target, fix) = match name {
+            API_SERVER => (Component::ApiServer, "etcd", "list all etcd members"),
+            PODS => (
+                Component::ApiServer,
+                "the API",
+                "give each API server its own `--advertise-address`",
+            ),
+            USER => (
+                Component::LoadBalancer,
+                "the API",
+                "point it at the load balancer",
+            ),
+            _ => (component(name), "the API", "point it at the load balancer"),
+        };
+        let severity = if name == USER {
+            Severity::Warning
+        } else {
+            Severity::Critical
+        };
+        let mut on = Vec::from_iter(clients.iter().map(|client| client.machine.to_owned()));
+        on.retain(|machine| !machine.is_empty());
+        let place = if on.is_empty() {
+            String::new()
+        } else {
+            format!(" on {}", abbreviated(&on))
+        };
+        let summary = format!("{name}{place} reaches {target} only through {server}");
+        forecast.add(
+            Prediction::new(
+                severity,
+                Rule::SingleServer,
+                Subject::Component { component, on },
+                summary,
+            )
+            .when(Trigger::Fails, [server])
+            .evidence(evidence(&clients))
+            .fix(fix),
+        );
+    }
+}

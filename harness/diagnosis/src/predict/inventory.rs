@@ -1,0 +1,163 @@
+//! Answers what runs where, and which machine has an address.
+
+use std::collections::BTreeMap;
+use std::iter;
+use std::net::IpAddr;
+
+use quorate_model::snapshot::{Instance, MachineSnapshot, Snapshot};
+
+use super::Component;
+
+pub(super) const ETCD: &str = "etcd";
+pub(super) const API_SERVER: &str = "kube-apiserver";
+pub(super) const CONTROLLER_MANAGER: &str = "kube-controller-manager";
+pub(super) const SCHEDULER: &str = "kube-scheduler";
+
+/// Returns the instances of a program from the best source that shows any. Empty means unknown, as
+/// with a managed control plane.
+pub(super) fn instances(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
+    let sources = [from_api, from_machines, from_node_roles];
+    let mut found = sources.iter().map(|source| source(snapshot, program));
+    found.find(|all| !all.is_empty()).unwrap_or_default()
+}
+
+fn from_api(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
+    let mut instances = snapshot.control_plane.clone();
+    instances.retain(|instance| instance.program == program);
+    instances
+}
+
+/// External etcd has no mirror pods.
+fn from_machines(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
+    // A machine that did not answer might run another instance.
+    if snapshot.machines.len() < snapshot.addresses.len() {
+        return Vec::new();
+    }
+    let manifest = format!("/{program}.yaml");
+    let each = snapshot.machines.iter().filter_map(|(name, machine)| {
+        let flags = lines(machine, &manifest)
+            .filter(|line| line.starts_with("--"))
+            .map(|line| line.split_once('=').unwrap_or((line, "")))
+            .map(|(flag, value)| (flag.to_owned(), value.to_owned()));
+        let is_part = program != ETCD && machine.runs("k0scontroller");
+        (runs(machine, program) || is_part).then(|| Instance {
+            program: program.to_owned(),
+            machine: name.clone(),
+            ready: true,
+            flags: flags.collect(),
+        })
+    });
+    each.collect()
+}
+
+/// k3s runs all components in one process, and labels its nodes.
+fn from_node_roles(snapshot: &Snapshot, program: &str) -> Vec<Instance> {
+    // Where static pods are in use, a master without one does not run the program.
+    if !snapshot.control_plane.is_empty() {
+        return Vec::new();
+    }
+    let roles: &[&str] = match program {
+        ETCD => &["etcd"],
+        _ => &["control-plane", "controlplane", "master"],
+    };
+    let nodes = snapshot.nodes.iter();
+    let nodes = nodes.filter(|node| node.roles.iter().any(|role| roles.contains(&role.as_str())));
+    let each = nodes.map(|node| Instance {
+        program: program.to_owned(),
+        machine: node.name.clone(),
+        ready: node.ready,
+        flags: BTreeMap::new(),
+    });
+    each.collect()
+}
+
+/// Returns the machines of the instances that are ready.
+pub(super) fn running(instances: &[Instance]) -> Vec<&str> {
+    let ready = instances.iter().filter(|instance| instance.ready);
+    ready.map(|instance| instance.machine.as_str()).collect()
+}
+
+/// Returns the addresses at which pods reach the API.
+pub(super) fn api_endpoints(snapshot: &Snapshot) -> &[String] {
+    let mut services = snapshot.services.iter();
+    match services.find(|service| service.name == "default/kubernetes") {
+        Some(service) => &service.endpoints,
+        None => &[],
+    }
+}
+
+/// The component that a unit or a static pod provides.
+pub(super) fn component(program: &str) -> Component {
+    match program {
+        "containerd" | "crio" | "docker" => Component::ContainerRuntime,
+        "etcd" => Component::Etcd,
+        "kube-apiserver" => Component::ApiServer,
+        "kube-controller-manager" => Component::ControllerManager,
+        "kube-scheduler" => Component::Scheduler,
+        "kube-proxy" => Component::KubeProxy,
+        "haproxy" | "keepalived" | "nginx" => Component::LoadBalancer,
+        // The units of k3s, RKE2 and k0s include kubelet.
+        _ => Component::Kubelet,
+    }
+}
+
+/// The recorded lines of the files whose paths end with `suffix`.
+pub(super) fn lines<'a>(
+    machine: &'a MachineSnapshot,
+    suffix: &'a str,
+) -> impl Iterator<Item = &'a str> {
+    let files = machine.files.iter();
+    files
+        .filter(move |(path, _)| path.ends_with(suffix))
+        .flat_map(|(_, lines)| lines.iter().map(String::as_str))
+}
+
+/// Whether a program has a static pod, such as `nginx-proxy.yml` for nginx.
+pub(super) fn has_static_pod(machine: &MachineSnapshot, program: &str) -> bool {
+    let start = format!("manifests/{program}");
+    machine.files.keys().any(|path| path.contains(&start))
+}
+
+/// Whether a program runs as a unit or as a static pod.
+pub(super) fn runs(machine: &MachineSnapshot, program: &str) -> bool {
+    machine.runs(program) || has_static_pod(machine, program)
+}
+
+/// HAProxy or nginx, if the machine runs one.
+pub(super) fn proxy(machine: &MachineSnapshot) -> Option<&'static str> {
+    ["haproxy", "nginx"]
+        .into_iter()
+        .find(|program| runs(machine, program))
+}
+
+/// Returns the machine that `from` reaches at an address or a host name. `from` is empty for a client
+/// outside the machines. Only `/etc/hosts` is used, so a virtual IP or a name in the DNS yields `None`.
+pub(super) fn resolve<'a>(snapshot: &'a Snapshot, from: &'a str, host: &str) -> Option<&'a str> {
+    let machines = &snapshot.machines;
+    let machine = machines.get(from).or(machines.values().next());
+    let entries = machine
+        .into_iter()
+        .flat_map(|machine| lines(machine, "/etc/hosts"));
+    let aliases = entries
+        .filter(|entry| entry.split(' ').any(|word| word == host))
+        .flat_map(|entry| entry.split(' ').take_while(|word| !word.starts_with('#')));
+    let aliases = Vec::from_iter(iter::once(host).chain(aliases));
+    let is_loopback = |alias: &&str| {
+        *alias == "localhost" || alias.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    };
+    if aliases.iter().any(is_loopback) {
+        return Some(from);
+    }
+    let of_nodes = snapshot.nodes.iter().flat_map(|node| {
+        let addresses = node.addresses.iter();
+        addresses.map(move |address| (&node.name, address))
+    });
+    // Older snapshots have no addresses, but `/etc/hosts` leads to the names.
+    let names = machines.keys().zip(machines.keys());
+    let mut known = snapshot.addresses.iter().chain(of_nodes).chain(names);
+    let (name, _) = known.find(|(name, address)| {
+        let is_named = |alias: &&str| alias.split('.').next() == Some(name.as_str());
+        aliases.contains(&address.as_str()) || aliases.iter().any(is_named)
+    })?;
+    Some(name)
+}
