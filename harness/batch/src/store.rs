@@ -20,7 +20,7 @@ use crate::plan::{CompletedTask, Plan, Task};
 pub(crate) const LEDGER: &str = "batch.json";
 
 /// The plan of a batch, and the runs that it has started.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Ledger {
     /// The batch's directory.
     #[serde(skip)]
