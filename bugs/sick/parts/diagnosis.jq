@@ -5,5 +5,5 @@ def statements: .because, .seen[], .change // empty;
     .weaknesses[]? | statements
   else
     (select(.verdict != "failed") | .failure.instead),
-    (.failure | (.diagnosis | (.findings[] | statements), .differences[]?, ."also-seen"[]?), .crashes[]?)
+    (.failure | (.diagnosis | (.findings[] | statements), .clues[]?), .crashes[]?)
   end

@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use console::strip_ansi_codes;
+use quorate_diagnosis::FindingKind;
+use quorate_diagnosis::predict::Rule;
 use quorate_model::event::{Event, EventKind};
 use quorate_model::record::EVENTS;
 use serde_json::json;
@@ -49,30 +51,21 @@ fn text(page: &Page) -> String {
 #[test]
 fn each_weakness_is_named_where_a_run_shows_it_and_nowhere_else() {
     for (name, expected) in [
-        (
-            "tcp-check",
-            "the balancer on balancer keeps sending requests to master2",
-        ),
+        ("tcp-check", Some(FindingKind::Predicted(Rule::NoFailover))),
         (
             "balancer-lost",
-            "all clients reach the API through balancer",
+            Some(FindingKind::Predicted(Rule::SingleInstance)),
         ),
-        (
-            "worker-lost",
-            "requests to http://master1:30081/ failed until Kubernetes noticed the loss of worker1",
-        ),
-        (
-            "one-pod",
-            "all pods of the Deployment one-pod were on worker1",
-        ),
-        ("frozen-readyz", ""),
-        ("passed", ""),
-        ("quorum-lost", ""),
-        ("broken", ""),
+        ("worker-lost", Some(FindingKind::LossUnnoticed)),
+        ("one-pod", Some(FindingKind::SingleInstance)),
+        ("frozen-readyz", None),
+        ("passed", None),
+        ("quorum-lost", None),
+        ("broken", None),
     ] {
         let weaknesses = list(vec![recorded(name)]).weaknesses.unwrap();
-        let titles = Vec::from_iter(weaknesses.into_iter().map(|it| it.title));
-        assert_eq!(titles.join("\n"), expected, "{name}");
+        let kinds = Vec::from_iter(weaknesses.iter().map(|weakness| weakness.kind));
+        assert_eq!(kinds, expected.as_slice(), "{name}");
     }
 }
 

@@ -58,7 +58,6 @@ fn snapshot() -> Snapshot {
         });
         snapshot.services.push(ServiceSnapshot {
             name,
-            has_selector: true,
             ..ServiceSnapshot::default()
         });
     }

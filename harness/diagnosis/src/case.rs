@@ -1,60 +1,87 @@
-//! The evidence about one failure, and the questions that several links ask about it.
+//! The observations about one failure, and the questions that the diagnosis asks about them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
-use quorate_model::event::Ready;
-use quorate_model::history::{History, Periods};
-use quorate_model::snapshot::{MachineSnapshot, ServiceSnapshot, Snapshot};
-use quorate_model::{App, Destination, Direction, Effect, Moment, Peers, Symptom, SymptomKind};
+use quorate_model::event::{Etcd, Ready};
+use quorate_model::history::{FaultRecord, History, Periods};
+use quorate_model::snapshot::{
+    MachineSnapshot, PodSnapshot, ServiceSnapshot, Snapshot, host_and_port,
+};
+use quorate_model::{
+    App, Destination, Direction, Effect, Moment, Peers, Subject, Symptom, SymptomKind,
+};
+
+use crate::predict::{Prediction, is_dns, predict};
+
+/// Requests that ended up to this long before the failure count as recent.
+const RECENT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Case<'a> {
     pub(crate) history: &'a History,
-    pub(crate) snapshot: &'a Snapshot,
+    /// When the failure was noticed.
+    pub(crate) at: Moment,
+    /// When the oldest active fault began, or else the latest one.
+    pub(crate) fault_began: Moment,
+    /// The state of the cluster just before that fault.
+    pub(crate) before: Snapshot,
+    /// The predictions for that state.
+    pub(crate) predictions: Vec<Prediction>,
     symptom: Option<&'a Symptom>,
     /// The names of the symptom's subjects.
     names: BTreeSet<String>,
-    /// When the failure was noticed.
-    pub(crate) at: Moment,
 }
 
 impl<'a> Case<'a> {
-    pub(crate) fn new(
-        history: &'a History,
-        snapshot: &'a Snapshot,
-        symptom: Option<&'a Symptom>,
-        at: Moment,
-    ) -> Self {
+    pub(crate) fn new(history: &'a History, symptom: Option<&'a Symptom>, at: Moment) -> Self {
+        let earlier = || history.injected().filter(|fault| fault.begun <= at);
+        let active = earlier().find(|fault| fault.period().contains(&at));
+        let fault_began = active
+            .or_else(|| earlier().last())
+            .map_or(at, |fault| fault.begun);
+        let before = state_at(history, fault_began);
         Self {
             history,
-            snapshot,
+            at,
+            fault_began,
+            predictions: predict(&before).findings,
+            before,
             symptom,
             names: symptom.map(Symptom::names).unwrap_or_default(),
-            at,
         }
     }
 
     /// Whether an outage of the platform or of an application could explain the failure.
     pub(crate) fn is_about_availability(&self) -> bool {
         use SymptomKind::{
-            CommandFailed, ContainerCrashed, DataInconsistent, DataLost, NotDisrupted, Unobservable,
+            CommandFailed, ContainerCrashed, DataInconsistent, DataLost, EvictionRefused,
+            NotDisrupted, Unobservable,
         };
-        self.shows(&[Unobservable])
-            || !self.shows(&[
+        self.reports(&[Unobservable])
+            || !self.reports(&[
                 NotDisrupted,
                 DataLost,
                 DataInconsistent,
                 ContainerCrashed,
                 CommandFailed,
+                EvictionRefused,
             ])
     }
 
-    /// The state before the first fault. If the run has not come that far, the state now.
-    pub(crate) fn before(&self) -> &'a Snapshot {
-        match self.history.first_snapshot.machines.is_empty() {
-            true => self.snapshot,
-            false => &self.history.first_snapshot,
-        }
+    /// Whether failing requests to the API could explain the failure.
+    pub(crate) fn needs_api(&self) -> bool {
+        use SymptomKind::{
+            ApiUnavailable, ClusterNotWorking, LossUnnoticed, NodeNotReady, Unobservable,
+        };
+        !self.has_symptom()
+            || self.reports(&[
+                ApiUnavailable,
+                ClusterNotWorking,
+                LossUnnoticed,
+                NodeNotReady,
+                Unobservable,
+            ])
     }
 
     /// Whether something has failed. Otherwise, somebody only wants to know what is broken.
@@ -62,10 +89,16 @@ impl<'a> Case<'a> {
         self.symptom.is_some()
     }
 
-    /// Whether the symptom has one of these kinds. True without a symptom.
-    pub(crate) fn shows(&self, kinds: &[SymptomKind]) -> bool {
+    /// Whether there is a symptom with one of these kinds.
+    pub(crate) fn reports(&self, kinds: &[SymptomKind]) -> bool {
         self.symptom
-            .is_none_or(|symptom| kinds.iter().any(|kind| symptom.kinds.contains(kind)))
+            .is_some_and(|symptom| kinds.iter().any(|kind| symptom.kinds.contains(kind)))
+    }
+
+    pub(crate) fn subjects(&self) -> impl Iterator<Item = &'a Subject> {
+        self.symptom
+            .into_iter()
+            .flat_map(|symptom| &symptom.subjects)
     }
 
     /// Whether a subject of the symptom is named like the last part of `name`, such as `web` in
@@ -81,15 +114,21 @@ impl<'a> Case<'a> {
     }
 
     /// Whether the symptom is about a Service, or about a client that needs the Service.
-    pub(crate) fn is_about(&self, service: &ServiceSnapshot) -> bool {
-        self.names(&service.name) || self.clients().any(|client| self.needs(client, service))
+    pub(crate) fn is_about(&self, name: &str) -> bool {
+        let mut services = self
+            .before
+            .services
+            .iter()
+            .filter(|service| service.name == name);
+        self.names(name)
+            || services.any(|service| self.clients().any(|client| self.needs(client, service)))
     }
 
     fn needs(&self, client: &App, service: &ServiceSnapshot) -> bool {
         match client.probe().map(|probe| probe.to) {
             None => false,
             Some(Destination::Api) => client.is_in_pod() && service.name == "default/kubernetes",
-            Some(Destination::Lookup(_)) => is_dns(service),
+            Some(Destination::Lookup(_)) => is_dns(&service.name),
             Some(Destination::Http(_) | Destination::Tcp(_)) => {
                 let host = client.host();
                 let is_address = host.parse::<IpAddr>().is_ok() || self.machine_at(&host).is_some();
@@ -97,7 +136,7 @@ impl<'a> Case<'a> {
                     || client
                         .port()
                         .is_some_and(|port| service.node_ports.contains(&port))
-                    || is_dns(service) && client.is_in_pod() && !is_address
+                    || is_dns(&service.name) && client.is_in_pod() && !is_address
             }
         }
     }
@@ -119,9 +158,13 @@ impl<'a> Case<'a> {
         self.history.booted.contains_key(machine)
     }
 
+    pub(crate) fn active_faults(&self, machine: &str) -> impl Iterator<Item = &FaultRecord> {
+        let faults = self.history.faults_of(machine);
+        faults.filter(move |fault| fault.period().contains(&self.at))
+    }
+
     pub(crate) fn has_fault(&self, machine: &str) -> bool {
-        let mut faults = self.history.faults_of(machine);
-        faults.any(|it| it.period().contains(&self.at))
+        self.active_faults(machine).next().is_some()
     }
 
     /// Whether the API reported a node as Ready when the failure was noticed.
@@ -139,64 +182,98 @@ impl<'a> Case<'a> {
 
     /// The machines without a fault.
     pub(crate) fn survivors(&self) -> impl Iterator<Item = (&'a String, &'a MachineSnapshot)> {
-        self.snapshot
+        self.history
+            .snapshot
             .machines
             .iter()
             .filter(|(name, _)| !self.has_fault(name))
     }
 
-    /// The machine that the address of the API belongs to, unless that is a virtual address.
-    pub(crate) fn api_machine(&self) -> Option<&'a str> {
-        let (host, _) = endpoints(&self.snapshot.api).next()?;
-        self.machine_at(host)
-    }
-
     /// The machine with this address or host name.
-    pub(crate) fn machine_at(&self, host: &str) -> Option<&'a str> {
-        let mut machines = self.snapshot.addresses.iter();
+    pub(crate) fn machine_at(&self, host: &str) -> Option<&str> {
+        let mut machines = self.before.addresses.iter();
         let found = machines
             .find(|(name, address)| *address == host || host.split('.').next() == Some(name));
         found.map(|(name, _)| name.as_str())
     }
 
-    /// The machine that has this address, or runs the pod that has it.
-    pub(crate) fn machine_behind(&self, address: &str) -> Option<&'a str> {
-        let pod = || self.snapshot.pods.iter().find(|it| it.address == address);
-        self.machine_at(address).or_else(|| Some(&pod()?.node))
+    /// Whether no etcd member is healthy and follows a leader that still exists.
+    pub(crate) fn is_etcd_down(&self) -> bool {
+        let members = &self.history.etcd;
+        // A member names its leader until the election timeout, even if the leader is gone.
+        let has_lost_leader = |member: &Etcd| {
+            let leader = member
+                .leader
+                .as_ref()
+                .and_then(|id| self.history.members.get(id));
+            leader.is_some_and(|leader| {
+                self.is_lost(leader) && !members.get(leader).is_some_and(|leader| leader.healthy)
+            })
+        };
+        !members.is_empty()
+            && members
+                .values()
+                .all(|member| !member.healthy || has_lost_leader(member))
     }
 
-    /// A text with the names of machines instead of their addresses.
-    pub(crate) fn with_names(&self, text: &str) -> String {
-        let is_other = |it: char| !it.is_ascii_digit() && it != '.';
-        let pieces = text.split_inclusive(is_other).map(|piece| {
-            let address = piece.trim_end_matches(is_other);
-            self.machine_at(address)
-                .map_or(piece.to_owned(), |name| piece.replace(address, name))
-        });
-        pieces.collect()
+    /// Whether recent requests to the API failed although an API server was ready, and that matters.
+    pub(crate) fn is_api_path_broken(&self) -> bool {
+        let mut requests = self.history.requests.iter();
+        let failed = requests
+            .rfind(|request| !request.ok && (self.at - RECENT..=self.at).contains(&request.done));
+        let mut servers = self.history.servers.values();
+        self.needs_api()
+            && failed.is_some_and(|failed| {
+                servers.any(|server| server.ready && server.first < failed.sent)
+            })
     }
 
-    /// A flag of a static pod on the survivors, as evidence.
-    pub(crate) fn flag(&self, program: &str, name: &str) -> Option<String> {
-        self.flag_if(program, name, |_| true)
+    /// Whether the requests of this host pass through a machine. A node may run a load balancer only for itself.
+    pub(crate) fn is_on_api_path(&self, name: &str) -> bool {
+        match self.history.addressed.get(name) {
+            Some(holds_virtual_ip) => **holds_virtual_ip,
+            None => {
+                !self.history.nodes.contains_key(name)
+                    || self.machine_at(host_and_port(&self.before.api).0) == Some(name)
+            }
+        }
     }
+}
 
-    /// The same, if the flag's value meets a condition.
-    pub(crate) fn flag_if(
-        &self,
-        program: &str,
-        name: &str,
-        condition: impl Fn(&str) -> bool,
-    ) -> Option<String> {
-        let file = format!("{program}.yaml");
-        let flag = format!("--{name}=");
-        self.survivors().find_map(|(_, machine)| {
-            let mut values =
-                lines(machine, &file).filter_map(|line| Some(line.split_once(&flag)?.1));
-            values
-                .any(&condition)
-                .then(|| settings(machine, &file, &[&flag]))?
+/// Reconstructs the state at a time of the run. The machines are those before the first fault, the pods
+/// come from the history, and the other objects from the latest snapshot that has them.
+fn state_at(history: &History, at: Moment) -> Snapshot {
+    let first: &Snapshot = &history.first_snapshot;
+    let latest: &Snapshot = &history.snapshot;
+    if first.machines.is_empty() && first.pods.is_empty() {
+        return latest.clone();
+    }
+    let known = || latest.pods.iter().chain(&first.pods);
+    let by_name = BTreeMap::from_iter(known().map(|pod| (&pod.name, pod)));
+    let by_owner = BTreeMap::from_iter(known().map(|pod| (&pod.owner, pod)));
+    let pods = history.live_pods_at(at).filter_map(|pod| {
+        Some(PodSnapshot {
+            name: pod.pod.clone(),
+            node: pod.node.clone().unwrap_or_default(),
+            address: pod.address.clone().unwrap_or_default(),
+            ready: pod.ready,
+            terminating: false,
+            ..PodSnapshot::clone(by_name.get(&pod.pod).or(by_owner.get(&pod.owner))?)
         })
+    });
+    let objects = if latest.services.is_empty() {
+        first
+    } else {
+        latest
+    };
+    Snapshot {
+        pods: pods.collect(),
+        api: objects.api.clone(),
+        addresses: objects.addresses.clone(),
+        services: objects.services.clone(),
+        webhooks: objects.webhooks.clone(),
+        kube_proxy_server: objects.kube_proxy_server.clone(),
+        ..first.clone()
     }
 }
 
@@ -211,37 +288,4 @@ pub(crate) fn lost(history: &History, machine: &str) -> Periods {
         .map(|it| it.period())
         .chain(history.lost(machine).iter())
         .collect()
-}
-
-pub(crate) fn is_dns(service: &ServiceSnapshot) -> bool {
-    service.name.starts_with("kube-system/") && service.name.ends_with("dns")
-}
-
-/// The lines of a file. `file` is the end of its path.
-pub(crate) fn lines<'a>(
-    machine: &'a MachineSnapshot,
-    file: &str,
-) -> impl Iterator<Item = &'a String> + use<'a> {
-    let found = machine.files.iter().find(|(path, _)| path.ends_with(file));
-    found.into_iter().flat_map(|(_, lines)| lines)
-}
-
-/// The lines of a file that have one of these phrases, as evidence. `file` is the end of its path.
-pub(crate) fn settings(machine: &MachineSnapshot, file: &str, phrases: &[&str]) -> Option<String> {
-    let (path, lines) = machine
-        .files
-        .iter()
-        .find(|(path, _)| path.ends_with(file))?;
-    let lines = lines
-        .iter()
-        .filter(|line| phrases.iter().any(|it| line.contains(it)));
-    let quoted = Vec::from_iter(lines.map(|it| format!("`{it}`")));
-    (!quoted.is_empty()).then(|| format!("{} in {path}", quoted.join(", ")))
-}
-
-/// Each `HOST:PORT` in a text, as its two parts.
-pub(crate) fn endpoints(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    let words = text.split(|it: char| !it.is_alphanumeric() && !".:-".contains(it));
-    let pairs = words.filter_map(|it| it.trim_matches([':', '-']).split_once(':'));
-    pairs.filter(|(_, port)| port.parse::<u16>().is_ok())
 }

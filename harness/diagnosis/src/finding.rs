@@ -1,7 +1,10 @@
 //! One cause, with its evidence and its remedy.
 
+use quorate_model::snapshot::Difference;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::predict::Rule;
 
 /// The remedy if a program itself says what is wrong.
 pub(crate) const REMOVE_CAUSE: &str = "remove the cause that this message names";
@@ -12,44 +15,40 @@ pub(crate) const REMOVE_CAUSE: &str = "remove the cause that this message names"
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum FindingKind {
+    /// A prediction of this `quorate check` rule came true.
+    Predicted(Rule),
     /// A systemd unit that ran before the first fault no longer runs.
     UnitStopped,
-    /// Stopping kubelet or the container runtime also stopped etcd.
-    UnitsCoupled,
-    /// A reboot changed the host name or a kernel setting.
-    KernelSettingLost,
     /// A node lost its routes to other nodes' pods.
     RoutesLost,
     /// A firewall drops traffic between machines without a fault.
     Firewall,
-    /// A component uses an expired certificate.
-    CertificateExpired,
-    /// A container keeps crashing.
-    CrashLoop,
-    /// An etcd member lost its data, or left its cluster.
-    EtcdMemberLost,
+    /// An etcd member left its cluster.
+    EtcdSplit,
     /// etcd has raised an alarm.
     EtcdAlarm,
-    /// etcd has no quorum or no leader.
-    EtcdLeaderless,
-    /// A client or load balancer knows only a server that has failed.
-    SingleServer,
-    /// The virtual IP is not on a working load balancer.
-    VirtualIp,
-    /// The load balancer uses a failed server, or ignores a healthy one.
+    /// Too few etcd members are left.
+    QuorumLost,
+    /// The load balancer uses a failed server.
     HealthCheck,
     /// The load balancer keeps connections to a failed server open.
     StalledConnection,
-    /// No controller manager or scheduler has taken over.
-    NoLeader,
     /// Kubernetes was slow to notice a lost node.
     LossUnnoticed,
-    /// A Service or kube-proxy still routes to a lost machine.
-    StaleEndpoints,
-    /// All pods of a workload were on one machine.
+    /// The API cannot call a required webhook.
+    Webhook,
+    /// A workload had only one pod, or all its pods on one machine.
     SingleInstance,
     /// A workload's missing pods are not replaced.
     NotReplaced,
+    /// A PodDisruptionBudget blocks a drain.
+    DisruptionBudget,
+    /// A workload keeps its data only in its pod.
+    NoVolume,
+    /// A container was killed for lack of memory.
+    OutOfMemory,
+    /// A container keeps crashing.
+    CrashLoop,
     /// An application lost acknowledged writes.
     WritesLost,
     /// A run failed, and no rule found a cause. Only batch reports list this.
@@ -61,9 +60,6 @@ pub enum FindingKind {
 pub struct Finding {
     /// The rule that produced it.
     pub kind: FindingKind,
-    /// The program whose failure it explains, with the program's machine.
-    #[serde(skip)]
-    pub program: Option<(String, String)>,
     /// What is wrong, and on which machines.
     pub because: String,
     /// The observations and settings that show it.
@@ -77,18 +73,10 @@ impl Finding {
     pub fn new(kind: FindingKind, because: impl Into<String>) -> Self {
         Self {
             kind,
-            program: None,
+
             because: because.into(),
             seen: Vec::new(),
             change: None,
-        }
-    }
-
-    /// Says that it explains why this program fails on this machine.
-    pub(crate) fn about(self, program: &str, machine: &str) -> Self {
-        Self {
-            program: Some((program.to_owned(), machine.to_owned())),
-            ..self
         }
     }
 
@@ -133,5 +121,33 @@ pub(crate) fn application(owner: &str) -> String {
         Some(("statefulset", name)) => format!("the StatefulSet {name}"),
         Some(("pod", name)) => format!("the pod {name}"),
         _ => owner.to_owned(),
+    }
+}
+
+/// Describes a setting that differs between machines.
+pub(crate) fn describe(difference: &Difference) -> String {
+    let Difference {
+        program,
+        flag,
+        with,
+        without,
+    } = difference;
+    if without.is_empty() {
+        let groups = Vec::from_iter(with.iter().map(list));
+        format!(
+            "{program} has one value for `{flag}` on {}",
+            groups.join(", and another on ")
+        )
+    } else {
+        let kind = if flag.starts_with('/') {
+            "the file "
+        } else {
+            ""
+        };
+        format!(
+            "{program} has {kind}`{flag}` on {}, but not on {}",
+            list(with.concat()),
+            list(without)
+        )
     }
 }

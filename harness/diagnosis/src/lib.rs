@@ -1,79 +1,54 @@
-//! Says why a run has failed, and what else has stopped. This reads only stored evidence, and never
-//! changes a verdict.
+//! Predicts what a failure would break, and explains why a run has failed. All functions are pure, and
+//! none changes a verdict.
 //!
-//! [`diagnose`] follows what a cluster needs from the bottom up. Each module looks at one link, and
-//! reports a finding only if it can show that this link is broken. [`weaknesses()`] asks the same links
-//! about a run that has passed.
+//! [`predict`] applies rules to a snapshot of a healthy cluster. [`diagnose`] applies the same rules to
+//! the state before the fault, and keeps the predictions that came true (`confirmed`). It adds the
+//! causes that no snapshot can predict (`platform` and `workloads`), and reports the component that
+//! all other broken ones depend on.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
 
-mod applications;
-mod balancer;
-mod callers;
 mod case;
-mod control_plane;
+mod confirmed;
 mod finding;
-mod firewall;
 pub mod logs;
-mod machines;
+mod platform;
 pub mod predict;
 mod requests;
-mod services;
 mod stalls;
 mod stops;
 #[cfg(test)]
 mod tests;
 mod weaknesses;
+mod workloads;
 
 use quorate_model::history::History;
-use quorate_model::snapshot::{MachineSnapshot, Snapshot};
 use quorate_model::{Moment, Symptom};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::case::Case;
-
-use self::finding::list;
 pub use self::finding::{Finding, FindingKind};
+use self::finding::{describe, list};
+use self::predict::Component;
 pub use self::stops::{Recovery, Stop, stops};
 pub use self::weaknesses::weaknesses;
 
-/// The most findings in a diagnosis.
-pub const MOST_FINDINGS: usize = 3;
+/// The most findings in a diagnosis, and the most clues of one kind.
+const MOST_FINDINGS: usize = 3;
 
-/// The links of the platform, the lowest first. One that is broken breaks those above it.
-const PLATFORM: [fn(&Case<'_>) -> Vec<Finding>; 11] = [
-    machines::not_restored,
-    machines::stopped_together,
-    firewall::in_the_way,
-    control_plane::etcd,
-    callers::of_the_platform,
-    balancer::in_the_way,
-    stalls::behind_violation,
-    control_plane::controllers,
-    machines::without_routes,
-    firewall::new_since_boot,
-    services::leading_to_lost_machines,
-];
+/// A finding about the platform, with the component that it breaks.
+type Cause = (Component, Finding);
 
-/// Why something does not work.
+/// The explanation of a failure.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Diagnosis {
-    /// The causes that the evidence shows. There may be none.
+    /// The causes that the observations show. There may be none.
     pub findings: Vec<Finding>,
-    /// Without a remedy: programs that keep calling a lost machine, and do not in a healthy failover.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub calls: Vec<String>,
-    /// Without a remedy: the settings that were not the same on all machines of one role.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub differences: Vec<String>,
-    /// Without a remedy: what else is unusual on the machines without a fault.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub also_seen: Vec<String>,
-    /// Without a remedy: errors that began after the fault, and that a healthy failover does not log.
-    pub new_errors: Vec<String>,
-    /// The evidence that could not be read.
+    /// Unusual observations, the most telling first. Empty if a finding has a fix.
+    pub clues: Vec<String>,
+    /// The observations that could not be collected.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_seen: Vec<String>,
 }
@@ -81,87 +56,93 @@ pub struct Diagnosis {
 impl Diagnosis {
     /// Whether a finding says what to change.
     pub fn has_remedy(&self) -> bool {
-        self.findings.iter().any(|it| it.change.is_some())
+        self.findings.iter().any(|finding| finding.change.is_some())
     }
 
-    /// Its lines, each with a label.
+    /// The findings and the clues, each line with a label.
     pub fn lines(&self) -> Vec<(&'static str, String)> {
-        let mut lines = Vec::from_iter(self.findings.iter().flat_map(|it| it.lines("because")));
+        let mut lines = Vec::from_iter(
+            self.findings
+                .iter()
+                .flat_map(|finding| finding.lines("because")),
+        );
+        lines.extend(self.clues.iter().map(|clue| ("evidence", clue.clone())));
         if lines.is_empty() {
             lines.push(("because", "no cause found".to_owned()));
         }
-        for (label, texts) in [
-            ("not seen", &self.not_seen),
-            ("differs", &self.differences),
-            ("also seen", &self.also_seen),
-            ("calls", &self.calls),
-            ("new in logs", &self.new_errors),
-        ] {
-            lines.extend(texts.iter().map(|it| (label, it.clone())));
-        }
+        lines.extend(self.not_seen.iter().map(|gap| ("not seen", gap.clone())));
         lines
     }
 }
 
-/// Looks for the cause of a failure that was noticed `at` this time of the run. Without a `symptom`, all
-/// that is broken counts.
+/// Looks for the cause of a failure that was noticed `at` this time of the run. Without a `symptom`,
+/// everything that is broken counts.
 pub fn diagnose(history: &History, symptom: Option<&Symptom>, at: Moment) -> Diagnosis {
-    // A machine that has not answered in time probably has the files that it had before the first fault.
-    let mut snapshot = Snapshot::clone(&history.snapshot);
-    let mut silent = Vec::new();
-    for (name, before) in &history.first_snapshot.machines {
-        if !snapshot.machines.contains_key(name) && history.halted(name).is_none() {
-            let machine = MachineSnapshot {
-                files: before.files.clone(),
-                ..MachineSnapshot::default()
-            };
-            snapshot.machines.insert(name.clone(), machine);
-            silent.push(name);
-        }
-    }
-    let case = Case::new(history, &snapshot, symptom, at);
-    // A split etcd comes first, because it also explains lost data.
-    let mut findings = control_plane::etcd_on_its_own(&case);
-    if findings.is_empty() && case.is_about_availability() {
-        let mut links = PLATFORM.iter().map(|link| link(&case));
-        findings = links.find(|it| !it.is_empty()).unwrap_or_default();
-        if findings.is_empty() {
-            findings = [
-                applications::without_pods(&case),
-                callers::of_applications(&case),
-            ]
-            .concat();
-        }
-    }
-    findings.truncate(MOST_FINDINGS);
+    let case = Case::new(history, symptom, at);
     let mut diagnosis = Diagnosis {
-        findings,
+        findings: causes(&case),
         ..Diagnosis::default()
     };
-    if !silent.is_empty() {
-        diagnosis.not_seen.push(format!(
-            "{} did not answer in time, so only the settings from before the first fault are known",
-            list(silent)
-        ));
-    }
+    diagnosis.findings.truncate(MOST_FINDINGS);
     if !diagnosis.has_remedy() {
-        diagnosis.not_seen.extend(gaps(&history.snapshot));
-        diagnosis.differences = machines::differences(&case);
-        diagnosis.also_seen = machines::oddities(&case);
-        diagnosis.calls = callers::unusual(&case);
-        diagnosis.new_errors = logs::unusual(&case);
+        let differences = case.before.differences.iter().take(MOST_FINDINGS);
+        diagnosis.clues = differences
+            .map(describe)
+            .chain(logs::unusual(&case))
+            .collect();
+        diagnosis.not_seen = gaps(&case);
     }
     diagnosis
 }
 
-/// What a snapshot lacks, apart from whole machines.
-fn gaps(snapshot: &Snapshot) -> Vec<String> {
+fn causes(case: &Case<'_>) -> Vec<Finding> {
+    // A split etcd comes first, because it also explains lost data.
+    let mut findings = platform::etcd_split(case);
+    if findings.is_empty() && case.is_about_availability() {
+        findings = first_broken(confirmed::causes(case), platform::causes(case));
+    }
+    if findings.is_empty() {
+        findings = workloads::causes(case);
+    }
+    if findings.is_empty() && case.is_about_availability() {
+        findings = first_broken(confirmed::suspects(case), Vec::new());
+    }
+    findings
+}
+
+/// The findings about the earliest component, of which all later ones are victims. A prediction
+/// names the faulty setting, so it replaces an observation about the same component.
+fn first_broken(predicted: Vec<Cause>, observed: Vec<Cause>) -> Vec<Finding> {
+    let first = predicted
+        .iter()
+        .chain(&observed)
+        .map(|(component, _)| *component)
+        .min();
+    let is_first = |(component, _): &Cause| Some(*component) == first;
+    let causes = if predicted.iter().any(is_first) {
+        predicted
+    } else {
+        observed
+    };
+    causes
+        .into_iter()
+        .filter(is_first)
+        .map(|(_, finding)| finding)
+        .collect()
+}
+
+/// Describes what the snapshot after the failure lacks.
+fn gaps(case: &Case<'_>) -> Vec<String> {
+    let snapshot = &case.history.snapshot;
     let mut gaps = Vec::new();
-    let slow = snapshot.machines.iter().filter(|(_, it)| it.is_incomplete);
-    let slow = list(slow.map(|(name, _)| name));
-    if !slow.is_empty() {
+    let incomplete = case.before.machines.keys().filter(|name| {
+        let machine = snapshot.machines.get(*name);
+        case.history.halted(name).is_none() && machine.is_none_or(|machine| machine.is_incomplete)
+    });
+    let incomplete = list(incomplete);
+    if !incomplete.is_empty() {
         gaps.push(format!(
-            "some logs and connections of {slow}, because the time was up"
+            "some logs and connections of {incomplete}, because the time was up"
         ));
     }
     // Every cluster has the Service `kubernetes`.

@@ -196,12 +196,7 @@ pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
     let shown = errors.into_iter().take(MOST_SHOWN);
     shown
         .map(|(error, machines)| {
-            format!(
-                "{} on {}: {}",
-                error.program,
-                list(machines),
-                case.with_names(&error.message)
-            )
+            format!("{} on {}: {}", error.program, list(machines), error.message)
         })
         .collect()
 }

@@ -6,19 +6,15 @@ use quorate_model::history::{History, Outage, between};
 use quorate_model::text::whole_seconds;
 use quorate_model::{App, Moment};
 
-use crate::case::{Case, lost, settings};
+use crate::case::{Case, lost};
 use crate::requests::{WINDOW, is_in_trouble};
 use crate::{Finding, FindingKind};
 
 /// Explains a violated threshold if a reused connection was the worst client.
-pub(crate) fn behind_violation(case: &Case<'_>) -> Vec<Finding> {
-    if !case
-        .clients()
-        .any(|client| matches!(client, App::ReusedApi(..)))
-    {
-        return Vec::new();
-    }
-    Vec::from_iter(longest(case.history, case.at, 2 * WINDOW))
+pub(crate) fn behind_violation(case: &Case<'_>) -> Option<Finding> {
+    case.clients()
+        .find(|client| matches!(client, App::ReusedApi(..)))?;
+    longest(case.history, case.at, 2 * WINDOW)
 }
 
 /// Explains the longest stall before `until`, if one lasted for `shortest` or more.
@@ -43,14 +39,14 @@ pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> O
         "a reused connection got no answer for {}, while new connections worked. Kubernetes clients wait 45 s before they drop a silent connection",
         whole_seconds(stall.duration())
     )]);
-    let mut machines = history.first_snapshot.machines.values();
-    let setting =
-        machines.find_map(|machine| settings(machine, "haproxy.cfg", &["shutdown-sessions"]));
-    Some(match setting {
-        Some(setting) => finding
-            .seen([setting])
-            .change("make HAProxy mark a master as down sooner: lower `inter` and `fall`"),
-        None => finding.change(
+    let files = history
+        .first_snapshot
+        .machines
+        .values()
+        .flat_map(|machine| machine.files.values());
+    Some(match files.flatten().find(|line| line.contains("shutdown-sessions")) {
+Some(_) => finding.change("make HAProxy mark a master as down sooner: lower `inter` and `fall`"),
+None => finding.change(
             "close the connections to a master that fails its health check: `on-marked-down shutdown-sessions` in HAProxy, \
              or `load-balancer: { shutdown-sessions: true }` in a topology",
         ),

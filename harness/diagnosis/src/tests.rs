@@ -5,10 +5,13 @@ use quorate_model::history::History;
 use quorate_model::{App, MachineName, Moment, Subject, Symptom, SymptomKind};
 use serde_json::{Value, json};
 
-use super::{diagnose, stops, weaknesses};
+use super::predict::Rule;
+use super::{Diagnosis, FindingKind, diagnose, stops, weaknesses};
 
 const API_FAILS: Option<SymptomKind> = Some(SymptomKind::ApiUnavailable);
 const STILL_READY: Option<SymptomKind> = Some(SymptomKind::LossUnnoticed);
+const RESTART: FindingKind = FindingKind::Predicted(Rule::Restart);
+const WEB: &str = "deployment/web";
 
 /// The events of a run with two masters. master1 is killed after 10 s.
 struct Run(Vec<Event>);
@@ -37,6 +40,10 @@ impl Run {
         self.0.push(serde_json::from_value(event).unwrap());
     }
 
+    fn add_pod(&mut self, at: f64, name: &str, node: &str, phase: &str) {
+        self.add(at, json!({ "kind": "pod", "owner": WEB, "pod": name, "node": node, "phase": phase, "ready": phase == "Running", "terminating": false }));
+    }
+
     /// Adds a request for each second up to 40 s. Those from this second on fail.
     fn with_requests(mut self, failing_from: u32) -> Self {
         for at in 11..=40 {
@@ -60,19 +67,32 @@ impl Run {
         self
     }
 
-    /// The lines of the diagnosis, if these are the machines of the snapshot.
-    fn lines(mut self, at: f64, symptom: Option<impl Into<Symptom>>, machines: &Value) -> String {
+    /// The diagnosis, if these are the machines of the snapshot.
+    fn diagnosis(
+        mut self,
+        at: f64,
+        symptom: Option<impl Into<Symptom>>,
+        machines: &Value,
+    ) -> Diagnosis {
         let addresses =
             json!({ "master1": "192.0.2.1", "master2": "192.0.2.2", "balancer": "192.0.2.9" });
         let services = json!([{ "name": "default/kubernetes" }]);
         self.add(at, json!({ "kind": "snapshot", "addresses": addresses, "machines": machines, "services": services }));
         let symptom: Option<Symptom> = symptom.map(Into::into);
-        let lines = diagnose(
+        diagnose(
             &History::of(&self.0),
             symptom.as_ref(),
             Moment::from_secs(at),
         )
-        .lines();
+    }
+
+    fn kinds(self, at: f64, symptom: Option<SymptomKind>, machines: &Value) -> Vec<FindingKind> {
+        let findings = self.diagnosis(at, symptom, machines).findings;
+        findings.iter().map(|finding| finding.kind).collect()
+    }
+
+    fn lines(self, at: f64, symptom: Option<impl Into<Symptom>>, machines: &Value) -> String {
+        let lines = self.diagnosis(at, symptom, machines).lines();
         let lines = lines
             .iter()
             .map(|(label, text)| format!("{label}: {text}\n"));
@@ -92,66 +112,6 @@ fn without_a_failure_a_normal_wait_is_no_finding() {
             lines.contains("has not noticed yet"),
             is_named,
             "{at} {lines}"
-        );
-    }
-}
-
-#[test]
-fn a_balancer_is_blamed_only_if_requests_pass_through_it_and_keep_failing() {
-    let nginx = json!({
-        "units": { "nginx": { "state": "active" } },
-        "files": { "/etc/nginx/nginx.conf": ["server 192.0.2.1:6443;", "server 192.0.2.2:6443;"] },
-    });
-    for (machine, failing_from, is_blamed) in [
-        ("balancer", 20, true),
-        ("balancer", 39, false),
-        ("master2", 20, false),
-    ] {
-        let run = Run::new().with_requests(failing_from);
-        let lines = run.lines(40.0, API_FAILS, &json!({ machine: nginx }));
-        assert_eq!(
-            lines.contains("keeps sending requests to master1"),
-            is_blamed,
-            "{machine} {failing_from} {lines}"
-        );
-    }
-}
-
-#[test]
-fn without_a_remedy_the_unusual_calls_and_the_gaps_are_listed() {
-    let calls = json!([
-        { "program": "cilium-agent", "to": "192.0.2.1:6443" },
-        { "program": "etcd", "to": "192.0.2.1:2380" },
-        { "program": "kube-apiserver", "to": "192.0.2.1:39388" },
-        { "program": "backup", "to": "192.0.2.9:22" },
-    ]);
-    let machines = json!({ "master2": { "calls": calls, "is-incomplete": true } });
-    assert_eq!(
-        Run::new().lines(40.0, API_FAILS, &machines),
-        "because: no cause found
-not seen: some logs and connections of master2, because the time was up
-calls: cilium-agent on master2 keeps calling master1:6443
-"
-    );
-}
-
-#[test]
-fn a_member_that_still_follows_a_lost_leader_waits_for_the_election_timeout() {
-    let manifest = json!({ "/etc/kubernetes/manifests/etcd.yaml": ["--election-timeout=30000"] });
-    for (leader, is_named) in [("master1", true), ("master2", false)] {
-        let mut run = Run::new();
-        for name in ["master1", "master2", "master3"] {
-            run.add(11.0, json!({ "kind": "etcd", "machine": name, "healthy": name != "master1", "member": name, "leader": leader, "members": 3 }));
-        }
-        let lines = run.lines(
-            30.0,
-            API_FAILS,
-            &json!({ "master2": { "files": manifest } }),
-        );
-        assert_eq!(
-            lines.contains("--election-timeout=30000"),
-            is_named,
-            "{lines}"
         );
     }
 }
@@ -180,19 +140,6 @@ fn only_an_application_can_be_said_to_wait_until_a_node_is_not_ready() {
 }
 
 #[test]
-fn the_grace_period_is_blamed_only_for_a_wait_that_it_can_explain() {
-    for (at, flag, is_blamed) in [
-        (40.0, "--leader-elect=true", true),
-        (150.0, "--leader-elect=true", false),
-        (150.0, "--node-monitor-grace-period=5m", true),
-    ] {
-        let files = json!({ "/etc/kubernetes/manifests/kube-controller-manager.yaml": [flag] });
-        let lines = Run::new().lines(at, STILL_READY, &json!({ "master2": { "files": files } }));
-        assert_eq!(lines.contains("change: lower"), is_blamed, "{lines}");
-    }
-}
-
-#[test]
 fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() {
     for has_procedure in [false, true] {
         let mut run = Run::new().with_start();
@@ -217,75 +164,210 @@ fn a_member_that_is_alone_after_a_boot_is_named_unless_a_procedure_came_later() 
 }
 
 #[test]
-fn an_old_edit_matters_only_on_a_machine_that_has_started_again() {
-    for (machine, is_named) in [("master1", true), ("master2", false)] {
-        let machines =
-            json!({ machine: { "edited": [{ "program": "kubelet", "path": "/etc/file" }] } });
-        let run = Run::new().with_start().with_first_snapshot(&machines);
-        let lines = run.lines(40.0, API_FAILS, &machines);
-        assert_eq!(
-            lines.contains("took effect only at its restart"),
-            is_named,
-            "{lines}"
-        );
-    }
-}
-
-#[test]
-fn an_expired_certificate_is_blamed_only_if_its_program_complains() {
-    for (message, label) in [
-        ("Unauthorized", "because"),
-        ("no route to host", "also seen"),
-    ] {
-        let machines = json!({ "master2": {
-            "expired": [{ "program": "kubelet", "path": "/etc/file" }],
-            "errors": [{ "program": "kubelet", "message": message }],
-        } });
-        let lines = Run::new()
-            .with_first_snapshot(&machines)
-            .lines(40.0, API_FAILS, &machines);
-        assert!(
-            lines.contains(&format!("{label}: kubelet on master2 uses an expired")),
-            "{lines}"
-        );
-    }
-}
-
-#[test]
-fn a_kernel_setting_is_lost_only_if_it_was_on() {
-    let with = |value: &str| json!({ "master1": { "files": { "/proc/sys/net/ipv4/ip_forward": [value] } } });
-    for (before, now, is_lost) in [
-        ("1", with("1"), false),
-        ("1", with("0"), true),
-        ("1", json!({ "master1": {} }), true),
-        ("0", with("1"), false),
-    ] {
-        let run = Run::new().with_start().with_first_snapshot(&with(before));
-        let lines = run.lines(40.0, API_FAILS, &now);
-        assert_eq!(
-            lines.contains("the kernel setting `ip_forward`"),
-            is_lost,
-            "{lines}"
-        );
-    }
-}
-
-#[test]
-fn a_firewall_is_blamed_only_if_it_can_explain_a_call_of_the_cluster_without_answer() {
-    let blamed = "because: the firewall of master2 blocks port 6443";
-    let listed = "also seen: in the firewall of master2";
-    for (rule, to, start) in [
-        ("-P INPUT DROP", "192.0.2.2:6443", blamed),
-        ("-P INPUT DROP", "192.0.2.1:6443", listed),
-        ("-P INPUT DROP", "192.0.2.2:9100", listed),
-        ("-A INPUT --dport 23 -j DROP", "192.0.2.2:6443", listed),
+fn a_firewall_is_blamed_only_if_it_can_explain_an_unanswered_call() {
+    for (rule, to, is_blamed) in [
+        ("-P INPUT DROP", "192.0.2.2:6443", true),
+        ("-P INPUT DROP", "192.0.2.1:6443", false),
+        ("-P INPUT DROP", "192.0.2.2:9100", false),
+        ("-A INPUT --dport 23 -j DROP", "192.0.2.2:6443", false),
     ] {
         let machines = json!({
             "master2": { "firewall": { rule: 7 } },
             "balancer": { "calls": [{ "program": "haproxy", "to": to }] },
         });
-        let lines = Run::new().lines(40.0, API_FAILS, &machines);
-        assert!(lines.contains(start), "{lines}");
+        let kinds = Run::new().kinds(40.0, API_FAILS, &machines);
+        assert_eq!(
+            kinds.contains(&FindingKind::Firewall),
+            is_blamed,
+            "{rule} {to}"
+        );
+    }
+}
+
+#[test]
+fn no_cause_found_is_printed_only_without_evidence() {
+    let errors = json!([{ "program": "kubelet", "message": "Unauthorized" }]);
+    let lines = Run::new().lines(40.0, API_FAILS, &json!({ "master2": { "errors": errors } }));
+    assert_eq!(lines, "evidence: kubelet on master2: Unauthorized\n");
+    let lines = Run::new().lines(40.0, API_FAILS, &json!({ "master2": {} }));
+    assert_eq!(lines, "because: no cause found\n");
+}
+
+#[test]
+fn a_prediction_is_a_cause_only_if_its_trigger_happened_and_its_subject_is_broken() {
+    for (machine, is_ready, is_cause) in [
+        ("master1", false, true),
+        ("master1", true, false),
+        ("master2", false, false),
+    ] {
+        let edited = json!([{ "program": "kube-apiserver", "path": "/etc/encryption.yaml" }]);
+        let machines = json!({ machine: { "edited": edited } });
+        let mut run = Run::new().with_start().with_first_snapshot(&machines);
+        run.add(
+            30.0,
+            json!({ "kind": "readyz", "machine": machine, "ready": is_ready }),
+        );
+        let kinds = run.kinds(40.0, API_FAILS, &machines);
+        assert_eq!(kinds.contains(&RESTART), is_cause, "{machine} {is_ready}");
+    }
+}
+
+#[test]
+fn the_first_broken_component_hides_its_victims() {
+    let machines = json!({ "master1": {
+        "misnamed": [{ "program": "etcd", "path": "/etc/peer.crt" }],
+        "missing": [{ "program": "kube-apiserver", "path": "/etc/audit.yaml" }],
+    } });
+    let mut run = Run::new().with_start().with_first_snapshot(&machines);
+    run.add(
+        30.0,
+        json!({ "kind": "readyz", "machine": "master1", "ready": false }),
+    );
+    run.add(
+        30.0,
+        json!({ "kind": "etcd", "machine": "master1", "healthy": false }),
+    );
+    run.add(
+        30.0,
+        json!({ "kind": "etcd", "machine": "master2", "healthy": true }),
+    );
+    let lines = run.lines(40.0, API_FAILS, &machines);
+    assert!(
+        lines.contains("/etc/peer.crt") && !lines.contains("/etc/audit.yaml"),
+        "{lines}"
+    );
+}
+
+#[test]
+fn a_lost_sysctl_is_a_weakness_only_of_a_rebooted_machine() {
+    for (machine, is_reported) in [("master1", true), ("master2", false)] {
+        let change = json!({ "kind": "lost-sysctl", "item": "net.ipv4.ip_forward", "file": "" });
+        let machines = json!({ machine: { "boot-changes": [change] } });
+        let run = Run::new().with_start().with_first_snapshot(&machines);
+        let history = History::of(&run.0);
+        let findings = weaknesses(&run.0, &history, &[], history.now);
+        assert_eq!(
+            findings.iter().any(|finding| finding.kind == RESTART),
+            is_reported,
+            "{machine}"
+        );
+    }
+}
+
+/// A run in which worker1, the node of the pod `web-1`, is drained after 10 s.
+fn drained(has_persistent_volume: bool) -> Run {
+    let mut run = Run(Vec::new());
+    run.add(
+        1.0,
+        json!({ "kind": "node", "node": "worker1", "ready": "True", "reason": "", "roles": [] }),
+    );
+    run.add_pod(1.0, "web-1", "worker1", "Running");
+    let pod =
+        json!({ "name": "web-1", "owner": WEB, "has-persistent-volume": has_persistent_volume });
+    let webhooks = json!({ "policy.example.com": "policy/webhook" });
+    run.add(
+        2.0,
+        json!({ "kind": "first-snapshot", "pods": [pod], "webhooks": webhooks }),
+    );
+    run.add(10.0, json!({ "kind": "fault", "machine": "worker1", "verb": "drain", "mode": "lasting", "begun": "1970-01-01T00:00:00Z", "proof": "" }));
+    run
+}
+
+fn evicted(has_persistent_volume: bool) -> Run {
+    let mut run = drained(has_persistent_volume);
+    run.add_pod(11.0, "web-1", "worker1", "absent");
+    run.add_pod(12.0, "web-2", "worker2", "Pending");
+    run
+}
+
+/// The kinds of findings for a symptom about one subject.
+fn explain(run: &Run, kind: SymptomKind, subject: Subject) -> Vec<FindingKind> {
+    let symptom = Symptom::from(kind).with(subject);
+    let diagnosis = diagnose(
+        &History::of(&run.0),
+        Some(&symptom),
+        Moment::from_secs(40.0),
+    );
+    diagnosis
+        .findings
+        .iter()
+        .map(|finding| finding.kind)
+        .collect()
+}
+
+fn web() -> Subject {
+    Subject::Workload(WEB.to_owned())
+}
+
+#[test]
+fn a_drained_single_replica_explains_only_its_own_outage() {
+    let run = evicted(true);
+    assert_eq!(
+        explain(&run, SymptomKind::RequestsFailed, web()),
+        [FindingKind::SingleInstance]
+    );
+    assert!(
+        explain(
+            &run,
+            SymptomKind::RequestsFailed,
+            Subject::workload("Deployment", "shop")
+        )
+        .is_empty()
+    );
+}
+
+#[test]
+fn a_budget_explains_only_a_refused_eviction() {
+    let run = drained(true);
+    assert_eq!(
+        explain(
+            &run,
+            SymptomKind::EvictionRefused,
+            Subject::machine("worker1")
+        ),
+        [FindingKind::DisruptionBudget]
+    );
+    assert!(explain(&run, SymptomKind::DrainBlocked, Subject::machine("worker1")).is_empty());
+}
+
+#[test]
+fn a_missing_volume_explains_lost_data_only_after_a_pod_was_deleted() {
+    assert_eq!(
+        explain(&evicted(false), SymptomKind::DataLost, web()),
+        [FindingKind::NoVolume]
+    );
+    assert!(explain(&evicted(true), SymptomKind::DataLost, web()).is_empty());
+    assert!(explain(&drained(false), SymptomKind::DataLost, web()).is_empty());
+}
+
+#[test]
+fn a_crash_is_blamed_on_memory_only_after_an_oom_kill() {
+    for is_out_of_memory in [true, false] {
+        let mut run = drained(true);
+        run.add(15.0, json!({ "kind": "exit", "pod": "web-1", "container": "web", "node": "worker1", "code": 137, "out-of-memory": is_out_of_memory, "memory-limit": "32Mi" }));
+        let kinds = explain(&run, SymptomKind::ContainerCrashed, web());
+        assert_eq!(kinds == [FindingKind::OutOfMemory], is_out_of_memory);
+    }
+}
+
+#[test]
+fn a_webhook_is_blamed_only_if_the_api_cannot_call_it() {
+    for (error, is_blamed) in [
+        (
+            r#"failed calling webhook "policy.example.com": x509: unknown authority"#,
+            true,
+        ),
+        (
+            r#"admission webhook "policy.example.com" denied the request"#,
+            false,
+        ),
+    ] {
+        let kinds = explain(
+            &drained(true),
+            SymptomKind::NotAdmitted,
+            Subject::Mention(error.to_owned()),
+        );
+        assert_eq!(kinds == [FindingKind::Webhook], is_blamed, "{error}");
     }
 }
 
@@ -301,25 +383,6 @@ fn a_rule_that_a_boot_has_brought_is_blamed_only_if_it_has_dropped_packets() {
         let run = Run::new().with_start().with_first_snapshot(&with(before));
         let lines = run.lines(40.0, API_FAILS, &with(now));
         assert_eq!(lines.contains("a stricter firewall"), is_blamed, "{lines}");
-    }
-}
-
-#[test]
-fn a_unit_is_blamed_if_stopping_it_has_stopped_etcd() {
-    let files = json!({ "/etc/systemd/system/containerd.service": ["KillMode=control-group"], "/manifests/etcd.yaml": ["kind: Pod"] });
-    for (silence, is_blamed) in [("down", true), ("unreached", false)] {
-        let mut run = Run::new().with_start();
-        run.add(21.0, json!({ "kind": "fault", "machine": "master2", "verb": "stop-service", "mode": "lasting", "effects": [{ "service-stopped": "containerd" }], "begun": "1970-01-01T00:00:00Z", "proof": "" }));
-        run.add(
-            22.0,
-            json!({ "kind": "etcd", "machine": "master2", "healthy": false, "silence": silence }),
-        );
-        let lines = run.lines(40.0, API_FAILS, &json!({ "master2": { "files": files } }));
-        assert_eq!(
-            lines.contains("KillMode=control-group"),
-            is_blamed,
-            "{lines}"
-        );
     }
 }
 

@@ -11,7 +11,7 @@ use quorate_model::event::{
 use quorate_model::history::{History, between};
 use quorate_model::record::{Span, SpanOf};
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Obstacle};
+use quorate_model::{Doubt, Judgement, Obstacle, Subject};
 use quorate_steps::check::{Invariant, Traffic};
 use tokio::time::timeout;
 
@@ -213,7 +213,7 @@ impl Engine<'_> {
             reasons.insert(0, (rank, failure.clone()));
         }
         let verdict = match reasons.into_iter().min_by_key(|(rank, _)| *rank) {
-            Some((_, failure)) if has_verdict(&closing.ended) => Err(failure),
+            Some((_, failure)) if has_verdict(&closing.ended) => Err(self.with_services(failure)),
             _ => closing.ended,
         };
         if has_passed_so_far {
@@ -221,6 +221,24 @@ impl Engine<'_> {
         }
         closing.span.end(Verdict::Passed, None);
         verdict
+    }
+
+    /// Adds the Services of the applications whose clients are subjects of a failure.
+    fn with_services(&self, mut failure: Failure) -> Failure {
+        if let Failure::Failed(mismatch) | Failure::Violated(mismatch) = &mut failure {
+            let names = mismatch.symptom.names();
+            let clients = self
+                .scenario
+                .clients
+                .iter()
+                .filter(|client| names.contains(&client.name));
+            let services =
+                clients.filter_map(|client| client.service().or(client.service_of_pod()));
+            mismatch.symptom.subjects.extend(
+                services.map(|(namespace, name)| Subject::Service(format!("{namespace}/{name}"))),
+            );
+        }
+        failure
     }
 
     /// Reads back all writes. After a failure, that needs the faults to be reverted first.

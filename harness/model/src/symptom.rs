@@ -71,6 +71,8 @@ pub enum SymptomKind {
     ContainerCrashed,
     /// Pods did not leave a drained node in time.
     DrainBlocked,
+    /// A PodDisruptionBudget refused the evictions of a drain.
+    EvictionRefused,
     /// The command of a `run` or `upgrade` step failed.
     CommandFailed,
     /// Another condition was not met, such as an `object` or `command` check.

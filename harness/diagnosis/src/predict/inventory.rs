@@ -87,7 +87,7 @@ pub(super) fn api_endpoints(snapshot: &Snapshot) -> &[String] {
 }
 
 /// The component that a unit or a static pod provides.
-pub(super) fn component(program: &str) -> Component {
+pub(crate) fn component(program: &str) -> Component {
     match program {
         "containerd" | "crio" | "docker" => Component::ContainerRuntime,
         "etcd" => Component::Etcd,

@@ -26,7 +26,9 @@ use quorate_model::snapshot::{Snapshot, Unknown};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+pub(crate) use self::inventory::component;
 pub use self::prediction::{Component, Prediction, Rule, Severity, Subject, Trigger};
+pub(crate) use self::workloads::is_dns;
 use crate::finding::list;
 
 /// The groups of rules, in the order in which they run.

@@ -149,7 +149,7 @@ impl<'a> Context<'a> {
     }
 }
 
-fn is_dns(service: &str) -> bool {
+pub(crate) fn is_dns(service: &str) -> bool {
     let is_usual = service.ends_with("/kube-dns") || service.ends_with("coredns");
     service.starts_with("kube-system/") && is_usual || service == "openshift-dns/dns-default"
 }

@@ -292,6 +292,8 @@ impl<'a> Script<'a> {
             container: container.to_owned(),
             node: node.to_owned(),
             code: 137,
+            is_out_of_memory: false,
+            memory_limit: None,
             started: Some(ended - age),
             ended: Some(ended),
         });

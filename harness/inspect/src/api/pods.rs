@@ -11,6 +11,16 @@ use serde_json::{Map, Value, json};
 
 use super::{Objects, condition, full_name, is_visible, items, text};
 
+/// The kinds of volume whose data is deleted with the pod.
+const EPHEMERAL_VOLUMES: [&str; 7] = [
+    "configMap",
+    "downwardAPI",
+    "emptyDir",
+    "ephemeral",
+    "image",
+    "projected",
+    "secret",
+];
 const HOSTNAME: &str = "kubernetes.io/hostname";
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 /// A pod that became ready later than this has probably recovered from a failure since its start.
@@ -73,6 +83,10 @@ fn pod(
         placement: (is_visible && unscheduled.is_some() && !placement.is_empty())
             .then(|| Value::from(placement).to_string()),
         trouble: unscheduled.map(str::to_owned).or(waiting),
+        has_persistent_volume: Some(
+            items(&spec["volumes"])
+                .any(|volume| EPHEMERAL_VOLUMES.iter().all(|kind| volume[*kind].is_null())),
+        ),
         tie: tie(pod, &spec, local_claims),
         services: objects
             .services
@@ -182,7 +196,6 @@ pub(super) fn services(objects: &Objects) -> Vec<ServiceSnapshot> {
                 .flatten()
                 .filter_map(|port| port.node_port?.try_into().ok())
                 .collect(),
-            has_selector: spec.selector.is_some(),
             publishes_not_ready: spec.publish_not_ready_addresses == Some(true),
             name,
         }

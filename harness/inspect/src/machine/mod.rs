@@ -11,13 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use futures::future::{OptionFuture, join3, join4};
+use futures::future::{OptionFuture, join, join4};
 use futures::{StreamExt, stream};
 use quorate_diagnosis::predict::abbreviated;
 use quorate_model::snapshot::{Snapshot, Unknown};
 use quorate_model::{Layout, Machine};
 use quorate_remote::ssh::Ssh;
-use quorate_steps::check::SERVICE_TARGETS;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -124,27 +123,21 @@ async fn read_machine(machines: &Machines<'_>, ssh: &Ssh) -> Option<Reading> {
         let unknown = Unknown::new("some effects of a reboot", "reading timed out");
         reading.unknown.push(unknown);
     }
-    if let Some((activity, (targets, calls, logs))) = activity.zip(observed) {
+    if let Some((activity, (calls, logs))) = activity.zip(observed) {
         reading.add(&Vec::from_iter(BTreeSet::from_iter(calls.lines)));
         let machine = &mut reading.machine;
-        machine.is_incomplete = !(targets.is_complete && calls.is_complete && logs.is_complete);
+        machine.is_incomplete = !(calls.is_complete && logs.is_complete);
         machine.errors = records::errors(&logs.lines, activity.age_of_fault);
-        machine.service_targets = targets
-            .lines
-            .iter()
-            .filter_map(|line| line.split_once(' '))
-            .map(|(address, service)| (address.to_owned(), service.to_owned()))
-            .collect();
     }
     Some(reading)
 }
 
-/// Reads the targets of Services, the unanswered connections and the logs.
+/// Reads the unanswered connections and the logs.
 async fn observe(
     machines: &Machines<'_>,
     ssh: &Ssh,
     activity: &Activity<'_>,
-) -> (Printed, Printed, Printed) {
+) -> (Printed, Printed) {
     let seconds = (activity.age_of_fault + BEFORE_FAULT)
         .as_secs_f64()
         .ceil()
@@ -152,8 +145,7 @@ async fn observe(
     let mut log_args = vec![seconds.as_str()];
     log_args.extend(activity.namespaces.iter().copied());
     let call_args = [if activity.is_active { WATCH_CALLS } else { "0" }];
-    join3(
-        run(machines, ssh, SERVICE_TARGETS, &[]),
+    join(
         run(machines, ssh, CALLS, &call_args),
         run(machines, ssh, LOGS, &log_args),
     )

@@ -483,6 +483,16 @@ pub struct Exit {
     pub node: String,
     /// Its exit code.
     pub code: i32,
+    /// Whether the kernel killed it for lack of memory.
+    #[serde(
+        rename = "out-of-memory",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub is_out_of_memory: bool,
+    /// Its memory limit, such as `48Mi`, if it has one.
+    #[serde(rename = "memory-limit", skip_serializing_if = "Option::is_none")]
+    pub memory_limit: Option<String>,
     /// When it had started, by the node's clock.
     pub started: Option<Timestamp>,
     /// When it ended, by the node's clock. If its runtime has lost it, this is when the next one

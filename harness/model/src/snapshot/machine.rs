@@ -50,8 +50,6 @@ pub struct MachineSnapshot {
     pub firewall: BTreeMap<String, u64>,
     /// The connections that got no answer.
     pub calls: Vec<UnansweredConnection>,
-    /// Where it sends the traffic of Services: each address with its `NAMESPACE/NAME`.
-    pub service_targets: Vec<(String, String)>,
     /// The status of each server of its HAProxy, such as `UP` or `no check`, by `ADDRESS:PORT`.
     pub backends: BTreeMap<String, String>,
     /// The errors in its logs that began after the fault, and still repeat.

@@ -146,6 +146,8 @@ pub struct PodSnapshot {
     pub trouble: Option<String>,
     /// Its `nodeSelector`, `affinity` and `topologySpreadConstraints` as JSON, if it has any.
     pub placement: Option<String>,
+    /// Whether it mounts a volume that outlives it. `None` if that is unknown.
+    pub has_persistent_volume: Option<bool>,
     /// What ties it to its node, if anything.
     pub tie: Option<NodeConstraint>,
     /// The Services that select it.
@@ -174,8 +176,6 @@ pub struct ServiceSnapshot {
     pub node_ports: Vec<u16>,
     /// The addresses that its Endpoints list as ready.
     pub endpoints: Vec<String>,
-    /// Whether Kubernetes maintains these.
-    pub has_selector: bool,
     /// Its `publishNotReadyAddresses`.
     pub publishes_not_ready: bool,
 }

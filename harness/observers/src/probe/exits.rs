@@ -61,11 +61,17 @@ impl SeenContainers {
                     continue;
                 }
                 let next_start = starts(container).find(|it| Some(*it) > start(state));
+                let reason = state
+                    .terminated
+                    .as_ref()
+                    .and_then(|end| end.reason.as_deref());
                 exits.push(EventKind::Exit(Exit {
                     pod: key(pod),
                     container: name.clone(),
                     node: machine(node),
                     code,
+                    is_out_of_memory: reason == Some("OOMKilled"),
+                    memory_limit: memory_limit(pod, name),
                     started: start(state),
                     ended: end(state).or(next_start),
                 }));
@@ -73,6 +79,15 @@ impl SeenContainers {
         }
         exits
     }
+}
+
+fn memory_limit(pod: &Pod, name: &str) -> Option<String> {
+    let mut containers = pod.spec.as_ref()?.containers.iter();
+    let resources = containers
+        .find(|container| container.name == name)?
+        .resources
+        .as_ref()?;
+    Some(resources.limits.as_ref()?.get("memory")?.0.clone())
 }
 
 /// Reports a deleted pod whose kubelet had no chance to report a last crash.

@@ -91,14 +91,7 @@ fn of_finding(label: &'static str, finding: &Finding) -> Vec<Line> {
 /// Unusual observations that no finding explains, the most telling first.
 fn clues(failure: &Failure) -> Vec<String> {
     let diagnosis = &failure.diagnosis;
-    let all = [
-        &failure.crashes,
-        &failure.warnings,
-        &diagnosis.differences,
-        &diagnosis.also_seen,
-        &diagnosis.calls,
-        &diagnosis.new_errors,
-    ];
+    let all = [&failure.crashes, &failure.warnings, &diagnosis.clues];
     let unread = diagnosis
         .not_seen
         .iter()

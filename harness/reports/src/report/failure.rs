@@ -4,12 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use quorate_diagnosis::logs::condense;
-use quorate_diagnosis::{Diagnosis, Finding, FindingKind, MOST_FINDINGS, diagnose};
+use quorate_diagnosis::{Diagnosis, Finding, FindingKind, diagnose};
 use quorate_model::event::{Event, EventKind, NO_LINE, Phase, Verdict};
 use quorate_model::history::History;
 use quorate_model::{Moment, ScenarioPart, Symptom};
 
-use super::cause::{Cause, Context, CrashedContainer};
+use super::cause::{Cause, Context};
 use super::describe::shorten;
 use super::span::{Outcome, Span, Step};
 use super::summary::{Always, Failure, Summary, Violation};
@@ -80,22 +80,10 @@ impl Failure {
         if summary.verdict == Verdict::Broken {
             diagnosis.findings.retain(|it| it.change.is_some());
         }
-        let is_explained = |crashed: &CrashedContainer<'_>| {
-            let program = Some((crashed.crash.name.clone(), crashed.crash.machine.clone()));
-            diagnosis
-                .findings
-                .iter()
-                .any(|finding| finding.program == program && finding.seen.len() > 1)
-        };
-        if let Some(crashed) = crashed.filter(|it| !is_explained(it)) {
-            let crash = condense(&crashed.crash.to_string());
-            // Beside a remedy, it is probably a consequence.
-            let position = usize::from(diagnosis.has_remedy());
-            diagnosis
-                .findings
-                .insert(position, Finding::new(FindingKind::CrashLoop, crash));
-            diagnosis.findings.truncate(MOST_FINDINGS);
-            diagnosis.new_errors.clear();
+        // Beside a cause with a fix, a crash is probably a consequence.
+        if let Some(crashed) = crashed.filter(|_| !diagnosis.has_remedy()) {
+            let crash = Finding::new(FindingKind::CrashLoop, condense(&crashed.crash.to_string()));
+            diagnosis.findings.insert(0, crash);
         }
         // An outage begins before it exceeds its limit.
         let since = begun.or_else(|| last_change(summary, at));

@@ -20,7 +20,6 @@ use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Words};
 use serde_json::json;
 
-pub use self::trial::SERVICE_TARGETS;
 use self::trial::Trial;
 use super::api;
 use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};

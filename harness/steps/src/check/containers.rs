@@ -208,6 +208,8 @@ mod tests {
             container: "kube-scheduler".to_owned(),
             node: "master1".to_owned(),
             code: 2,
+            is_out_of_memory: false,
+            memory_limit: None,
             started: Some(wall(ran.start)),
             ended: Some(wall(ran.end)),
         });

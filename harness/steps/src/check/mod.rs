@@ -37,7 +37,7 @@ mod wanted;
 mod writes;
 
 pub use api::ApiIs;
-pub use cluster::{ClusterWorking, SERVICE_TARGETS};
+pub use cluster::ClusterWorking;
 pub use controllers::ControllersWorking;
 pub use daemonset::DaemonSet;
 pub use definition::{CheckSpec, Requirement, TestContext, Tested};

@@ -162,11 +162,12 @@ struct Obstacle {
 
 /// The symptom of a drain that ended with these obstacles, or `None` if the step passes.
 fn symptom(obstacles: &[Obstacle], expects_refusal: bool) -> Option<SymptomKind> {
-    if expects_refusal {
-        let is_refused = obstacles.iter().any(|obstacle| obstacle.is_budget);
-        (!is_refused).then_some(SymptomKind::ConditionUnmet)
-    } else {
-        (!obstacles.is_empty()).then_some(SymptomKind::DrainBlocked)
+    let is_refused = obstacles.iter().any(|obstacle| obstacle.is_budget);
+    match (expects_refusal, is_refused) {
+        (true, true) => None,
+        (true, false) => Some(SymptomKind::ConditionUnmet),
+        (false, true) => Some(SymptomKind::EvictionRefused),
+        (false, false) => (!obstacles.is_empty()).then_some(SymptomKind::DrainBlocked),
     }
 }
 
@@ -355,7 +356,8 @@ mod tests {
     fn expected_refusal_must_come_from_a_budget() {
         for (is_budget, expects_refusal, expected) in [
             (None, false, None),
-            (Some(true), false, Some(SymptomKind::DrainBlocked)),
+            (Some(false), false, Some(SymptomKind::DrainBlocked)),
+            (Some(true), false, Some(SymptomKind::EvictionRefused)),
             (Some(true), true, None),
             (Some(false), true, Some(SymptomKind::ConditionUnmet)),
             (None, true, Some(SymptomKind::ConditionUnmet)),

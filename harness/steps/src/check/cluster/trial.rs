@@ -23,7 +23,7 @@ use crate::check::app;
 use crate::check::definition::{TestContext, Tested};
 
 /// A script that prints `ADDRESS SERVICE` for each place to which a node sends the traffic of a Service.
-pub const SERVICE_TARGETS: &str = include_str!("service-targets.sh");
+const SERVICE_TARGETS: &str = include_str!("service-targets.sh");
 
 /// The time limit for a trial. The result of the previous one counts for 25 s.
 const LIMIT: Duration = Duration::from_secs(22);

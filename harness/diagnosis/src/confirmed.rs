@@ -1,0 +1,168 @@
+//! Predictions that came true: their trigger has happened, and their subject is broken.
+
+use quorate_model::SymptomKind::{
+    ControllersStalled, EtcdUnhealthy, LossUnnoticed, NotScheduled, RequestsFailed, StaleEndpoints,
+};
+
+use crate::case::Case;
+use crate::finding::list;
+use crate::predict::{Component, Prediction, Rule, Severity, Subject, Trigger, component};
+use crate::{Cause, Finding, FindingKind, platform};
+
+/// The confirmed predictions about the platform.
+pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
+    confirmed(case, false)
+}
+
+/// The confirmed predictions that are only risks, such as a file that was edited before a reboot.
+/// Most of these are harmless, so they count only if nothing else explains the failure.
+pub(crate) fn suspects(case: &Case<'_>) -> Vec<Cause> {
+    confirmed(case, true)
+}
+
+fn confirmed(case: &Case<'_>, wants_risks: bool) -> Vec<Cause> {
+    let each = case.predictions.iter().filter_map(|prediction| {
+        let is_risk = match (prediction.severity, prediction.rule) {
+            // Machines of different types are not a cause. The clues list their differences.
+            (Severity::Warning, Rule::Drift) => return None,
+            (severity, rule) => severity == Severity::Warning && rule == Rule::Restart,
+        };
+        let machines = triggered(case, prediction).filter(|_| is_risk == wants_risks)?;
+        let component = broken(case, prediction, &machines)?;
+        Some((component, finding(prediction, &machines)))
+    });
+    each.collect()
+}
+
+fn finding(prediction: &Prediction, machines: &[&str]) -> Finding {
+    let machines = list(machines);
+    let condition = match &prediction.trigger {
+        Trigger::Now if machines.is_empty() => String::new(),
+        Trigger::Now => format!("on {machines}, "),
+        Trigger::Fails => format!("without {machines}, "),
+        Trigger::ServiceStops { service } => format!("without {service} on {machines}, "),
+        Trigger::Reboots => format!("after the restart of {machines}, "),
+    };
+    Finding::new(
+        FindingKind::Predicted(prediction.rule),
+        condition + &prediction.summary,
+    )
+    .seen(&prediction.evidence)
+    .change(&prediction.fix)
+}
+
+/// The machines on which the trigger of a prediction has happened. `None` if it has not.
+fn triggered<'a>(case: &Case<'_>, prediction: &'a Prediction) -> Option<Vec<&'a str>> {
+    let has_happened = |machine: &&str| {
+        let mut services = case
+            .active_faults(machine)
+            .filter_map(|fault| fault.verb.service());
+        match &prediction.trigger {
+            Trigger::Now => true,
+            Trigger::ServiceStops { service } => {
+                services.any(|stopped| stopped.as_str() == service)
+            }
+            // For its clients, a server is also gone if only its service has stopped.
+            Trigger::Fails => {
+                case.is_lost(machine)
+                    || services.any(|stopped| {
+                        matches!(
+                            component(stopped.as_str()),
+                            Component::Etcd | Component::ApiServer | Component::LoadBalancer
+                        )
+                    })
+            }
+            Trigger::Reboots => {
+                let mut restarted = case
+                    .history
+                    .faults_of(machine)
+                    .filter_map(|fault| fault.verb.service());
+                let is_subject =
+                    |program: &str| Some(component(program)) == prediction.subject.component();
+                !case.has_fault(machine)
+                    && (case.has_booted(machine)
+                        || restarted.any(|service| is_subject(service.as_str())))
+            }
+        }
+    };
+    let machines = Vec::from_iter(
+        prediction
+            .machines
+            .iter()
+            .map(String::as_str)
+            .filter(has_happened),
+    );
+    (prediction.trigger == Trigger::Now || !machines.is_empty()).then_some(machines)
+}
+
+/// The component that a prediction is about, if the observations or the symptom show that it is
+/// broken. `machines` are those of the trigger.
+fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option<Component> {
+    let has_bad_routing = case.reports(&[StaleEndpoints, RequestsFailed]);
+    let (component, on) = match &prediction.subject {
+        Subject::Component { component, on } => (*component, on),
+        // The module `workloads` explains missing pods.
+        Subject::Workload { services, .. } => {
+            let is_meant = prediction.rule == Rule::NoFailover
+                && services.iter().any(|service| case.is_about(service));
+            return (is_meant && has_bad_routing).then_some(Component::KubeProxy);
+        }
+    };
+    let history = case.history;
+    let has_restarted = prediction.trigger == Trigger::Reboots;
+    let is_affected = |name: &String| match has_restarted {
+        true => machines.contains(&name.as_str()),
+        false => !case.has_fault(name) && (on.is_empty() || on.contains(name)),
+    };
+    let is_node_down = history
+        .nodes
+        .keys()
+        .any(|node| is_affected(node) && !case.is_ready(node));
+    let is_broken = match component {
+        // A critical problem may keep the whole node from returning.
+        _ if has_restarted && is_node_down && prediction.severity == Severity::Critical => true,
+        Component::Machine | Component::ContainerRuntime | Component::Kubelet => is_node_down,
+        Component::Etcd if prediction.trigger == Trigger::Fails => case.is_etcd_down(),
+        Component::Etcd => {
+            history
+                .etcd
+                .iter()
+                .any(|(name, member)| is_affected(name) && !member.healthy)
+                || !has_restarted && case.reports(&[EtcdUnhealthy])
+        }
+        Component::ApiServer if prediction.rule == Rule::SingleInstance => case.needs_api(),
+        // These rules are about the Service through which pods reach the API.
+        Component::ApiServer if prediction.trigger == Trigger::Fails && on.is_empty() => {
+            has_bad_routing && case.is_about("default/kubernetes")
+        }
+        Component::ApiServer => history
+            .servers
+            .iter()
+            .any(|(name, server)| is_affected(name) && !server.ready),
+        Component::LoadBalancer => {
+            case.is_api_path_broken()
+                && (on.is_empty() || on.iter().any(|name| case.is_on_api_path(name)))
+        }
+        Component::ControllerManager => {
+            case.reports(&[LossUnnoticed, ControllersStalled])
+                || platform::unnoticed_nodes(case).next().is_some()
+        }
+        Component::Scheduler => case.reports(&[NotScheduled]),
+        Component::KubeProxy | Component::PodNetwork | Component::Dns | Component::Webhook => {
+            has_bad_routing
+        }
+    };
+    is_broken.then_some(component)
+}
+
+/// The predicted damage to the pod network of the machines that have rebooted. The health check
+/// does not test every path between pods, so a run can pass in spite of it.
+pub(crate) fn after_reboots(case: &Case<'_>) -> Vec<Finding> {
+    let predictions = case.predictions.iter().filter(|prediction| {
+        prediction.trigger == Trigger::Reboots
+            && prediction.subject.component() == Some(Component::PodNetwork)
+    });
+    predictions
+        .filter_map(|prediction| Some(finding(prediction, &triggered(case, prediction)?)))
+        .collect()
+}

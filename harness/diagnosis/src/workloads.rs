@@ -1,0 +1,306 @@
+//! Why an application that the failure depends on has lost its pods or its data.
+
+use std::collections::BTreeSet;
+
+use quorate_model::SymptomKind::{
+    ContainerCrashed, DataLost, EvictionRefused, NotAdmitted, PodsMissing, PodsNotReady,
+};
+use quorate_model::event::Pod;
+use quorate_model::history::Refusal;
+use quorate_model::{Moment, Subject};
+
+use crate::case::Case;
+use crate::finding::{REMOVE_CAUSE, application, list};
+use crate::{Finding, FindingKind, predict};
+
+const SPREAD: &str = "run two or more pods on different nodes (`topologySpreadConstraints`)";
+
+pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
+    let pods = case
+        .history
+        .pods
+        .values()
+        .chain(case.history.deleted_pods());
+    let owners = BTreeSet::from_iter(pods.map(|pod| pod.owner.as_str()));
+    let each = owners.into_iter().filter_map(|owner| {
+        if case.reports(&[EvictionRefused]) {
+            refused_eviction(case, owner)
+        } else if !is_concerned(case, owner) {
+            None
+        } else if case.is_about_availability() {
+            out_of_memory(case, owner).or_else(|| without_pods(case, owner))
+        } else if case.reports(&[DataLost]) {
+            without_volume(case, owner)
+        } else {
+            out_of_memory(case, owner).filter(|_| case.reports(&[ContainerCrashed]))
+        }
+    });
+    let findings = Vec::from_iter(each);
+    if findings.is_empty() {
+        Vec::from_iter(failing_webhook(case))
+    } else {
+        findings
+    }
+}
+
+/// Whether the symptom is about a workload, one of its pods, or a Service in front of it.
+fn is_concerned(case: &Case<'_>, owner: &str) -> bool {
+    let is_needed = |service: &String| {
+        case.is_about(service)
+            || case.reports(&[NotAdmitted])
+                && case
+                    .before
+                    .webhooks
+                    .values()
+                    .any(|webhook| webhook == service)
+    };
+    let mut known = case.before.pods.iter().filter(|pod| pod.owner == owner);
+    case.names(owner)
+        || pods_of(case, owner).any(|pod| case.names(&pod.pod))
+        || known.any(|pod| pod.services.iter().any(is_needed))
+}
+
+/// The pods of a workload when the failure was noticed.
+fn pods_of<'a>(case: &Case<'a>, owner: &'a str) -> impl Iterator<Item = &'a Pod> + use<'a> {
+    let pods = case.history.pods.values();
+    pods.filter(move |pod| pod.owner == owner && !pod.has_ended())
+}
+
+fn node_of(pod: &Pod) -> &str {
+    pod.node.as_deref().unwrap_or_default()
+}
+
+fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
+    let (stranded, others): (Vec<&Pod>, Vec<&Pod>) = pods_of(case, owner).partition(|pod| {
+        let node = node_of(pod);
+        case.is_lost(node) || case.has_fault(node) && !case.is_ready(node)
+    });
+    let obstacle = obstacle(case, owner, &others);
+    if others.iter().any(|pod| pod.ready && pod.is_live()) {
+        // It still serves, so only a check of its pods can have failed.
+        let is_stuck = |pod: &&&Pod| {
+            pod.terminating && owner.starts_with("statefulset/") && case.reports(&[PodsMissing])
+        };
+        let stuck = stranded.iter().find(is_stuck).map(|pod| {
+            not_replaced(
+                owner,
+                format!(
+                    "{} is not replaced, because a StatefulSet must never run a pod twice",
+                    pod.pod
+                ),
+            )
+            .change("give a dead node the taint `node.kubernetes.io/out-of-service`")
+        });
+        return obstacle
+            .filter(|_| case.reports(&[PodsMissing, PodsNotReady]))
+            .or(stuck);
+    }
+    // Pods elsewhere that merely are not ready have another problem.
+    if !stranded.is_empty() && (others.is_empty() || stranded.iter().all(|pod| pod.terminating)) {
+        let nodes = BTreeSet::from_iter(stranded.iter().map(|pod| node_of(pod)));
+        let evidence = obstacle.into_iter().flat_map(|obstacle| obstacle.seen);
+        return Some(on_one_machine(case, owner, &list(nodes)).seen(evidence));
+    }
+    obstacle.or_else(|| single_replica(case, owner))
+}
+
+/// The finding for a workload whose pods were all on these lost machines, with what the rules predicted for it.
+pub(crate) fn on_one_machine(case: &Case<'_>, owner: &str, machines: &str) -> Finding {
+    let because = format!("all pods of {} were on {machines}", application(owner));
+    let finding = Finding::new(FindingKind::SingleInstance, because);
+    let predicted = case.predictions.iter().find(|prediction| {
+        matches!(&prediction.subject, predict::Subject::Workload { owner: subject, .. } if subject == owner) && prediction.machines == [machines]
+    });
+    match predicted {
+        Some(prediction) => finding
+            .seen([&prediction.summary])
+            .seen(&prediction.evidence)
+            .change(&prediction.fix),
+        None => finding.change(SPREAD),
+    }
+}
+
+fn not_replaced(owner: &str, evidence: String) -> Finding {
+    Finding::new(
+        FindingKind::NotReplaced,
+        format!("{} does not get all its pods back", application(owner)),
+    )
+    .seen([evidence])
+}
+
+pub(crate) fn describe_refusal(refusal: &Refusal) -> String {
+    format!(
+        "Kubernetes could not create a new pod: `{}`",
+        refusal.message
+    )
+}
+
+/// The reason that Kubernetes gives for not running a new pod. `pods` are those on working machines.
+fn obstacle(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
+    let history = case.history;
+    // A refusal is over if a pod has come after it.
+    let refusal = history
+        .refusal(owner, &(history.last_change()..Moment::NEVER))
+        .filter(|refusal| {
+            pods.iter()
+                .all(|pod| pod.terminating || history.was_ready(owner, &pod.pod, refusal.at))
+        });
+    if let Some(refusal) = refusal {
+        return Some(not_replaced(owner, describe_refusal(refusal)).change(REMOVE_CAUSE));
+    }
+    let mut current = history
+        .snapshot
+        .pods
+        .iter()
+        .filter(|pod| pod.owner == owner && !case.is_lost(&pod.node));
+    // The container of a pod that has just been scheduled is always waiting.
+    let (pod, trouble) = current.find_map(|pod| {
+        Some((
+            pod,
+            pod.trouble
+                .as_ref()
+                .filter(|trouble| !trouble.starts_with("ContainerCreating"))?,
+        ))
+    })?;
+    Some(if pod.node.is_empty() {
+        not_replaced(owner, format!("{} is not scheduled: {trouble}", pod.name))
+            .seen(
+                pod.placement
+                    .iter()
+                    .map(|placement| format!("it has {placement}")),
+            )
+            .change("make sure that another node can take it")
+    } else {
+        not_replaced(
+            owner,
+            format!("{} on {} does not start: {trouble}", pod.name, pod.node),
+        )
+    })
+}
+
+/// The only pod of a workload, if it had exactly one before the fault.
+fn only_pod<'a>(case: &Case<'a>, owner: &str) -> Option<&'a Pod> {
+    let mut pods = case
+        .history
+        .live_pods_at(case.fault_began)
+        .filter(|pod| pod.owner == owner);
+    pods.next().filter(|_| pods.next().is_none())
+}
+
+fn single_replica(case: &Case<'_>, owner: &str) -> Option<Finding> {
+    let node = node_of(only_pod(case, owner).filter(|pod| pod.ready)?);
+    let fault = case
+        .history
+        .injected()
+        .find(|fault| fault.machine == node && fault.begun >= case.fault_began)?;
+    let because = format!(
+        "{} has only one replica, and `{}` took it down before another was ready",
+        application(owner),
+        fault.verb.describe(&node)
+    );
+    Some(
+        Finding::new(FindingKind::SingleInstance, because)
+            .change(format!("{SPREAD}, with a PodDisruptionBudget")),
+    )
+}
+
+fn without_volume(case: &Case<'_>, owner: &str) -> Option<Finding> {
+    let mut known = case.before.pods.iter().filter(|pod| pod.owner == owner);
+    known
+        .next()
+        .filter(|pod| pod.has_persistent_volume == Some(false) && known.next().is_none())?;
+    let pod = case.history.deleted_pods().find(|pod| pod.owner == owner)?;
+    let because = format!(
+        "{} has no persistent volume, so its data was deleted with the pod {}",
+        application(owner),
+        pod.pod
+    );
+    Some(
+        Finding::new(FindingKind::NoVolume, because)
+            .change("store the data on a PersistentVolumeClaim"),
+    )
+}
+
+fn out_of_memory(case: &Case<'_>, owner: &str) -> Option<Finding> {
+    let is_recent = |ended: Moment| {
+        case.history
+            .clock
+            .first_step()
+            .is_none_or(|first| ended >= first)
+    };
+    let killed = case.history.exits.iter().rfind(|ended| {
+        ended.exit.is_out_of_memory
+            && is_recent(ended.ended)
+            && pods_of(case, owner).any(|pod| pod.pod == ended.exit.pod)
+    })?;
+    let exit = &killed.exit;
+    let because = format!("{} in pod {} was OOM-killed", exit.container, exit.pod);
+    Some(match &exit.memory_limit {
+        Some(limit) => Finding::new(FindingKind::OutOfMemory, format!("{because} at its memory limit of {limit}"))
+            .change("raise `resources.limits.memory`, or make the application use less"),
+        None => Finding::new(FindingKind::OutOfMemory, format!("{because}, because {} ran out of memory", exit.node))
+            .change("set `resources.requests.memory` for the pods on that node, or give the node more memory"),
+    })
+}
+
+/// A drain evicts all pods except those of DaemonSets, so the others that remain are protected by a budget.
+fn refused_eviction(case: &Case<'_>, owner: &str) -> Option<Finding> {
+    let node = &case.history.injected().last()?.machine;
+    let is_evictable = ["deployment/", "statefulset/", "replicaset/"]
+        .iter()
+        .any(|kind| owner.starts_with(kind));
+    let pod =
+        pods_of(case, owner).find(|pod| is_evictable && pod.is_live() && node_of(pod) == node)?;
+    let ready = pods_of(case, owner)
+        .filter(|pod| pod.ready && pod.is_live())
+        .count();
+    let because = format!(
+        "a PodDisruptionBudget does not let {} lose the pod {}",
+        application(owner),
+        pod.pod
+    );
+    Some(
+        Finding::new(FindingKind::DisruptionBudget, because)
+            .seen([format!(
+                "it has {ready} ready, and the budget allows no disruption"
+            )])
+            .change("add a replica, or relax the budget to `maxUnavailable: 1`"),
+    )
+}
+
+/// A required webhook that runs, and that the API names when it rejects a request.
+fn failing_webhook(case: &Case<'_>) -> Option<Finding> {
+    let mentions = case.subjects().filter_map(|subject| match subject {
+        Subject::Mention(text) => Some(text),
+        _ => None,
+    });
+    let mut errors = mentions.chain(
+        case.history
+            .refusals
+            .iter()
+            .filter(|refusal| refusal.at >= case.fault_began)
+            .map(|refusal| &refusal.message),
+    );
+    let (webhook, error) = errors.find_map(|error| {
+        let mut webhooks = case.before.webhooks.keys();
+        Some((
+            webhooks.find(|name| error.contains(&format!("failed calling webhook \"{name}\"")))?,
+            error,
+        ))
+    })?;
+    let (problem, fix) = match error.contains("x509") {
+        true => (
+            "does not trust the certificate of",
+            "give the webhook a certificate that survives restarts, or update its `caBundle` at each start",
+        ),
+        false => ("cannot call", REMOVE_CAUSE),
+    };
+    let because = format!(
+        "the API {problem} the webhook {webhook}, and rejects requests without it (`failurePolicy: Fail`)"
+    );
+    Some(
+        Finding::new(FindingKind::Webhook, because)
+            .seen([error])
+            .change(fix),
+    )
+}
