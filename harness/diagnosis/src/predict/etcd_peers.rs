@@ -21,7 +21,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         let members = machine.etcd_members.iter();
         let cut_off = members.filter(|member| member.is_connected == Some(false));
         for (peer, other) in cut_off.filter_map(|member| running.get(member.address.as_str())) {
-            evidence.insert(format!("{name} has no connection to {peer}"));
+            evidence.insert(format!("{name} cannot connect to {peer}"));
             let rules = other.firewall.keys().filter(|rule| rule.contains("2380"));
             evidence.extend(rules.map(|rule| format!("firewall of {peer}: {rule}")));
         }

@@ -303,19 +303,18 @@ fn downtime_follows_the_clusters_timers() {
     let mut snapshot = with_web(&["worker1"]);
     assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 355"]);
     web(&mut snapshot).toleration_seconds = Some(15);
-    web(&mut snapshot).startup_seconds = Some(10);
-    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 75"]);
+    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 70"]);
     for node in &mut snapshot.nodes {
         node.version = "v1.31.0+k3s1".to_owned();
     }
-    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 65"]);
+    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 60"]);
     set_flag(
         &mut snapshot,
         CONTROLLER_MANAGER,
         "--node-monitor-grace-period",
         "20s",
     );
-    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 45"]);
+    assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 40"]);
 }
 
 /// The ranges cover all power cuts in `bugs/sick/evidence`, which ran with the default timers.

@@ -9,7 +9,8 @@ use super::{Component, Forecast, Prediction, Rule, Severity, Subject, Trigger, a
 use crate::finding::application;
 
 const SPREAD: &str = "run two or more pods on different nodes (`topologySpreadConstraints`)";
-/// The assumed time from scheduling a pod until it is ready, if the snapshot does not show it.
+/// The assumed time from scheduling a pod until it is ready. A pod's conditions do not show the real
+/// time, because a restart of kubelet resets them.
 const STARTUP_SECONDS: u64 = 5;
 
 /// The ready pods of one controller.
@@ -212,9 +213,8 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
         return Some(finding.evidence(reasons).fix(fix));
     }
 
-    let pods = || workload.pods.iter();
-    let toleration = pods().filter_map(|pod| pod.toleration_seconds).min()?;
-    let startup = pods().filter_map(|pod| pod.startup_seconds).min();
+    let pods = workload.pods.iter();
+    let toleration = pods.filter_map(|pod| pod.toleration_seconds).min()?;
     let phases = [
         (
             takeover_seconds(context.snapshot, node),
@@ -222,7 +222,7 @@ fn on_one_node(workload: &Workload<'_>, context: &Context<'_>) -> Option<Predict
         ),
         (Some(context.grace_seconds), "until NotReady"),
         (u64::try_from(toleration).ok(), "toleration"),
-        (startup.or(Some(STARTUP_SECONDS)), "to start"),
+        (Some(STARTUP_SECONDS), "to start"),
     ];
     let seconds: u64 = phases.iter().filter_map(|(seconds, _)| *seconds).sum();
     let phases = phases

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt;
 use quorate_model::snapshot::{NodeConstraint, PodSnapshot, ServiceSnapshot};
@@ -23,8 +22,6 @@ const EPHEMERAL_VOLUMES: [&str; 7] = [
 ];
 const HOSTNAME: &str = "kubernetes.io/hostname";
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
-/// A pod that became ready later than this has probably recovered from a failure since its start.
-const LONGEST_STARTUP_SECONDS: u64 = 300;
 
 /// Returns one snapshot for each pod, in the same order.
 pub(super) fn pods(objects: &Objects, visible: &BTreeSet<&str>) -> Vec<PodSnapshot> {
@@ -66,20 +63,18 @@ fn pod(
     let placement = ["nodeSelector", "affinity", "topologySpreadConstraints"].into_iter();
     let placement =
         Map::from_iter(placement.filter_map(|key| Some((key.to_owned(), spec.get(key)?.clone()))));
-    let ready = condition(&status, "Ready")["status"] == "True";
     PodSnapshot {
         name: watch::key(pod),
         uid: pod.uid().unwrap_or_default(),
         owner: watch::application(pod).unwrap_or_default(),
         node: objects.machine(&text(&spec["nodeName"])),
         address: text(&status["podIP"]),
-        ready,
+        ready: condition(&status, "Ready")["status"] == "True",
         terminating: pod.metadata.deletion_timestamp.is_some(),
         toleration_seconds: toleration(&spec, UNREACHABLE, "", "NoExecute")
             .map_or(Some(0), |toleration| {
                 toleration["tolerationSeconds"].as_i64()
             }),
-        startup_seconds: startup_seconds(&status).filter(|_| ready),
         placement: (is_visible && unscheduled.is_some() && !placement.is_empty())
             .then(|| Value::from(placement).to_string()),
         trouble: unscheduled.map(str::to_owned).or(waiting),
@@ -95,15 +90,6 @@ fn pod(
             .map(full_name)
             .collect(),
     }
-}
-
-fn startup_seconds(status: &Value) -> Option<u64> {
-    let since = |kind: &str| {
-        let time = condition(status, kind)["lastTransitionTime"].as_str()?;
-        time.parse().ok().map(Timestamp::as_second)
-    };
-    let seconds = u64::try_from(since("Ready")? - since("PodScheduled")?).ok()?;
-    (seconds <= LONGEST_STARTUP_SECONDS).then_some(seconds)
 }
 
 /// Returns the first toleration in a pod's spec that matches a taint.

@@ -109,21 +109,6 @@ fn settings_and_messages_are_kept_only_for_visible_namespaces() {
 }
 
 #[test]
-fn startup_time_ignores_a_later_recovery() {
-    for (ready, expected) in [
-        ("2027-01-01T10:00:12Z", Some(12)),
-        ("2027-01-02T10:00:00Z", None),
-    ] {
-        let mut pod = web(json!({}));
-        pod["status"]["conditions"] = json!([
-            { "type": "PodScheduled", "status": "True", "lastTransitionTime": "2027-01-01T10:00:00Z" },
-            { "type": "Ready", "status": "True", "lastTransitionTime": ready },
-        ]);
-        assert_eq!(summarize(&cluster(pod)).pods[0].startup_seconds, expected);
-    }
-}
-
-#[test]
 fn nodes_keep_their_domains_if_short_names_are_ambiguous() {
     for (names, expected) in [
         (["a.east.test", "b.east.test"], false),

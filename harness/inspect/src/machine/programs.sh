@@ -132,10 +132,10 @@ validate() { # PROGRAM
 }
 
 # Uses the member's own peer certificate. Neither request needs a quorum.
-ask_etcd() { # PATH [CURL-OPTION]...
-  local urls=${flags["etcd --listen-client-urls"]-http://127.0.0.1:2379} certificate=${flags["etcd --peer-cert-file"]-}
+ask_etcd() { # URL [CURL-OPTION]...
+  local certificate=${flags["etcd --peer-cert-file"]-}
   curl --disable --silent --fail --insecure --noproxy '*' --max-time 3 \
-    ${certificate:+--cert "$certificate" --key "${flags["etcd --peer-key-file"]-}"} "${@:2}" "${urls%%,*}$1"
+    ${certificate:+--cert "$certificate" --key "${flags["etcd --peer-key-file"]-}"} "${@:2}" "$1"
 }
 
 while read -r key value; do [ "$key" != btime ] || booted=$value; done < ./proc/stat
@@ -202,11 +202,14 @@ done
 if [ -n "${pids[etcd]-}" ]; then
   read -r open path < <(find "./proc/${pids[etcd]}/fd" -lname '*.wal' -printf '%p %l\n')
   [[ $open && $(stat --file-system --format %T "$open") == @(tmpfs|ramfs) ]] && record etcd-in-memory "${path%/*}"
-  if members=$(ask_etcd /v3/cluster/member/list --data '{}'); then
+  urls=${flags["etcd --listen-client-urls"]-http://127.0.0.1:2379}
+  if members=$(ask_etcd "${urls%%,*}/v3/cluster/member/list" --data '{}'); then
     record etcd-members "${members//[$'\t\n']/}"
-    ask_etcd /metrics | awk -F '"' -v OFS='\t' '
-      /^etcd_server_id/ { print "etcd-metrics" }
-      /^etcd_network_active_peers\{/ && $NF !~ / 0$/ { print "etcd-peer", $4 }'
+    # etcd's own metrics keep reporting a peer as active after a firewall has cut it off.
+    for url in $(echo "$members" | grep --only-matching --perl-regexp '"peerURLs": *\["\Khttps?://[\w.:\[\]-]+'); do
+      record etcd-peer "$url" "$(ask_etcd "$url/version" --output /dev/null --write-out '%{time_connect}')" &
+    done
+    wait
   else
     record unknown 'the member list of etcd' 'curl is missing, or etcd did not answer'
   fi

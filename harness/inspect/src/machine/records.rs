@@ -4,7 +4,7 @@
 //! type, and the patterns in [`Reading::add`] and [`errors`] list the others. Unknown lines, such as
 //! warnings from ssh, are ignored.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::Engine;
@@ -36,8 +36,7 @@ impl Reading {
         let machine = &mut self.machine;
         let mut now = Timestamp::now();
         let mut member_list = "";
-        let mut active_peers = BTreeSet::new();
-        let mut has_metrics = false;
+        let mut peers = BTreeMap::new();
         for line in lines {
             match fields(line) {
                 ["now", time, ..] => now = time.parse().unwrap_or(now),
@@ -83,8 +82,10 @@ impl Reading {
                 }
                 ["etcd-in-memory", path, ..] => machine.etcd_in_memory = Some(path.to_owned()),
                 ["etcd-members", json, ..] => member_list = json,
-                ["etcd-peer", id, ..] => active_peers.extend(u64::from_str_radix(id, 16).ok()),
-                ["etcd-metrics", ..] => has_metrics = true,
+                // curl reports zero seconds if it could not connect.
+                ["etcd-peer", url, seconds, _] => {
+                    peers.extend(seconds.parse().map(|seconds: f64| (url, seconds > 0.0)));
+                }
                 ["backend", address, status, _] => {
                     let (address, status) = (address.to_owned(), status.to_owned());
                     machine.backends.insert(address, status);
@@ -98,7 +99,7 @@ impl Reading {
             }
         }
         if let Ok(response) = serde_json::from_str::<Value>(member_list) {
-            machine.etcd_members = etcd_members(&response, has_metrics.then_some(&active_peers));
+            machine.etcd_members = etcd_members(&response, &peers);
         }
     }
 }
@@ -134,12 +135,11 @@ fn add_certificate(
     }
 }
 
-/// Converts a response of `/v3/cluster/member/list`. `active_peers` has the IDs of the members to
-/// which the responding member is connected, if they are known.
-fn etcd_members(response: &Value, active_peers: Option<&BTreeSet<u64>>) -> Vec<EtcdMember> {
+/// Converts a response of `/v3/cluster/member/list`. `peers` says whether the responding member's
+/// machine can connect to each peer URL.
+fn etcd_members(response: &Value, peers: &BTreeMap<&str, bool>) -> Vec<EtcdMember> {
     let members = response["members"].as_array().into_iter().flatten();
     let converted = members.map(|member| {
-        let id = member["ID"].as_str().and_then(|id| id.parse::<u64>().ok());
         let is_local = member["ID"] == response["header"]["member_id"];
         let url = member["peerURLs"][0].as_str().unwrap_or_default();
         EtcdMember {
@@ -147,10 +147,7 @@ fn etcd_members(response: &Value, active_peers: Option<&BTreeSet<u64>>) -> Vec<E
             address: host_and_port(url).0.to_owned(),
             is_learner: member["isLearner"] == true,
             is_local,
-            is_connected: active_peers
-                .zip(id)
-                .filter(|_| !is_local)
-                .map(|(peers, id)| peers.contains(&id)),
+            is_connected: peers.get(url).copied().filter(|_| !is_local),
         }
     });
     converted.collect()

@@ -77,7 +77,7 @@ pub struct EtcdMember {
     pub is_learner: bool,
     /// Whether this is the member that reported the list.
     pub is_local: bool,
-    /// Whether the reporting member has a peer connection to this one. `None` if that is unknown, and
+    /// Whether the reporting member can open a connection to this one. `None` if that is unknown, and
     /// for the reporting member itself.
     pub is_connected: Option<bool>,
 }

@@ -140,8 +140,6 @@ pub struct PodSnapshot {
     pub terminating: bool,
     /// For how many seconds it tolerates an unreachable node. `None` means forever.
     pub toleration_seconds: Option<i64>,
-    /// How many seconds it took from being scheduled to being ready, if that is known.
-    pub startup_seconds: Option<u64>,
     /// Why it is not scheduled, or why one of its containers waits.
     pub trouble: Option<String>,
     /// Its `nodeSelector`, `affinity` and `topologySpreadConstraints` as JSON, if it has any.

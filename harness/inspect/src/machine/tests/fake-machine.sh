@@ -84,7 +84,8 @@ ip() {
 
 curl() {
   case $* in
-  *metrics) printf '%s\n' 'etcd_network_active_peers{Local="a",Remote="14"} 1' 'etcd_network_active_peers{Local="a",Remote="1e"} 0' 'etcd_server_id{server_id="a"} 1' ;;
+  *.30:2380/version) echo 0.000000 ;;
+  */version) echo 0.000300 ;;
   *) echo '{"header":{"member_id":"10"}, "members":[{"ID":"10", "name":"master1", "peerURLs":["https://192.0.2.10:2380"]},
     {"ID":"20", "name":"master2", "peerURLs":["https://192.0.2.20:2380"]}, {"ID":"30", "peerURLs":["https://192.0.2.30:2380"], "isLearner":true}]}' ;;
   esac
