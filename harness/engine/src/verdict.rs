@@ -232,8 +232,9 @@ impl Engine<'_> {
                 .clients
                 .iter()
                 .filter(|client| names.contains(&client.name));
-            let services =
-                clients.filter_map(|client| client.service().or(client.service_of_pod()));
+            let services = clients
+                .filter_map(|client| client.address.as_ref())
+                .filter_map(|address| address.service().or(address.service_of_pod()));
             mismatch.symptom.subjects.extend(
                 services.map(|(namespace, name)| Subject::Service(format!("{namespace}/{name}"))),
             );

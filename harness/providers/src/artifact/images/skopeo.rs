@@ -76,7 +76,7 @@ impl Origin {
     /// The same image even if its tag moves meanwhile.
     pub(super) fn with_digest(&self, digest: &str) -> Self {
         let place = match &self.place {
-            Place::Archive(index) => Place::Archive(position.clone()),
+            Place::Archive(index) => Place::Archive(*index),
             Place::Registry { name, has_tls } => Place::Registry {
                 name: ImageName {
                     reference: digest.to_owned(),
