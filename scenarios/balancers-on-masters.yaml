@@ -19,7 +19,7 @@ steps:
   - restore: chosen
   - expect: { api: { is: reachable, on: masters }, within: 2m }
   - kill: vip-holder
-  - expect: { virtual-address: held, within: 25s }
+  - expect: { virtual-ip: held, within: 25s }
   - expect: { writes: acknowledged, within: 30s }
   - expect: { cluster: working, within: 3m }
   - start: chosen

@@ -12,9 +12,9 @@ always:
 steps:
   - expect: { nodes: ready, within: 5m }
   - partition: { on: balancer1, from: balancer2 }
-  - expect: { not: { virtual-address: held }, within: 15s }
-  - hold: { not: { virtual-address: held }, for: 15s }
+  - expect: { not: { virtual-ip: held }, within: 15s }
+  - hold: { not: { virtual-ip: held }, for: 15s }
   - expect: { cluster: working, within: 90s }
   - restore: balancer1
-  - expect: { virtual-address: held, within: 10s }
+  - expect: { virtual-ip: held, within: 10s }
   - hold: 15s

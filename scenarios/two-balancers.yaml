@@ -10,7 +10,7 @@ always:
 steps:
   - expect: { nodes: ready, within: 5m }
   - kill: vip-holder as dead
-  - expect: { virtual-address: held, within: 10s }
+  - expect: { virtual-ip: held, within: 10s }
   - expect: { api: reachable, within: 10s }
   - hold: { api: reachable, for: 10s }
   - expect: { cluster: working, within: 90s }

@@ -8,6 +8,6 @@ topology:
     worker2: { role: worker }
 workload: web
 always:
-  - http: { url: "http://web.default.svc/", from: master1, error-share-below: 2% }
+  - http: { url: "http://web.default.svc/", from: master1, error-rate-below: 2% }
 steps:
   - expect: { deployment: web, pods: 4, within: 5m }

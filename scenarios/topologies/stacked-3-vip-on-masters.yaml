@@ -3,7 +3,7 @@
 # Three masters that are their own balancers: each runs HAProxy on port 8443, and keepalived moves the virtual address between them.
 # Survives the loss of one master.
 name: stacked-3-vip-on-masters
-virtual-address: 172.27.11.200
+virtual-ip: 172.27.11.200
 machines:
   master1: { role: master, ip: 172.27.11.10, memory: 2GiB, cpus: 2 }
   master2: { role: master, ip: 172.27.11.20, memory: 2GiB, cpus: 2 }

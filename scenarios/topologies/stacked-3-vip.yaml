@@ -3,7 +3,7 @@
 # stacked-3 with two balancers. keepalived moves the virtual address to the one that works.
 # Survives the loss of one master and one balancer.
 name: stacked-3-vip
-virtual-address: 172.27.11.200
+virtual-ip: 172.27.11.200
 machines:
   balancer1: { role: balancer, ip: 172.27.11.201, memory: 256MiB, cpus: 1 }
   balancer2: { role: balancer, ip: 172.27.11.202, memory: 256MiB, cpus: 1 }

@@ -96,7 +96,7 @@ impl Provisioner {
             .next()
             .expect("a valid topology has a balancer");
         let port = self.balancer.port;
-        SocketAddrV4::new(self.cluster.virtual_address.unwrap_or(balancer.ip), port)
+        SocketAddrV4::new(self.cluster.virtual_ip.unwrap_or(balancer.ip), port)
     }
 
     /// Runs a step, and records its start and its end.

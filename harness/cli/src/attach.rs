@@ -16,7 +16,7 @@ use crate::Exit;
 ///
 /// Looks at the machines of the Vagrantfile in this folder, changes nothing, and writes what it
 /// finds to a cluster file for `quorate run --cluster`. Quorate injects no faults until you set
-/// `may-be-broken: true` there.
+/// `allow-disruption: true` there.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Folder with the Vagrantfile of the cluster
@@ -65,7 +65,7 @@ pub(crate) async fn run(args: Args) -> Exit {
         })?;
     let _ = write!(
         output::stdout(),
-        "{text}\nwrote {path}. Next steps:\n  1. Read it, and write `may-be-broken: true` if you can afford to lose the cluster.\n  \
+        "{text}\nwrote {path}. Next steps:\n  1. Read it, and write `allow-disruption: true` if you can afford to lose the cluster.\n  \
          2. quorate run SCENARIO --cluster {path}\n"
     );
     Ok(ExitCode::SUCCESS)

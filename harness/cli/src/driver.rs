@@ -119,7 +119,7 @@ pub(super) async fn run_once(scenario: Scenario, options: Options) -> Exit {
 
 async fn run(batch: Batch, selection: &[String], output: &Output) -> Exit {
     for spec in batch.specs() {
-        spec.scenario.may_break_cluster()?;
+        spec.scenario.check_disruption_allowed()?;
     }
     boxes::build_all(&batch.specs(), selection, output.mode).await?;
     let cancel = CancellationToken::new();

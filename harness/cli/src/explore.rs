@@ -66,7 +66,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     let load = common.load_options(args.topology.as_deref());
     let LoadedScenario { scenario, warnings } = base(args.scenario.as_deref(), &load)?;
     print_problems(&warnings);
-    scenario.may_break_cluster()?;
+    scenario.check_disruption_allowed()?;
     common.clear_reports()?;
     let options = common.build.options(&load, Ending::Remove)?;
     let base = RunSpec { scenario, options };

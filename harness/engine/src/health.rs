@@ -11,7 +11,7 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_steps::check::{
-    ApiIs, Check, ClusterWorking, ControllersWorking, EtcdIs, NodesAre, VirtualAddressHeld,
+    ApiIs, Check, ClusterWorking, ControllersWorking, EtcdIs, NodesAre, VirtualIpHeld,
 };
 
 use crate::failure::{Failure, Result, broken, end};
@@ -86,8 +86,8 @@ impl HealthCheck<'_> {
         checks.extend(self.api_servers().map(|it| ("check the API servers", it)));
         // In a cluster that somebody else built, the address may belong to a machine that Quorate
         // does not know.
-        if cluster.disposable && cluster.virtual_address.is_some() {
-            checks.push(("check the virtual address", Check::new(VirtualAddressHeld)));
+        if cluster.disposable && cluster.virtual_ip.is_some() {
+            checks.push(("check the virtual address", Check::new(VirtualIpHeld)));
         }
         try_join(
             try_join_all(inspections.into_iter().map(|it| self.inspect(it))),

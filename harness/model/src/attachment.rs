@@ -14,7 +14,7 @@ pub struct Attachment {
     /// Its text.
     pub text: String,
     /// Whether Quorate may inject faults.
-    pub may_be_broken: bool,
+    pub allow_disruption: bool,
     /// The address that clients use for the API, such as `https://10.0.0.10:6443`. Without one, they use any API server.
     pub api: Option<String>,
     /// An administrator's kubeconfig. By default, Quorate reads the one on the first master.

@@ -45,7 +45,7 @@ pub struct Cluster {
     /// The port of the API servers.
     pub api_port: u16,
     /// The address of the API, if it moves between machines.
-    pub virtual_address: Option<Ipv4Addr>,
+    pub virtual_ip: Option<Ipv4Addr>,
     /// What runs in front of the API servers, if known.
     pub balancer: Option<BalancerKind>,
     /// What connects the pods, if known.
@@ -107,7 +107,7 @@ impl Cluster {
             machines,
             layout: Layout::KUBEADM,
             api_port: API_PORT,
-            virtual_address: None,
+            virtual_ip: None,
             balancer: None,
             network_plugin: None,
             pod_subnet: None,
@@ -124,7 +124,7 @@ impl Cluster {
         self.network = network;
         self.any_network = false;
         let addresses = self.machines.values_mut().map(|machine| &mut machine.ip);
-        for address in addresses.chain(&mut self.virtual_address) {
+        for address in addresses.chain(&mut self.virtual_ip) {
             *address = relocate(*address, network);
         }
     }

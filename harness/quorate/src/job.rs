@@ -68,7 +68,7 @@ impl Job {
         if !warnings.is_empty() {
             say(&warnings.render(Rendering::Plain));
         }
-        scenario.may_break_cluster().map_err(Error::broken)?;
+        scenario.check_disruption_allowed().map_err(Error::broken)?;
         Ok(Self {
             name: name.to_owned(),
             scenario,

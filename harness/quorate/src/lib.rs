@@ -88,7 +88,7 @@ pub use quorate_model::event::Verdict;
 pub use quorate_observers::client::{Client, Endpoint, Outcome, ReadError};
 pub use quorate_steps::constructors::{
     Bandwidth, Certificate, Check, Clients, Containers, Except, Fault, Invariant, Limit, Load,
-    MachinesOrPods, Peers, Pods, Procedure, Rate, Requests, Share, Size, Slowdown, Target, Watch,
+    MachinesOrPods, Peers, Pods, Procedure, Rate, Requests, Percentage, Size, Slowdown, Target, Watch,
     Writes, kind,
 };
 pub use scenarios::scenario;

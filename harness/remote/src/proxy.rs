@@ -34,7 +34,7 @@ pub fn bypass(cluster: &Cluster) -> [(String, String); 2] {
     for machine in cluster.machines.values() {
         hosts.extend([machine.ip.to_string(), machine.name.to_string()]);
     }
-    hosts.extend(cluster.virtual_address.map(|it| it.to_string()));
+    hosts.extend(cluster.virtual_ip.map(|it| it.to_string()));
     let api = cluster
         .attachment()
         .and_then(|it| it.api.as_ref()?.parse::<http::Uri>().ok());

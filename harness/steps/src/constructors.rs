@@ -25,7 +25,7 @@ use quorate_observers::client::Factory;
 use quorate_syntax::known_failure;
 use serde::{Serialize, Serializer};
 use serde_json::{Value as Json, json};
-pub use units::{Bandwidth, Rate, Share, Size};
+pub use units::{Bandwidth, Rate, Percentage, Size};
 
 /// The machines that a fault, a check or a procedure is about: names, a group, or a choice.
 ///
@@ -336,12 +336,12 @@ impl<T: Into<Target>> From<T> for Peers {
 /// # mod quorate { pub use quorate_steps::constructors::*; pub use quorate_model::Service; }
 /// use std::time::Duration;
 ///
-/// use quorate::{Fault, Peers, Service, Share, Slowdown, Target};
+/// use quorate::{Fault, Peers, Service, Percentage, Slowdown, Target};
 ///
 /// let power_cut = Fault::kill(Target::EtcdLeader);
 /// let no_etcd = Fault::stop_service(Service::Etcd, "master2");
 /// let split = Fault::partition("master1", Peers::OtherMasters);
-/// let lag = Slowdown::delay(Duration::from_millis(100)).and(Slowdown::loss(Share::percent(5)));
+/// let lag = Slowdown::delay(Duration::from_millis(100)).and(Slowdown::loss(Percentage::new(5)));
 /// let bad_network = Fault::slow(Target::Masters, lag);
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -27,7 +27,7 @@ pub struct Procedure {
     /// The machines that it runs on, or `None` for this host.
     pub on: Option<Target>,
     /// Whether it runs on all of them at the same time.
-    pub at_once: bool,
+    pub parallel: bool,
     /// The text of the error that it must end with.
     pub fails_with: Option<String>,
     /// The time limit.
@@ -98,13 +98,13 @@ pub static PROCEDURE: Table = Table {
             "`saved`: the command saves a snapshot of etcd. `restored`: it restores the latest one, so writes to the API from between the two must be gone",
             || SNAPSHOTS.schema(),
         ),
-        AT_ONCE,
+        PARALLEL,
         FAILS_WITH,
     ],
 };
 
-pub(super) const AT_ONCE: Field = Field::optional(
-    "at-once: true",
+pub(super) const PARALLEL: Field = Field::optional(
+    "parallel: true",
     "Begin on all machines at the same time. Default: false",
     boolean_schema,
 );
@@ -145,8 +145,8 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
 /// Reads the keys that `run` and `upgrade` have in common.
 pub(super) fn decode_common(fields: &Fields<'_>, problems: &mut Problems) -> Procedure {
     Procedure {
-        at_once: fields
-            .read("at-once", problems, boolean)
+        parallel: fields
+            .read("parallel", problems, boolean)
             .unwrap_or_default(),
         fails_with: fields.read("fails-with", problems, |n, p| text(n, p).map(str::to_owned)),
         ..Procedure::default()
@@ -204,9 +204,9 @@ impl constructors::Procedure<kind::Command> {
 impl<K> constructors::Procedure<K> {
     /// Begins on all machines at the same time.
     ///
-    /// YAML: `run: { command: make, at-once: true }`
-    pub fn at_once(self) -> Self {
-        self.with("at-once", true)
+    /// YAML: `run: { command: make, parallel: true }`
+    pub fn parallel(self) -> Self {
+        self.with("parallel", true)
     }
 
     /// Expects an error with this text in the last lines of the output.
@@ -254,7 +254,7 @@ mod tests {
             Procedure::command("make").repairs("master2"),
             Procedure::command("make").saves_snapshot(),
             Procedure::command("make").restores_snapshot(),
-            Procedure::command("make").at_once(),
+            Procedure::command("make").parallel(),
             Procedure::command("make").fails_with("no space left"),
         ];
         assert_documented(include_str!("procedure.rs"), &values);

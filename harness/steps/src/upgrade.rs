@@ -7,7 +7,7 @@ use quorate_syntax::{Field, Node, Problems, Scope, Table, target, version};
 use serde_json::{Value as Json, json};
 
 use crate::constructors;
-use crate::procedure::{AT_ONCE, FAILS_WITH, Procedure, UpgradeStep, decode_common};
+use crate::procedure::{PARALLEL, FAILS_WITH, Procedure, UpgradeStep, decode_common};
 
 /// The time limit for one machine. kubeadm waits for five minutes before it rolls back, and is run
 /// a second time.
@@ -27,7 +27,7 @@ pub static UPGRADE: Table = Table {
             "New version, the same in all steps. Default: `kubernetes.version` of the topology, or else Quorate's default",
             version::schema,
         ),
-        AT_ONCE,
+        PARALLEL,
         FAILS_WITH,
     ],
 };

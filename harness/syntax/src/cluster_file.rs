@@ -29,7 +29,7 @@ pub static CLUSTER: Table = Table {
             name::label_schema,
         ),
         Field::required(
-            "may-be-broken: false",
+            "allow-disruption: false",
             "`true` allows Quorate to inject faults. Set it only for a cluster that you can afford to lose",
             boolean_schema,
         ),
@@ -100,12 +100,12 @@ pub fn decode_file(path: &Path, scope: &mut Scope, problems: &mut Problems) -> O
         return None;
     }
     let mut cluster = decode(&node, scope, problems)?;
-    cluster.virtual_address = virtual_address(&cluster, only_address);
+    cluster.virtual_ip = virtual_ip(&cluster, only_address);
     Some(cluster)
 }
 
 /// The address of the API, unless a machine has it. `address_of` finds the address in a URL.
-fn virtual_address(
+fn virtual_ip(
     cluster: &Cluster,
     address_of: fn(&str) -> Option<Ipv4Addr>,
 ) -> Option<Ipv4Addr> {
@@ -135,7 +135,7 @@ fn only_address(url: &str) -> Option<Ipv4Addr> {
 
 /// Whether a file is a cluster file.
 pub fn is_cluster(node: &Node) -> bool {
-    ["may-be-broken", "distribution"]
+    ["allow-disruption", "distribution"]
         .iter()
         .any(|key| node.get(key).is_some())
 }
@@ -147,7 +147,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
     let name = fields.read("name", problems, |n, p| {
         name::decode_label(n, "a cluster", p)
     });
-    let may_be_broken = fields.read("may-be-broken", problems, boolean);
+    let allow_disruption = fields.read("allow-disruption", problems, boolean);
     let layout = fields.read("distribution", problems, decode_layout);
     let api = fields.read("api", problems, |node, problems| {
         let is_api = |text: &&str| *text == MASTERS || text.starts_with("https://");
@@ -179,7 +179,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
     let attachment = Attachment {
         file,
         text: node.place.source.text.clone(),
-        may_be_broken: may_be_broken?,
+        allow_disruption: allow_disruption?,
         api: Some(api?).filter(|api| api != MASTERS),
         kubeconfig,
         vagrant,
@@ -191,7 +191,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         api_port,
         ..Cluster::new(name?, network?, machines?, origin)
     };
-    cluster.virtual_address = virtual_address(&cluster, |url| host_of(url)?.parse().ok());
+    cluster.virtual_ip = virtual_ip(&cluster, |url| host_of(url)?.parse().ok());
     if let (Some(master), Some(api)) = (cluster.sole_api(), fields.get("api")) {
         problems
             .warning(&api.place, format!("all requests go to {}: if it dies, the API is down", master.name))

@@ -29,7 +29,7 @@ pub mod rate;
 mod resolver;
 mod scope;
 pub mod selector;
-pub mod share;
+pub mod percentage;
 pub mod size;
 pub mod table;
 pub mod target;

@@ -1,5 +1,5 @@
 name: my-lab
-may-be-broken: true
+allow-disruption: true
 distribution: kubeadm
 api: https://10.0.0.10:6443
 api-port: 6444

@@ -1,5 +1,5 @@
 name: edge
-may-be-broken: false
+allow-disruption: false
 distribution: k3s
 api: masters
 network: 192.168.0.0/16

@@ -24,7 +24,7 @@ pub const LIMITS: [(&str, &[&str]); 7] = [
     ("watch", &["none-missed", "none-repeated", "outage-below"]),
     ("containers", &["none-crashed"]),
 ];
-const REQUEST_LIMITS: &[&str] = &["outage-below", "error-share-below", "latency-p99-below"];
+const REQUEST_LIMITS: &[&str] = &["outage-below", "error-rate-below", "latency-p99-below"];
 
 /// The keys beside a limit that say which clients it is about.
 pub const CLIENT_KEYS: [&str; 9] = [
@@ -53,7 +53,7 @@ pub const CHECKS: [(&str, &[&str]); 21] = [
     ("daemonset", &[]),
     ("deployment", &[]),
     ("statefulset", &[]),
-    ("virtual-address", &["held"]),
+    ("virtual-ip", &["held"]),
     ("lease", &[]),
     ("certificates", &["valid"]),
     ("cluster", &["working"]),

@@ -87,7 +87,7 @@ impl Limit<'_> {
         for client in clients.iter_mut().filter(|_| self.key == "staleness-below") {
             client.name = serde_json::json!({ "reader": client.name["client"] });
         }
-        let is_statistic = matches!(self.key, "error-share-below" | "latency-p99-below");
+        let is_statistic = matches!(self.key, "error-rate-below" | "latency-p99-below");
         let mut value: f64 = 0.0;
         let mut evidence = Evidence::Complete;
         let mut has_requests = false;
@@ -116,7 +116,7 @@ impl Limit<'_> {
             }
             let own = match self.key {
                 _ if is_statistic && harming.len() < MIN_REQUESTS => Some(0.0),
-                "error-share-below" => Some(error_share(&harming, &helping)),
+                "error-rate-below" => Some(error_rate(&harming, &helping)),
                 "latency-p99-below" => Some(p99(
                     self.latencies(&harming),
                     self.latencies(&helping).len(),
@@ -669,7 +669,7 @@ fn between_successes(traffic: &Traffic, period: Period) -> Period {
     Period::new(before.unwrap_or(-FOREVER), after.unwrap_or(FOREVER))
 }
 
-fn error_share(harming: &[Request], helping: &[Request]) -> f64 {
+fn error_rate(harming: &[Request], helping: &[Request]) -> f64 {
     let failed = harming.iter().filter(|it| !it.ok).count();
     let succeeded = helping.iter().filter(|it| it.ok).count();
     100.0 * failed as f64 / (failed + succeeded).max(1) as f64

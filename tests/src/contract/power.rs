@@ -28,7 +28,7 @@ const KILL: [Point; 9] = [
     Point::IdentityKept,
 ];
 /// How long a machine may answer after it was killed. A clean shutdown takes longer.
-const AT_ONCE: Duration = Duration::from_secs(1);
+const PARALLEL: Duration = Duration::from_secs(1);
 /// How long to watch it for that.
 const WATCHED: Duration = Duration::from_secs(6);
 
@@ -170,7 +170,7 @@ async fn at_once(rig: &Rig, call: Duration) -> Result<String, String> {
         call.as_secs_f64(),
         gone.as_secs_f64()
     );
-    if gone <= AT_ONCE { Ok(seen) } else { Err(seen) }
+    if gone <= PARALLEL { Ok(seen) } else { Err(seen) }
 }
 
 async fn restarted(rig: &Rig, before: &str, new_boot: bool) -> Result<String, String> {

@@ -249,7 +249,7 @@ fn an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run
     assert_eq!(refused.exit_code(), Some(2), "{}", refused.output);
 
     let found = std::fs::read_to_string(&file).unwrap();
-    let allowed = found.replace("may-be-broken: false", "may-be-broken: true");
+    let allowed = found.replace("allow-disruption: false", "allow-disruption: true");
     std::fs::write(&file, allowed).unwrap();
     let mut killed = bench.run_on(&scenario, &file);
     killed.wait_for_start("hold for");
@@ -324,13 +324,13 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     let refused = bench.run_on(&fixture("portable.yaml"), &file).finish();
     assert_eq!(refused.exit_code(), Some(2));
     assert!(
-        refused.output.contains("write `may-be-broken: true`"),
+        refused.output.contains("write `allow-disruption: true`"),
         "{}",
         refused.output
     );
     std::fs::write(
         &file,
-        found.replace("may-be-broken: false", "may-be-broken: true"),
+        found.replace("allow-disruption: false", "allow-disruption: true"),
     )
     .unwrap();
 
@@ -529,7 +529,7 @@ fn attach_by_ssh(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
     assert!(attached.status.success(), "{}", text(&attached));
     let mut found = std::fs::read_to_string(&file)
         .unwrap()
-        .replace("may-be-broken: false", "may-be-broken: true");
+        .replace("allow-disruption: false", "allow-disruption: true");
     for container in tutorial.containers() {
         let (id, _) = container.split_once(' ').unwrap();
         let name = host::output(
@@ -627,7 +627,7 @@ fn attach(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
     let found = std::fs::read_to_string(&file).unwrap();
     std::fs::write(
         &file,
-        found.replace("may-be-broken: false", "may-be-broken: true"),
+        found.replace("allow-disruption: false", "allow-disruption: true"),
     )
     .unwrap();
     file
@@ -1061,7 +1061,7 @@ fn services_are_found_where_other_distributions_have_them(bench: Bench) {
         );
         std::fs::write(
             &file,
-            found.replace("may-be-broken: false", "may-be-broken: true"),
+            found.replace("allow-disruption: false", "allow-disruption: true"),
         )
         .unwrap();
         bench

@@ -50,7 +50,7 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
 
     std::fs::write(
         &cluster,
-        found.replace("may-be-broken: false", "may-be-broken: true"),
+        found.replace("allow-disruption: false", "allow-disruption: true"),
     )
     .unwrap();
     std::fs::write(

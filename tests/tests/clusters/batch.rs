@@ -77,7 +77,7 @@ fn variants_get_their_own_settings(bench: Bench) {
 
 fn an_exploration_writes_a_scenario_that_fails_again(bench: Bench) {
     let strict = bench.folder().join("strict.yaml");
-    let text = "name: strict\ntopology: stacked-3\nalways: [{ api: { error-share-below: 1% } }]\nsteps: [{ hold: 1s }]";
+    let text = "name: strict\ntopology: stacked-3\nalways: [{ api: { error-rate-below: 1% } }]\nsteps: [{ hold: 1s }]";
     std::fs::write(&strict, text).unwrap();
     let explored = bench.quorate(&["explore", strict.to_str().unwrap(), "--for", "1s"]);
     assert_eq!(explored.status.code(), Some(1), "{explored:?}");

@@ -7,8 +7,8 @@ use quorate_model::history::History;
 use quorate_scenarios::{Bench, Finished, fixture, host, workspace};
 
 crate::case::cases! {
-    Ci, OneMaster: the_users_own_checks_pass_until_an_open_connection_hangs;
-    Ci, Workers: failed_requests_to_an_application_violate_its_error_share;
+    Ci, OneMaster: the_users_custom_checks_pass_until_an_open_connection_hangs;
+    Ci, Workers: failed_requests_to_an_application_violate_its_error_rate;
     Ci, Separate: an_etcd_machine_that_is_cut_off_gives_stale_reads;
     Verdicts, Workers: a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work;
     Verdicts, OwnSmall: a_pod_whose_token_is_rejected_has_no_api;
@@ -23,7 +23,7 @@ crate::case::cases! {
     Lifecycle, OwnLarge: a_client_that_reuses_its_connection_hangs_while_new_clients_reach_another_master;
     Verdicts, Workers: pods_count_again_when_their_machine_is_back;
     Verdicts, Workers: a_statefulset_that_does_not_replace_a_pod_is_explained;
-    Verdicts, Separate: two_balancers_with_the_virtual_address_are_named;
+    Verdicts, Separate: two_balancers_with_the_virtual_ip_are_named;
     Verdicts, ThreeMasters: a_tcp_check_sends_requests_to_a_master_without_etcd;
     Verdicts, ThreeMasters: pods_that_cannot_reach_each_other_are_named;
     Verdicts, OwnSmall: an_api_server_without_memory_is_named;
@@ -41,15 +41,15 @@ fn assert_fails(bench: &Bench, file: &str, reason: &[&str]) -> Finished {
     run
 }
 
-fn the_users_own_checks_pass_until_an_open_connection_hangs(bench: Bench) {
+fn the_users_custom_checks_pass_until_an_open_connection_hangs(bench: Bench) {
     assert_fails(
         &bench,
-        "own-checks/all.yaml",
+        "custom-checks/all.yaml",
         &["step 20", "the open connection hangs"],
     );
 }
 
-fn failed_requests_to_an_application_violate_its_error_share(bench: Bench) {
+fn failed_requests_to_an_application_violate_its_error_rate(bench: Bench) {
     let reason = ["% of the attempts to use http://master1:30081/ failed (limit 1 %)"];
     let run = assert_fails(&bench, "half-of-the-pods.yaml", &reason);
     // The pods on the other worker keep answering.
@@ -71,7 +71,7 @@ fn an_etcd_machine_that_is_cut_off_gives_stale_reads(bench: Bench) {
 fn a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work(bench: Bench) {
     assert_fails(
         &bench,
-        "own-checks/open-connection-hangs.yaml",
+        "custom-checks/open-connection-hangs.yaml",
         &["step 5", "the open connection hangs"],
     );
 }
@@ -79,7 +79,7 @@ fn a_connection_to_a_pod_on_a_lost_node_hangs_although_new_ones_work(bench: Benc
 fn a_pod_whose_token_is_rejected_has_no_api(bench: Bench) {
     assert_fails(
         &bench,
-        "own-checks/token-rejected.yaml",
+        "custom-checks/token-rejected.yaml",
         &["the API from a pod on master1", "401"],
     );
 }
@@ -267,7 +267,7 @@ fn a_statefulset_that_does_not_replace_a_pod_is_explained(bench: Bench) {
     assert!(log.contains("cleaned up"), "{log}");
 }
 
-fn two_balancers_with_the_virtual_address_are_named(bench: Bench) {
+fn two_balancers_with_the_virtual_ip_are_named(bench: Bench) {
     let reason = [
         "step 4",
         "balancer1 and balancer2 have the virtual address at the same time",

@@ -204,7 +204,7 @@ impl ScheduledFault {
 impl Shape {
     pub(super) fn of(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
-        let has_address = cluster.virtual_address.is_some();
+        let has_address = cluster.virtual_ip.is_some();
         Self {
             members: cluster.members().count(),
             masters: cluster.masters().count(),

@@ -100,7 +100,7 @@ impl Balancer {
                 balancer.spreads_connections = !lines::prefers_one_server(&file.text);
                 files.push(file);
             }
-            if cluster.virtual_address.is_some() {
+            if cluster.virtual_ip.is_some() {
                 let own = settings.keepalived.get(index);
                 let own = own.or(settings.keepalived.first());
                 files.extend(render_keepalived(own, &variables(balancer.port))?);
@@ -230,7 +230,7 @@ fn variables(
     };
     let peers = cluster.balancers().filter(|peer| peer.ip != machine.ip);
     let peer_ips: Vec<String> = peers.map(|peer| peer.ip.to_string()).collect();
-    let virtual_ip = cluster.virtual_address.map(|ip| ip.to_string());
+    let virtual_ip = cluster.virtual_ip.map(|ip| ip.to_string());
     context! {
         address => listen_address(cluster, machine).to_string(),
         port => port,
@@ -252,7 +252,7 @@ fn variables(
 fn listen_address(cluster: &Cluster, machine: &Machine) -> Ipv4Addr {
     if machine.role == Role::Worker {
         Ipv4Addr::LOCALHOST
-    } else if cluster.virtual_address.is_some() {
+    } else if cluster.virtual_ip.is_some() {
         // A standby cannot bind to the virtual IP, which it does not hold.
         Ipv4Addr::UNSPECIFIED
     } else {

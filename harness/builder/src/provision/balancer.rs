@@ -57,7 +57,7 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
             .script(machine, "balancer", include_str!("balancer.sh"), &args)
             .await?;
     }
-    if provisioner.cluster.virtual_address.is_none() {
+    if provisioner.cluster.virtual_ip.is_none() {
         return Ok(());
     }
     confine(provisioner, machine, "keepalived").await?;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the configuration of keepalived, and starts it: keepalived.sh VERB VIRTUAL-ADDRESS/PREFIX OWN-ADDRESS API-PORT SECONDS
+# Checks the configuration of keepalived, and starts it: keepalived.sh VERB VIRTUAL-IP/PREFIX OWN-ADDRESS API-PORT SECONDS
 set -euo pipefail
 verb=$1 address=$2 own=$3 port=$4 patience=$5
 interface=$(ip -o -4 address show to "$own" | awk '{ print $2; exit }')

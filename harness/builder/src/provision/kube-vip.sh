@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Adds kube-vip as a static pod, with the manifest that kube-vip itself suggests: kube-vip.sh VIRTUAL-ADDRESS OWN-ADDRESS
+# Adds kube-vip as a static pod, with the manifest that kube-vip itself suggests: kube-vip.sh VIRTUAL-IP OWN-ADDRESS
 set -euo pipefail
 address=$1 own=$2
 program=/usr/local/bin/kube-vip

@@ -106,7 +106,7 @@ pub(super) static LOAD_BALANCER: Table = Table {
         Field::optional(
             "keepalived: keepalived.conf",
             "Path of a keepalived configuration template, or one path per balancer. Scripts go in the same directory. Needs a \
-             `virtual-address`. On the masters, it runs without a proxy unless you also name `haproxy` or `nginx`. Default: built in",
+             `virtual-ip`. On the masters, it runs without a proxy unless you also name `haproxy` or `nginx`. Default: built in",
             || json!({ "oneOf": [text_schema(), { "type": "array", "items": text_schema(), "minItems": 1 }] }),
         ),
         Field::optional(
@@ -288,7 +288,7 @@ fn misfit(
 ) -> Option<(&'static str, String, &'static str)> {
     const LOCAL: &str = "extend `stacked-3-local-balancers`, or remove `on`";
     let has = |role| cluster.of_role(role).next().is_some();
-    let has_address = cluster.virtual_address.is_some();
+    let has_address = cluster.virtual_ip.is_some();
     let files = settings.keepalived.len();
     let balancers = cluster.balancers().count();
     if settings.on_workers && (has_address || has(Role::Balancer)) {

@@ -60,7 +60,7 @@ static TOPOLOGY: Table = Table {
             || kubernetes::KUBERNETES.schema(),
         ),
         Field::optional(
-            "virtual-address: 172.27.11.200",
+            "virtual-ip: 172.27.11.200",
             "Address of the API that keepalived moves between several balancers. Without balancers, the masters share it",
             network::address_schema,
         ),
@@ -106,19 +106,19 @@ fn decode(
         // A base that was not found may have another network.
         None => complete.then_some(DEFAULT_NETWORK),
     };
-    let virtual_address = fields.read("virtual-address", problems, |n, p| {
+    let virtual_ip = fields.read("virtual-ip", problems, |n, p| {
         Some((network::decode_address(n, p)?, n))
     });
     let on = fields.get("load-balancer").and_then(|node| node.get("on"));
     scope.balancers_on_workers = on.is_some();
     let machines = fields.read("machines", problems, |node, problems| {
-        let shared = virtual_address.map(|(address, _)| address);
+        let shared = virtual_ip.map(|(address, _)| address);
         let machines = machine::decode(node, network, shared, complete, scope, problems);
         roles::check(
             node,
             scope,
             machines.as_ref(),
-            virtual_address,
+            virtual_ip,
             network?,
             problems,
         );
@@ -166,7 +166,7 @@ fn decode(
     let origin = Origin::Built(Arc::new(recipe.clone()));
     let mut cluster = Cluster {
         any_network: fields.get("network").is_none(),
-        virtual_address: virtual_address.map(|(address, _)| address),
+        virtual_ip: virtual_ip.map(|(address, _)| address),
         balancer: Some(recipe.load_balancer.kind()),
         network_plugin: Some(recipe.kubernetes.network_plugin.clone()),
         pod_subnet: Some(recipe.kubernetes.pod_subnet),

@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn cluster_file_yields_a_cluster_that_is_not_disposable() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let text = "name: lab\nmay-be-broken: true\ndistribution: kubeadm\n\
+        let text = "name: lab\nallow-disruption: true\ndistribution: kubeadm\n\
                     api: https://192.0.2.100:6443\nnetwork: 192.0.2.0/24\n\
                     machines: { master1: { role: master, ip: 192.0.2.11, ssh: master1 } }";
         std::fs::write(&file, text).unwrap();
@@ -247,6 +247,6 @@ mod tests {
         let cluster = plan("kill-each-master", &options);
         assert!(!cluster.disposable);
         assert!(Recipe::of(&cluster).is_none());
-        assert_eq!(cluster.virtual_address, Some([192, 0, 2, 100].into()));
+        assert_eq!(cluster.virtual_ip, Some([192, 0, 2, 100].into()));
     }
 }

@@ -13,12 +13,12 @@ pub(super) fn check(
     node: &Node,
     scope: &Scope,
     machines: Option<&IndexMap<MachineName, Machine>>,
-    virtual_address: Option<(Ipv4Addr, &Node)>,
+    virtual_ip: Option<(Ipv4Addr, &Node)>,
     net: Ipv4Net,
     problems: &mut Problems,
 ) {
     let balancers = scope.of(&[Role::Balancer]);
-    if let Some((address, own)) = virtual_address {
+    if let Some((address, own)) = virtual_ip {
         network::check_address(address, net, true, &own.place, problems);
         if let Some(machine) = machines
             .into_iter()
@@ -48,13 +48,13 @@ pub(super) fn check(
         problems
             .error(place, format!("there is already a balancer: {first}"))
             .fix(format!(
-                "keep one of them, or add `virtual-address: {address}`, which moves between them"
+                "keep one of them, or add `virtual-ip: {address}`, which moves between them"
             ));
     }
     for role in [Role::Balancer, Role::Master] {
         // With a virtual address, the masters can be their own balancers. So can the workers.
         let is_needed =
-            role == Role::Master || virtual_address.is_none() && !scope.balancers_on_workers;
+            role == Role::Master || virtual_ip.is_none() && !scope.balancers_on_workers;
         if is_needed && scope.knows_roles() && scope.of(&[role]).is_empty() {
             let problem = format!("the topology has no {role}");
             problems

@@ -23,7 +23,7 @@ fn plan_with(argument: &str, distribution: &str, scenario: &str) -> (Option<i32>
     })
     .concat();
     let cluster = format!(
-        "name: theirs\nmay-be-broken: false\ndistribution: {distribution}\napi: https://198.51.100.9:6443\nnetwork: 198.51.100.0/24\n\
+        "name: theirs\nallow-disruption: false\ndistribution: {distribution}\napi: https://198.51.100.9:6443\nnetwork: 198.51.100.0/24\n\
          machines:\n{machines}"
     );
     std::fs::write(folder.path().join("cluster.yaml"), cluster).unwrap();

@@ -108,7 +108,7 @@ partition: { on: master1, from: chosen } => 0: no earlier step has chosen machin
 expire: { on: master1, certificate: apiserver }; reboot: master1 => 1: cannot `reboot master1` while `expire apiserver` is active there, since line 4 => write `- restore: master1`
 kill: majority; run: { command: x, within: 1m, on: one-master }; start: chosen => 2: one-master from line 5 is not off => write `- start: victim` (with `majority as victim` on line 4) instead
 kill: vip-holder => 0: the cluster has no virtual address => use the topology `stacked-3-vip`
-expect: { virtual-address: held, within: 1m } => 0: the cluster has no virtual address => use the topology
+expect: { virtual-ip: held, within: 1m } => 0: the cluster has no virtual address => use the topology
 kill: worker-of sh-cgi => 0: `worker-of` selects no machine out of 0 workers => use a topology
 stop-service: { service: etcd, on: master1 }; kill-service: { service: etcd, on: masters } => 1: cannot `kill-service etcd on master1` while `stop-service etcd` is active there => write `- restore
 kill: master1; stop-service: { service: etcd, on: master1 } => 1: master1 has been off since line 4 => write

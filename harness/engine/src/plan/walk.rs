@@ -241,7 +241,7 @@ impl<'a> Walk<'a> {
                 "Quorate cannot see which masters the balancers on the workers use",
                 "check the masters with `api: reachable` and `on`",
             ),
-            Some(Requirement::VirtualAddress) => self.has_virtual_address(),
+            Some(Requirement::VirtualIp) => self.has_virtual_ip(),
             _ => Ok(()),
         }
     }
@@ -261,8 +261,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn has_virtual_address(&self) -> Result<(), Problem> {
-        match self.cluster.virtual_address {
+    fn has_virtual_ip(&self) -> Result<(), Problem> {
+        match self.cluster.virtual_ip {
             Some(_) => Ok(()),
             None => invalid(
                 "the cluster has no virtual address",
@@ -400,7 +400,7 @@ impl<'a> Walk<'a> {
     /// How many machines a part chooses out of so many. Fails if there are too few.
     fn size(&self, part: ChoiceRule, of: usize) -> Result<usize, Problem> {
         if part == ChoiceRule::VipHolder {
-            self.has_virtual_address()?;
+            self.has_virtual_ip()?;
         }
         let what = part.among(self.cluster.roles());
         if part.size(of) == 0 {

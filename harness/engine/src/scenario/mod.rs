@@ -191,14 +191,14 @@ impl Scenario {
     }
 
     /// Fails if it would run on a cluster of the user's that must not be broken.
-    pub fn may_break_cluster(&self) -> Result<(), Problem> {
+    pub fn check_disruption_allowed(&self) -> Result<(), Problem> {
         match self.cluster.attachment() {
-            Some(attachment) if !attachment.may_be_broken => Err(Problem::new(
+            Some(attachment) if !attachment.allow_disruption => Err(Problem::new(
                 format!(
                     "{} does not allow Quorate to break the cluster",
                     attachment.file.display()
                 ),
-                "if you can afford to lose it, write `may-be-broken: true` there",
+                "if you can afford to lose it, write `allow-disruption: true` there",
             )),
             _ => Ok(()),
         }

@@ -229,7 +229,7 @@ impl fmt::Display for Step {
                     write!(f, "run `{}`", procedure.title())?;
                     on.iter().try_for_each(|on| write!(f, " on {on}"))?;
                 }
-                f.write_str(if procedure.at_once { " at once" } else { "" })?;
+                f.write_str(if procedure.parallel { " at once" } else { "" })?;
                 repairs
                     .iter()
                     .try_for_each(|on| write!(f, " to repair {on}"))?;

@@ -9,7 +9,7 @@ use quorate_steps::check::{KEYS as CHECKS, syntax as check};
 use quorate_steps::fault;
 use quorate_steps::fault::Changes;
 use quorate_syntax::workload;
-use quorate_syntax::{Table, duration, name, share, size, target};
+use quorate_syntax::{Table, duration, name, percentage, size, target};
 use serde_json::Value as Json;
 
 use super::{SCENARIOS, ShippedScenario};
@@ -128,7 +128,7 @@ fn value(key: &str, schema: &Json) -> String {
         ),
         ("pattern", duration::schema(), "duration"),
         ("pattern", size::schema(), "size"),
-        ("pattern", share::schema(), "percentage"),
+        ("pattern", percentage::schema(), "percentage"),
     ];
     if let Some((_, _, name)) = kinds
         .iter()

@@ -48,8 +48,8 @@ fn at_least_counts_only_pods_that_run() {
 }
 
 #[test]
-fn zero_error_share_fails_on_any_failed_request() {
-    let text = "always: [{ api: { error-share-below: 0% } }]\nsteps: [{ hold: 1m }]";
+fn zero_error_rate_fails_on_any_failed_request() {
+    let text = "always: [{ api: { error-rate-below: 0% } }]\nsteps: [{ hold: 1m }]";
     check(text, &[], Passed);
     check(text, &[(10.0..11.0, ApiDown)], Failed);
 }

@@ -49,8 +49,8 @@ fn a_step_must_fail_and_no_other() {
 #[test]
 fn an_invariant_must_be_violated_and_no_other() {
     let outage = |limit| format!("api: {{ outage-below: {limit} }}");
-    let errors = "api: { error-share-below: 1% }";
-    let more_errors = "api: { error-share-below: 2% }";
+    let errors = "api: { error-rate-below: 1% }";
+    let more_errors = "api: { error-rate-below: 2% }";
     for (always, verdict, counts_as) in [
         (format!("{{ {}, {LINK} }}", outage("5s")), Failed, Passed),
         (format!("{{ {}, {LINK} }}", outage("1m")), Passed, Failed),
@@ -100,7 +100,7 @@ fn a_broken_run_stays_broken() {
 
 #[test]
 fn mistakes_are_refused_with_a_fix() {
-    let limits = "api: { outage-below: 5s, error-share-below: 1% }";
+    let limits = "api: { outage-below: 5s, error-rate-below: 1% }";
     for (text, fix) in [
         (
             format!("steps: [{{ {TRUE}, known-failure: soon }}]"),

@@ -90,7 +90,7 @@ fn mistakes_in_invariants_are_explained() {
         ("api: balanced", "cannot be an invariant"),
         ("writes: stopped", "cannot be an invariant"),
         ("writes: present", "cannot be an invariant"),
-        ("virtual-address: held", "cannot be an invariant"),
+        ("virtual-ip: held", "cannot be an invariant"),
         ("lease: kube-scheduler, is: moved", "cannot be an invariant"),
         ("etcd: healthy, members: 4", "has only 3 etcd members"),
         ("node: balancer1, is: ready", "is not a master or a worker"),

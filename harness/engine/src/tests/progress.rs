@@ -38,7 +38,7 @@ fn a_reason_to_wait_is_reported_once() {
 #[test]
 fn a_wait_for_more_requests_is_reported_once_after_a_second() {
     let log = log(
-        "always: [{ api: { error-share-below: 1% } }]\nsteps: [{ hold: 3s }, { isolate: worker1 }]",
+        "always: [{ api: { error-rate-below: 1% } }]\nsteps: [{ hold: 3s }, { isolate: worker1 }]",
         &[],
     );
     let ended = log

@@ -220,7 +220,7 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
         Invariant::OutageBelow(Traffic::Writes, bound) => writes.longest_gap >= *bound,
         Invariant::OutageBelow(Traffic::Watch, bound) => watch.longest_gap >= *bound,
         Invariant::OutageBelow(on, bound) => requests(on).any(|it| it.longest_outage >= *bound),
-        Invariant::ErrorShareBelow(on, bound) => {
+        Invariant::ErrorRateBelow(on, bound) => {
             requests(on).any(|it| 100.0 * it.failed as f64 / it.samples as f64 >= bound.0)
         }
         Invariant::LatencyBelow(on, bound) => {

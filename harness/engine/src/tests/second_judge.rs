@@ -84,7 +84,7 @@ fn log(scenario: &Scenario, events: &[Event]) -> String {
             EventKind::Pod(_)
                 | EventKind::Progress { .. }
                 | EventKind::ComponentLease { .. }
-                | EventKind::VirtualAddress { .. }
+                | EventKind::VirtualIp { .. }
         )
     });
     lines.extend(needed.map(|it| serde_json::to_string(it).unwrap()));

@@ -113,7 +113,7 @@ fn a_slow_host_gets_more_time_for_everything() {
             "",
         );
     };
-    let share = "{ api: { error-share-below: 1% } }";
+    let share = "{ api: { error-rate-below: 1% } }";
     passes(
         "",
         "{ expect: { api: reachable, within: 2s } }",

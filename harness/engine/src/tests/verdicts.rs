@@ -266,7 +266,7 @@ fn a_share_of_errors_is_no_outage() {
         Some((Duration::ZERO, true))
     );
     let text =
-        "always: [{ api: { connection: new, error-share-below: 10% } }]\nsteps: [{ hold: 20s }]";
+        "always: [{ api: { connection: new, error-rate-below: 10% } }]\nsteps: [{ hold: 20s }]";
     assert_verdict(
         text,
         &timeline,
@@ -397,7 +397,7 @@ fn a_pod_that_has_ended_is_no_replica() {
 fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
     for (invariant, missing) in [
         (
-            "http: { url: 'http://master1/', outage-below: 5s, error-share-below: 1% }",
+            "http: { url: 'http://master1/', outage-below: 5s, error-rate-below: 1% }",
             AppDown,
         ),
         ("deployment: late, pods: 4", Undeployed),
@@ -507,7 +507,7 @@ fn a_client_without_power_has_no_outage() {
 fn a_host_that_does_not_let_quorate_run_is_not_blamed_on_the_cluster() {
     let text = |limit| {
         format!(
-            "always: [{{ api: {{ outage-below: {limit}, error-share-below: 1% }} }}]\nsteps: [{{ hold: 30s }}]"
+            "always: [{{ api: {{ outage-below: {limit}, error-rate-below: 1% }} }}]\nsteps: [{{ hold: 30s }}]"
         )
     };
     // Requests are under way when it begins, and have run into their time limit when it ends.
@@ -766,7 +766,7 @@ fn api_threshold_covers_a_stalled_connection_to_any_master() {
             "outage-below: 15s",
             "outage-below: 15s, connection: reused",
             "outage-below: 15s, from: worker1",
-            "error-share-below: 10%",
+            "error-rate-below: 10%",
         ] {
             assert_verdict(&text(keys), &stall, Failed, &client);
         }

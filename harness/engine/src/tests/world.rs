@@ -691,11 +691,11 @@ impl<'a> Script<'a> {
         }));
         let running = cluster
             .address_candidates()
-            .filter(|it| cluster.virtual_address.is_some() && !self.is_off(&it.name));
+            .filter(|it| cluster.virtual_ip.is_some() && !self.is_off(&it.name));
         states.extend(
             (0..)
                 .zip(running)
-                .map(|(index, it)| EventKind::VirtualAddress {
+                .map(|(index, it)| EventKind::VirtualIp {
                     machine: it.name.to_string(),
                     held: index == 0,
                 }),
@@ -1058,7 +1058,7 @@ impl World for Script<'_> {
         let all: Vec<_> = self.scenario.cluster.machines.keys().cloned().collect();
         self.recorder.record(EventKind::Procedure {
             machines: on.unwrap_or(&all).iter().map(ToString::to_string).collect(),
-            at_once: procedure.at_once,
+            parallel: procedure.parallel,
             since: None,
         });
         ended.ok_or(Failure::Interrupted)?;

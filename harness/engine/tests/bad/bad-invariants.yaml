@@ -2,14 +2,14 @@ name: bad-invariants
 topology: stacked-3
 always:
   - api: {}
-  - api: { error-share-below: 5 }
-  - api: { error-share-below: 101%, latency-p99-below: 2 }
+  - api: { error-rate-below: 5 }
+  - api: { error-rate-below: 101%, latency-p99-below: 2 }
   - writes: { none-lost: false }
   - writes: { none-lots: true }
   - watch: continuous
   - watch: { outage-below: 30 }
   - http: { url: "http://master1:30081/" }
-  - http: { url: "http://master1:30081/", error-share-below: 1 }
+  - http: { url: "http://master1:30081/", error-rate-below: 1 }
 steps:
   - expect: { writes: gone, within: 10s }
   - expect: { lease: kube-schedulr, is: moved, within: 10s }

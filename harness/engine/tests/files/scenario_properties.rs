@@ -222,7 +222,7 @@ fn etcd_runs_on_etcd_machines_or_else_on_masters() {
 }
 
 #[test]
-fn an_inherited_virtual_address_moves_to_another_network_with_the_machines() {
+fn an_inherited_virtual_ip_moves_to_another_network_with_the_machines() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("moved.yaml");
     fs::write(&path, "extends: stacked-3-vip\nnetwork: 10.9.8.0/24\n").unwrap();
@@ -361,7 +361,7 @@ fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
 #[test]
 fn a_machine_with_only_a_role_gets_an_address_that_nobody_has() {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
-    let text = "extends: stacked-3-vip\nvirtual-address: 172.27.11.2\n\
+    let text = "extends: stacked-3-vip\nvirtual-ip: 172.27.11.2\n\
         machines: { a: { role: worker }, b: { role: worker, ip: 172.27.11.3 }, c: { role: worker } }";
     fs::write(&file, text).unwrap();
     let topology =

@@ -4,13 +4,13 @@ topology:
   workload: two-kinds.yaml
   kubernetes: { version: 1.34, network-plugin: calico }
 always:
-  - api: { outage-below: 15s, error-share-below: 0.5%, latency-p99-below: 2s }
-  - api: { error-share-below: 5% }
+  - api: { outage-below: 15s, error-rate-below: 0.5%, latency-p99-below: 2s }
+  - api: { error-rate-below: 5% }
   - writes: { none-lost: true }
   - watch: { none-missed: true, none-repeated: true, outage-below: 30s }
   - writes: acknowledged
   - not: { etcd: leaderless }
-  - http: { url: "http://master1:30081/", outage-below: 10s, error-share-below: 1% }
+  - http: { url: "http://master1:30081/", outage-below: 10s, error-rate-below: 1% }
 load: { writes: 200 }
 finally:
   - run: { command: "true", within: 10s }

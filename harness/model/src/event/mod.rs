@@ -701,7 +701,7 @@ pub enum EventKind {
         machines: Vec<String>,
         /// Whether it ran on all of them at the same time.
         #[serde(default)]
-        at_once: bool,
+        parallel: bool,
         /// When it began, by the host's clock.
         since: Option<Timestamp>,
     },
@@ -772,7 +772,7 @@ pub enum EventKind {
         holder: Option<String>,
     },
     /// Whether a machine has the virtual address of the API.
-    VirtualAddress {
+    VirtualIp {
         /// The name of the machine.
         machine: String,
         /// Whether it has the address now.

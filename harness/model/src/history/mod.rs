@@ -479,7 +479,7 @@ impl History {
                 });
                 holders.push((event.wall, holder));
             }
-            EventKind::VirtualAddress { machine, held } => {
+            EventKind::VirtualIp { machine, held } => {
                 self.addressed
                     .insert(machine.clone(), LastSeen::new(event.at, held));
                 if *held && self.moves.last().is_none_or(|(_, last)| last != machine) {

@@ -23,7 +23,7 @@ mod route;
 mod sampler;
 mod stream;
 mod under_way;
-mod virtual_address;
+mod virtual_ip;
 pub mod watch;
 mod writer;
 
@@ -222,9 +222,9 @@ impl Observers {
         for app in subjects.apps.into_iter().chain(&usual) {
             clients.start(app, cluster, fleet)?;
         }
-        if let Some(address) = cluster.virtual_address {
+        if let Some(address) = cluster.virtual_ip {
             for machine in cluster.address_candidates() {
-                let watch = virtual_address::watch(
+                let watch = virtual_ip::watch(
                     address,
                     machine.name.clone(),
                     Arc::clone(fleet),

@@ -146,7 +146,7 @@ impl Describer {
         let (subject, state) = match what {
             EventKind::Etcd(Etcd { machine, .. })
             | EventKind::Readyz(Readyz { machine, .. })
-            | EventKind::VirtualAddress { machine, .. } => (machine.clone(), text.clone()),
+            | EventKind::VirtualIp { machine, .. } => (machine.clone(), text.clone()),
             EventKind::Test(test) => (test.id.clone(), text.clone()),
             EventKind::Unsent { client, .. } => (client.to_string(), text.clone()),
             // An error that cuts one watch usually cuts all of them, and repeats with every attempt
@@ -176,7 +176,7 @@ impl Describer {
                 format!("to use the cluster, run: kubectl --kubeconfig {path} get nodes")
             }
             EventKind::Machine { machine, state, .. } => format!("machine {machine} is {state}"),
-            EventKind::VirtualAddress { machine, held } => {
+            EventKind::VirtualIp { machine, held } => {
                 let has = if *held { "has" } else { "does not have" };
                 format!("{machine} {has} the virtual address")
             }
@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn the_virtual_address_is_news_only_when_it_moves() {
+    fn the_virtual_ip_is_news_only_when_it_moves() {
         let mut log = LogBuilder::new("moves");
         for (at, machine, held) in [
             (1.0, "lb1", true),
@@ -487,7 +487,7 @@ mod tests {
         ] {
             log.add(
                 at,
-                EventKind::VirtualAddress {
+                EventKind::VirtualIp {
                     machine: machine.to_owned(),
                     held,
                 },

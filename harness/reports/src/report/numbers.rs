@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn the_virtual_address_moves_from_the_machine_with_the_fault() {
+    fn the_virtual_ip_moves_from_the_machine_with_the_fault() {
         let mut log = LogBuilder::new("moves");
         for (at, machine, held) in [
             (1.0, "lb1", true),
@@ -432,7 +432,7 @@ mod tests {
         ] {
             log.add(
                 at,
-                EventKind::VirtualAddress {
+                EventKind::VirtualIp {
                     machine: machine.to_owned(),
                     held,
                 },

@@ -45,8 +45,8 @@ pub(super) fn restarts(
             .iter()
             .filter(|event| from < event.at && event.at <= to)
     };
-    let Some(at_once) = events().find_map(|event| match event.what {
-        EventKind::Procedure { at_once, .. } => Some(at_once),
+    let Some(parallel) = events().find_map(|event| match event.what {
+        EventKind::Procedure { parallel, .. } => Some(parallel),
         _ => None,
     }) else {
         return Vec::new();
@@ -77,7 +77,7 @@ pub(super) fn restarts(
             let next = later
                 .iter()
                 .find(|(_, other, _)| *other == machine)
-                .or(later.first().filter(|_| !at_once));
+                .or(later.first().filter(|_| !parallel));
             let end = next.map_or(to, |(at, ..)| *at);
             // A request that hangs may only fail during the next restart.
             let requests = history.requests.iter();
@@ -130,7 +130,7 @@ mod tests {
             20.0,
             EventKind::Procedure {
                 machines: Vec::new(),
-                at_once: false,
+                parallel: false,
                 since: None,
             },
         );
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn restarts_on_different_machines_overlap_only_if_the_step_runs_at_once() {
-        for (at_once, expected) in [(true, [20.0, 20.0]), (false, [3.0, 20.0])] {
+        for (parallel, expected) in [(true, [20.0, 20.0]), (false, [3.0, 20.0])] {
             let mut log = LogBuilder::new("restarts");
             for (at, machine) in [(2.0, "m1"), (3.0, "m2")] {
                 let restart = EventKind::Restart {
@@ -181,7 +181,7 @@ mod tests {
                 20.0,
                 EventKind::Procedure {
                     machines,
-                    at_once,
+                    parallel,
                     since: None,
                 },
             );

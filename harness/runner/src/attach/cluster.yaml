@@ -1,7 +1,7 @@
 # A cluster for `quorate run --cluster`, as `quorate attach` found it. Correct what is wrong.
 name: {{ name }}
 # Quorate injects faults only if this is `true`. Set it only for a cluster that you can afford to lose.
-may-be-broken: false
+allow-disruption: false
 distribution: {{ distribution }}
 # The address that clients use for the API, or `masters` if they use any master that answers.
 api: {{ api }}

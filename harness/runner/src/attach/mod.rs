@@ -147,7 +147,7 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     let attachment = Attachment {
         file,
         text: String::new(),
-        may_be_broken: false,
+        allow_disruption: false,
         api: None,
         kubeconfig: None,
         vagrant,

@@ -82,7 +82,7 @@ fn a_cluster_file_can_be_read_back() {
     )
     .unwrap();
     assert_eq!(cluster.machines.len(), 3);
-    assert!(!cluster.attachment().unwrap().may_be_broken);
+    assert!(!cluster.attachment().unwrap().allow_disruption);
 }
 
 #[test]

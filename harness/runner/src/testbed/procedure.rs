@@ -39,7 +39,7 @@ pub(crate) async fn run(
         let runs = machines
             .iter()
             .map(|machine| run_on(testbed, name, procedure, Some(machine), cancel));
-        if procedure.at_once {
+        if procedure.parallel {
             // An error on one machine must not stop the command halfway on another.
             return join_all(runs).await.into_iter().collect();
         }
@@ -56,7 +56,7 @@ pub(crate) async fn run(
     let machines = on.unwrap_or(&all).iter().map(ToString::to_string).collect();
     testbed.recorder.record(EventKind::Procedure {
         machines,
-        at_once: procedure.at_once,
+        parallel: procedure.parallel,
         since,
     });
     // The reason quotes the output, which may have a Secret that the command has just created.

@@ -17,7 +17,7 @@ use super::test_namespace;
 /// The pause before a failed request is repeated.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How many objects are deleted at a time.
-const AT_ONCE: usize = 16;
+const PARALLEL: usize = 16;
 
 /// How much of what the observers wrote is deleted.
 #[derive(Clone, Copy, PartialEq)]
@@ -102,5 +102,5 @@ where
         .filter_map(|it| it.metadata.name)
         .collect();
     let names = stream::iter(names).map(Ok);
-    names.try_for_each_concurrent(AT_ONCE, &delete).await
+    names.try_for_each_concurrent(PARALLEL, &delete).await
 }

@@ -26,7 +26,7 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(360);
 const IN_FLIGHT: Duration = Duration::from_secs(30);
 
 /// How many objects are read at a time.
-const AT_ONCE: usize = 16;
+const PARALLEL: usize = 16;
 
 /// Helm keeps each revision of a release in a Secret. The name of the first has these two parts
 /// around the name of the release.
@@ -159,7 +159,7 @@ async fn identify(client: &Client, owned: &mut OwnedObjects) {
         let found = within(ANSWER_TIMEOUT, "answer", objects::get(client, it)).await;
         Some((it.to_string(), found.ok()??.uid()?))
     });
-    let found: Vec<_> = stream::iter(each).buffered(AT_ONCE).collect().await;
+    let found: Vec<_> = stream::iter(each).buffered(PARALLEL).collect().await;
     owned.uids.extend(found.into_iter().flatten());
 }
 

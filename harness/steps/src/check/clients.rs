@@ -5,7 +5,7 @@ use quorate_model::text::quoted;
 use quorate_model::{App, MachineName, Role, Target};
 use quorate_syntax::table::{Field, Table, Words, number_schema, text_schema};
 use quorate_syntax::{
-    Node, Problems, Scope, did_you_mean, duration, flow, name, share, target, text,
+    Node, Problems, Scope, did_you_mean, duration, flow, name, percentage, target, text,
 };
 use serde_json::{Value as Json, json};
 
@@ -19,10 +19,10 @@ pub(super) const OUTAGE: Field = Field::optional(
     "Every time in which a client has no success is shorter than this",
     duration::schema,
 );
-const ERROR_SHARE: Field = Field::optional(
-    "error-share-below: 5%",
+const ERROR_RATE: Field = Field::optional(
+    "error-rate-below: 5%",
     "The share of failed requests, over the whole scenario, is smaller than this. `0%`: no request fails",
-    share::schema,
+    percentage::schema,
 );
 const LATENCY: Field = Field::optional(
     "latency-p99-below: 2s",
@@ -125,7 +125,7 @@ pub(super) static API: Shape = Shape {
     },
     limits: Table {
         what: "`api`",
-        fields: &[OUTAGE, ERROR_SHARE, LATENCY, FROM, RATE, CONNECTION],
+        fields: &[OUTAGE, ERROR_RATE, LATENCY, FROM, RATE, CONNECTION],
     },
 };
 
@@ -144,7 +144,7 @@ pub(super) static HTTP: Shape = Shape {
         fields: &[
             URL,
             OUTAGE,
-            ERROR_SHARE,
+            ERROR_RATE,
             LATENCY,
             FROM,
             RATE,
@@ -163,7 +163,7 @@ pub(super) static TCP: Shape = Shape {
     },
     limits: Table {
         what: "`tcp`",
-        fields: &[ADDRESS, OUTAGE, ERROR_SHARE, LATENCY, FROM, RATE],
+        fields: &[ADDRESS, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE],
     },
 };
 
@@ -175,7 +175,7 @@ pub(super) static LOOKUP: Shape = Shape {
     },
     limits: Table {
         what: "`lookup`",
-        fields: &[NAME, OUTAGE, ERROR_SHARE, LATENCY, FROM, RATE],
+        fields: &[NAME, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE],
     },
 };
 

@@ -95,7 +95,7 @@ pub enum Requirement<'a> {
     /// A balancer that spreads the requests of this host.
     Balancing,
     /// A virtual address.
-    VirtualAddress,
+    VirtualIp,
     /// The cluster's DNS.
     Dns,
 }

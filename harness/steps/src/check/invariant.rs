@@ -12,10 +12,10 @@ use quorate_model::{
 use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
-use quorate_syntax::share::Share;
+use quorate_syntax::percentage::Percentage;
 use quorate_syntax::table::{Field, Fields, Table, Words, list};
 use quorate_syntax::yaml::Node;
-use quorate_syntax::{Problems, beside, duration, known_failure, name, share};
+use quorate_syntax::{Problems, beside, duration, known_failure, name, percentage};
 use serde_json::{Value as Json, json};
 
 use super::clients::{Shape, true_schema};
@@ -61,7 +61,7 @@ pub enum Invariant {
     /// Every interruption is shorter than this.
     OutageBelow(Traffic, Duration),
     /// The share of failed requests is smaller than this.
-    ErrorShareBelow(Traffic, Share),
+    ErrorRateBelow(Traffic, Percentage),
     /// The p99 latency is lower than this.
     LatencyBelow(Traffic, Duration),
     /// No acknowledged write to this application, or to the API, is missing at the end. Those to
@@ -504,7 +504,7 @@ fn decode_limit(
             }
             Invariant::OutageBelow(on, bound)
         }
-        "error-share-below" => Invariant::ErrorShareBelow(on, share::decode(node, problems)?),
+        "error-rate-below" => Invariant::ErrorRateBelow(on, percentage::decode(node, problems)?),
         "latency-p99-below" => {
             let bound = duration::decode(node, problems)?;
             if bound >= ANSWER_TIMEOUT {
@@ -581,7 +581,7 @@ impl Invariant {
     pub fn symptom(&self) -> Symptom {
         let kind = match self {
             Self::Stays(check) => return check.symptom(),
-            Self::OutageBelow(on, _) | Self::ErrorShareBelow(on, _) | Self::LatencyBelow(on, _) => {
+            Self::OutageBelow(on, _) | Self::ErrorRateBelow(on, _) | Self::LatencyBelow(on, _) => {
                 match on
                     .clients()
                     .iter()
@@ -611,7 +611,7 @@ impl Invariant {
     pub fn traffic(&self) -> Option<&Traffic> {
         match self {
             Self::OutageBelow(on, _)
-            | Self::ErrorShareBelow(on, _)
+            | Self::ErrorRateBelow(on, _)
             | Self::LatencyBelow(on, _)
             | Self::WritesNoneLost(on)
             | Self::RefusedAbsent(on)
@@ -823,13 +823,13 @@ impl fmt::Display for Invariant {
                 };
                 write!(f, "{outages} stay below {}", format_duration(*bound))
             }
-            Self::ErrorShareBelow(on, bound) if bound.0 == 0.0 => {
+            Self::ErrorRateBelow(on, bound) if bound.0 == 0.0 => {
                 write!(f, "no request to {on} fails")
             }
-            Self::ErrorShareBelow(on, bound) if !on.is_whole_api() => {
+            Self::ErrorRateBelow(on, bound) if !on.is_whole_api() => {
                 write!(f, "less than {bound} of all attempts to use {on} fail")
             }
-            Self::ErrorShareBelow(_, bound) => {
+            Self::ErrorRateBelow(_, bound) => {
                 write!(f, "less than {bound} of all API requests fail")
             }
             Self::LatencyBelow(on, bound) => {

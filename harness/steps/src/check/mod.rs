@@ -32,7 +32,7 @@ pub mod reach;
 mod replicas;
 mod statement;
 pub mod syntax;
-mod virtual_address;
+mod virtual_ip;
 mod wanted;
 mod writes;
 
@@ -51,7 +51,7 @@ pub use limit::Limit;
 pub use nodes::NodesAre;
 pub use reach::{PodsConnected, network_checks};
 pub use statement::{Check, judge};
-pub use virtual_address::VirtualAddressHeld;
+pub use virtual_ip::VirtualIpHeld;
 
 /// The registry: all checks, in the order of the reference. `not` must be the last.
 pub static KEYS: &[&Key] = &[
@@ -63,7 +63,7 @@ pub static KEYS: &[&Key] = &[
     &replicas::STATEFUL_SET,
     &etcd::KEY,
     &api::KEY,
-    &virtual_address::KEY,
+    &virtual_ip::KEY,
     &certificates::KEY,
     &writes::KEY,
     &lease::KEY,

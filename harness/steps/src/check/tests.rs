@@ -15,7 +15,7 @@ use super::nodes::NodeState;
 use super::replicas::Replicas;
 use super::writes::WritesAre;
 use super::{ApiIs, EtcdIs, LeaseMoved, NodesAre, judge};
-use crate::check::{Check, Invariant, VirtualAddressHeld};
+use crate::check::{Check, Invariant, VirtualIpHeld};
 use crate::fault::testing::action;
 
 mod doubts;
@@ -560,7 +560,7 @@ fn a_deployment_must_run_on_the_given_machines_and_nowhere_else() {
 }
 
 #[test]
-fn exactly_one_running_machine_must_have_the_virtual_address() {
+fn exactly_one_running_machine_must_have_the_virtual_ip() {
     let cluster = load_topology(
         Some(Path::new("../../scenarios/topologies/stacked-3-vip.yaml")),
         &LoadOptions::default(),
@@ -568,7 +568,7 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
     .unwrap();
     let judged = |story: Story| {
         judge(
-            &Check::new(VirtualAddressHeld),
+            &Check::new(VirtualIpHeld),
             &cluster,
             &story.0,
             Moment::from_secs(12.0),
@@ -577,7 +577,7 @@ fn exactly_one_running_machine_must_have_the_virtual_address() {
     let said = |story: Story, machine: &str, held| {
         story.add(
             12.0,
-            EventKind::VirtualAddress {
+            EventKind::VirtualIp {
                 machine: machine.into(),
                 held,
             },
@@ -778,7 +778,7 @@ fn a_procedure_may_have_silenced_kubelets() {
             11.0,
             EventKind::Procedure {
                 machines: vec!["master3".into()],
-                at_once: false,
+                parallel: false,
                 since: None,
             },
         )

@@ -7,19 +7,19 @@ use quorate_model::text::format_duration;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use super::{Check, Limit, Rate, Share, Target, kind, with_parameter};
+use super::{Check, Limit, Rate, Percentage, Target, kind, with_parameter};
 
 /// A request that Quorate sends again and again. End with a check or a limit.
 ///
 /// ```
 /// # use quorate_steps::constructors as quorate;
-/// use quorate::{Requests, Share, Target};
+/// use quorate::{Requests, Percentage, Target};
 ///
 /// let shop = Requests::http("http://master1:30080/")
 ///     .header("Host", "shop.example.com")
 ///     .from(Target::Workers);
 /// let check = shop.clone().reachable();
-/// let limit = shop.error_share_below(Share::percent(5));
+/// let limit = shop.error_rate_below(Percentage::new(5));
 /// ```
 ///
 /// Each kind has only the methods that make sense for it:
@@ -173,9 +173,9 @@ impl<K> Requests<K> {
 
     /// Less than this share of the requests of each client fail. With 0 %, no request fails.
     ///
-    /// YAML: `api: { error-share-below: 5% }`
-    pub fn error_share_below(self, share: Share) -> Limit {
-        limit(self.0, "error-share-below", share)
+    /// YAML: `api: { error-rate-below: 5% }`
+    pub fn error_rate_below(self, share: Percentage) -> Limit {
+        limit(self.0, "error-rate-below", share)
     }
 
     /// The p99 latency of the successful requests is lower than this.
@@ -375,7 +375,7 @@ mod tests {
             Requests::api().from(Target::Workers).unreachable().sample(),
             Requests::api().outage_below(time).sample(),
             Requests::api()
-                .error_share_below(Share::percent(5))
+                .error_rate_below(Percentage::new(5))
                 .sample(),
             Requests::api().latency_p99_below(time).sample(),
             Writes::to_api().none_lost().sample(),

@@ -152,7 +152,7 @@ fn documented_in(folder: &str) -> Vec<Json> {
 /// Values that combine constructors from several files, or that would only repeat other docs.
 fn combinations() -> Vec<Json> {
     let upgrade = Procedure::upgrade("master1")
-        .at_once()
+        .parallel()
         .fails_with("no space left");
     assert_valid(&upgrade);
     let negated = !Check::etcd_healthy();
@@ -203,7 +203,7 @@ fn all_about<K: Clone>(requests: Requests<K>) -> [Json; 5] {
         requests.clone().outage_below(time).sample(),
         requests
             .clone()
-            .error_share_below(Share::percent(0.5))
+            .error_rate_below(Percentage::new(0.5))
             .sample(),
         requests.latency_p99_below(time).sample(),
     ];

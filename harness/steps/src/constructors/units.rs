@@ -6,16 +6,16 @@ use serde::{Serialize, Serializer};
 
 /// A part of a whole, such as the failed requests. In a scenario file: `5%`.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
-pub struct Share(f64);
+pub struct Percentage(f64);
 
-impl Share {
+impl Percentage {
     /// A percentage from 0 to 100.
-    pub fn percent(percent: impl Into<f64>) -> Self {
+    pub fn new(percent: impl Into<f64>) -> Self {
         Self(percent.into())
     }
 }
 
-impl Serialize for Share {
+impl Serialize for Percentage {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&format_args!("{}%", self.0))
     }

@@ -180,7 +180,7 @@ fn partition(fault: &FaultAction) -> Option<FaultSpec> {
         programs: &["nft", "ping"],
         script: Some(Box::new(move |tools, machine| {
             let addresses = named.iter().map(|peer| tools.address(peer));
-            let peers = addresses.chain(tools.fleet.virtual_address_of(&named));
+            let peers = addresses.chain(tools.fleet.virtual_ip_of(&named));
             let peers: Vec<String> = peers.map(|address| address.to_string()).collect();
             let own = tools.address(machine);
             let mut bystanders = Vec::from_iter(tools.others(machine));

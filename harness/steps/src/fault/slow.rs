@@ -7,7 +7,7 @@ use quorate_model::text::format_duration;
 use quorate_remote::capability::Capability;
 use quorate_syntax::rate::format_rate;
 use quorate_syntax::table::Field;
-use quorate_syntax::{Problems, duration, rate, share};
+use quorate_syntax::{Problems, duration, rate, percentage};
 use serde_json::{Value as Json, json};
 
 use super::definition::{FaultSpec, Script, args};
@@ -40,7 +40,7 @@ pub(super) static KEY: Key = Key {
         Field::optional(
             "loss: 5%",
             "Share of packets to drop at random",
-            share::whole_schema,
+            percentage::whole_schema,
         ),
     ],
     value: Shape::Mapping(decode),
@@ -58,7 +58,7 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
     let FaultYaml { node, fields, .. } = given;
     let rate = fields.read("rate", problems, rate::decode);
     let delay = fields.read("delay", problems, duration::decode);
-    let loss = fields.read("loss", problems, share::decode_whole);
+    let loss = fields.read("loss", problems, percentage::decode_whole);
     let fix =
         "write a shorter `delay`, or use `isolate`: an answer that takes 2s counts as no answer";
     let is_short = delay.is_none_or(|delay| delay < LONGEST);
@@ -173,7 +173,7 @@ impl constructors::Slowdown {
     /// Drops a whole percentage of the packets at random. This needs a kernel with netem.
     ///
     /// YAML: `slow: { on: master2, loss: 5% }`
-    pub fn loss(share: constructors::Share) -> Self {
+    pub fn loss(share: constructors::Percentage) -> Self {
         Self(json!({ "loss": share }))
     }
 
@@ -190,7 +190,7 @@ mod tests {
     use std::time::Duration;
 
     use crate::constructors::tests::assert_documented;
-    use crate::constructors::{Bandwidth, Fault, Share, Slowdown};
+    use crate::constructors::{Bandwidth, Fault, Percentage, Slowdown};
 
     #[test]
     fn constructors_equal_their_yaml() {
@@ -198,10 +198,10 @@ mod tests {
             Fault::slow("master2", Slowdown::delay(Duration::from_millis(50))),
             Fault::slow("master2", Slowdown::rate(Bandwidth::mbit(1))),
             Fault::slow("master2", Slowdown::delay(Duration::from_millis(100))),
-            Fault::slow("master2", Slowdown::loss(Share::percent(5))),
+            Fault::slow("master2", Slowdown::loss(Percentage::new(5))),
             Fault::slow(
                 "master2",
-                Slowdown::rate(Bandwidth::mbit(1)).and(Slowdown::loss(Share::percent(5))),
+                Slowdown::rate(Bandwidth::mbit(1)).and(Slowdown::loss(Percentage::new(5))),
             ),
         ];
         assert_documented(include_str!("slow.rs"), &values);

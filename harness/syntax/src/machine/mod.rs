@@ -130,7 +130,7 @@ pub fn schema(extending: bool) -> Json {
 pub fn decode(
     node: &Node,
     net: Option<Ipv4Net>,
-    virtual_address: Option<Ipv4Addr>,
+    virtual_ip: Option<Ipv4Addr>,
     complete: bool,
     scope: &mut Scope,
     problems: &mut Problems,
@@ -146,7 +146,7 @@ pub fn decode(
     let written = entries
         .iter()
         .filter_map(|it| it.value.get("ip")?.scalar()?.parse().ok());
-    let taken: Vec<Ipv4Addr> = written.chain(virtual_address).collect();
+    let taken: Vec<Ipv4Addr> = written.chain(virtual_ip).collect();
     // The host has the first address.
     let hosts = net.iter().flat_map(Ipv4Net::hosts).skip(1);
     let mut free = hosts.filter(|it| !taken.contains(it));

@@ -292,7 +292,7 @@ fn changes_state(what: &EventKind) -> bool {
             | EventKind::Etcd(_)
             | EventKind::Readyz(_)
             | EventKind::ComponentLease { .. }
-            | EventKind::VirtualAddress { .. }
+            | EventKind::VirtualIp { .. }
             | EventKind::Pod(_)
     )
 }

@@ -101,7 +101,7 @@ impl Progress {
             EventKind::Node { .. }
             | EventKind::ComponentLease { .. }
             | EventKind::Choice { .. }
-            | EventKind::VirtualAddress { .. }
+            | EventKind::VirtualIp { .. }
                 if self.is_by_hand =>
             {
                 text.map(|text| format!("  {text}"))

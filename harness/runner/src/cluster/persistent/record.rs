@@ -262,7 +262,7 @@ fn identity(scenario: &Scenario, options: &Options) -> BTreeMap<String, String> 
         .machines
         .values()
         .map(|it| it.ip)
-        .chain(cluster.virtual_address);
+        .chain(cluster.virtual_ip);
     let more = [
         ("quorate", env!("CARGO_PKG_VERSION").to_owned()),
         ("--box", format!("{:?}", options.vm_box)),

@@ -105,7 +105,7 @@ impl Limit<'_> {
     fn has_enough_requests(&self, client: &Client<'_>) -> Result<(), Doubt> {
         let sent = client.counted().take(ENOUGH_REQUESTS).count();
         let (count, what) = match self.always.invariant {
-            Invariant::ErrorShareBelow(..) => (sent, "were sent"),
+            Invariant::ErrorRateBelow(..) => (sent, "were sent"),
             Invariant::LatencyBelow(..) => (
                 client
                     .counted()
@@ -160,7 +160,7 @@ impl Limit<'_> {
             }
             Invariant::Stays(_) => None,
             Invariant::OutageBelow(..)
-            | Invariant::ErrorShareBelow(..)
+            | Invariant::ErrorRateBelow(..)
             | Invariant::LatencyBelow(..) => {
                 let counted: Vec<_> = clients
                     .iter()

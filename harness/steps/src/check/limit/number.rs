@@ -9,7 +9,7 @@ use quorate_model::text::format_duration;
 use quorate_model::{App, Moment};
 use quorate_model::{Subject, Symptom, seconds};
 use quorate_observers::probe::WRITE_INTERVAL;
-use quorate_syntax::share::Share;
+use quorate_syntax::percentage::Percentage;
 
 use super::{Client, ENOUGH_REQUESTS, Limit};
 use crate::check::invariant::{Invariant, Traffic, Violation};
@@ -78,7 +78,7 @@ impl Limit<'_> {
             Invariant::OutageBelow(_, bound) => {
                 self.worst(|it| Some(self.outage(it, *bound, checked)))
             }
-            Invariant::ErrorShareBelow(_, bound) => self.worst(|it| self.error_share(it, *bound)),
+            Invariant::ErrorRateBelow(_, bound) => self.worst(|it| self.error_rate(it, *bound)),
             Invariant::LatencyBelow(_, bound) => self.worst(|it| latency(it, *bound)),
             Invariant::WritesNoneLost(on) => self.audit(on).map(lost),
             Invariant::RefusedAbsent(on) => self.audit(on).map(refused_present),
@@ -213,7 +213,7 @@ impl Limit<'_> {
         })
     }
 
-    fn error_share(&self, client: &Client<'_>, bound: Share) -> Option<Number> {
+    fn error_rate(&self, client: &Client<'_>, bound: Percentage) -> Option<Number> {
         let all = Some(client.counted().count()).filter(|all| *all >= ENOUGH_REQUESTS)?;
         let failures = client.counted().filter(|it| !it.ok);
         let failed = failures.clone().count();

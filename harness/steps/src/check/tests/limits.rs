@@ -4,12 +4,12 @@ use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::slowness::slowness;
 use quorate_model::{App, Destination, Doubt, Moment, Probe};
-use quorate_syntax::share::Share;
+use quorate_syntax::percentage::Percentage;
 
 use super::story::with_limit;
 use super::*;
 
-const SHARE: Invariant = Invariant::ErrorShareBelow(Traffic::Api, Share(5.0));
+const SHARE: Invariant = Invariant::ErrorRateBelow(Traffic::Api, Percentage(5.0));
 const LATENCY: Invariant = Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2));
 
 fn outage_below(seconds: u64, on: Traffic) -> Invariant {

@@ -7,7 +7,7 @@ use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::event::{Etcd, Readyz, Silence, StreamState, Test, WritesAudit};
 use quorate_model::history::History;
 use quorate_model::{App, Destination, Moment, Probe, Service};
-use quorate_syntax::share::Share;
+use quorate_syntax::percentage::Percentage;
 use serde_json::json;
 
 use super::*;
@@ -644,7 +644,7 @@ fn a_violation_began_with_the_first_request_that_counts() {
         |invariant: &Invariant| began(invariant, &story.0, 9.25).map(|at| format!("{at:.2}"));
     for (invariant, expected) in [
         (
-            Invariant::ErrorShareBelow(Traffic::Api, Share(4.0)),
+            Invariant::ErrorRateBelow(Traffic::Api, Percentage(4.0)),
             Some("10.25"),
         ),
         (
@@ -677,8 +677,8 @@ fn a_violation_began_with_the_first_request_that_counts() {
 }
 
 #[test]
-fn error_share_and_latency_are_judged_at_the_end_if_there_were_enough_requests() {
-    let share = Invariant::ErrorShareBelow(Traffic::Api, Share(5.0));
+fn error_rate_and_latency_are_judged_at_the_end_if_there_were_enough_requests() {
+    let share = Invariant::ErrorRateBelow(Traffic::Api, Percentage(5.0));
     let latency = Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2));
     let story = |requests: usize, failed: usize, slow: usize| {
         (0..requests).fold(Story::default(), |story, index| {
@@ -721,11 +721,11 @@ fn error_share_and_latency_are_judged_at_the_end_if_there_were_enough_requests()
 }
 
 #[test]
-fn error_share_counts_the_failed_attempts_of_an_application() {
+fn error_rate_counts_the_failed_attempts_of_an_application() {
     let app = App::Probe(Probe::to(Destination::Http(
         "http://master1:30081/".to_owned(),
     )));
-    let share = Invariant::ErrorShareBelow(Traffic::App(app.clone()), Share(1.0));
+    let share = Invariant::ErrorRateBelow(Traffic::App(app.clone()), Percentage(1.0));
     let mut story = Story::healthy();
     for index in 0..80 {
         let at = 10.25 + f64::from(index) * 0.25;
@@ -747,7 +747,7 @@ fn error_share_counts_the_failed_attempts_of_an_application() {
     assert_eq!(message, expected);
     assert_eq!(
         final_violation(
-            &Invariant::ErrorShareBelow(Traffic::App(app), Share(30.0)),
+            &Invariant::ErrorRateBelow(Traffic::App(app), Percentage(30.0)),
             &story.0,
             10.0
         ),

@@ -83,7 +83,7 @@ async fn active_after(verb: FaultAction, cancel: &CancellationToken) -> Vec<Stri
     let file = path.join("cluster.yaml");
     let cluster = "
 name: theirs
-may-be-broken: true
+allow-disruption: true
 distribution: kubeadm
 api: masters
 network: 10.0.0.0/24

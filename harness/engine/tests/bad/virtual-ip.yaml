@@ -1,8 +1,8 @@
-name: virtual-address
+name: virtual-ip
 topology:
   extends: stacked-3
-  virtual-address: 172.27.11.10
+  virtual-ip: 172.27.11.10
 always:
-  - virtual-address: held
+  - virtual-ip: held
 steps:
   - expect: { nodes: ready, within: 5m }

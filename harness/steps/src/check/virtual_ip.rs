@@ -11,36 +11,36 @@ use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
 
-static HELD: Words<VirtualAddressHeld> = Words {
+static HELD: Words<VirtualIpHeld> = Words {
     what: "`held`",
-    words: &[("held", VirtualAddressHeld)],
+    words: &[("held", VirtualIpHeld)],
 };
 
 pub(super) static KEY: Key = Key {
     fields: &[Field::required(
-        "virtual-address: held",
+        "virtual-ip: held",
         "Exactly one machine has the virtual address of the API",
         || HELD.schema(),
     )],
     doc: "",
     decode: |given, problems| {
         given
-            .word("virtual-address", &HELD, problems)
+            .word("virtual-ip", &HELD, problems)
             .map(Check::new)
     },
 };
 
 /// Exactly one machine has the virtual address of the API.
 #[derive(Debug, Clone)]
-pub struct VirtualAddressHeld;
+pub struct VirtualIpHeld;
 
-impl Definition for VirtualAddressHeld {
+impl Definition for VirtualIpHeld {
     fn spec(&self) -> CheckSpec<'_> {
         let instead =
             "write `api: { outage-below: 1m }`, because the address needs some time to move";
         CheckSpec {
             instead_of_always: Some(instead),
-            requires: Some(Requirement::VirtualAddress),
+            requires: Some(Requirement::VirtualIp),
             ..CheckSpec::new(
                 SymptomKind::ApiUnavailable,
                 "the virtual address on exactly one machine",
@@ -93,9 +93,9 @@ impl Definition for VirtualAddressHeld {
 impl constructors::Check {
     /// Exactly one machine has the virtual address of the API.
     ///
-    /// YAML: `virtual-address: held`
-    pub fn virtual_address_held() -> Self {
-        Self(json!({ "virtual-address": "held" }))
+    /// YAML: `virtual-ip: held`
+    pub fn virtual_ip_held() -> Self {
+        Self(json!({ "virtual-ip": "held" }))
     }
 }
 
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn constructors_equal_their_yaml() {
-        let values = [Check::virtual_address_held()];
-        assert_documented(include_str!("virtual_address.rs"), &values);
+        let values = [Check::virtual_ip_held()];
+        assert_documented(include_str!("virtual_ip.rs"), &values);
     }
 }

@@ -8,16 +8,16 @@ use crate::{Node, Problems};
 
 /// A percentage.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
-pub struct Share(pub f64);
+pub struct Percentage(pub f64);
 
-impl fmt::Display for Share {
+impl fmt::Display for Percentage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} %", self.0)
     }
 }
 
 /// Reads a percentage from 0 to 100.
-pub fn decode(node: &Node, problems: &mut Problems) -> Option<Share> {
+pub fn decode(node: &Node, problems: &mut Problems) -> Option<Percentage> {
     let parse = |text: &str| {
         text.strip_suffix('%')?
             .parse()
@@ -25,7 +25,7 @@ pub fn decode(node: &Node, problems: &mut Problems) -> Option<Share> {
             .filter(|share| (0.0..=100.0).contains(share))
     };
     let fix = "write a number from 0 to 100 with `%`, such as `5%` or `0.5%`";
-    node.parse("a percentage", fix, problems, parse).map(Share)
+    node.parse("a percentage", fix, problems, parse).map(Percentage)
 }
 
 /// Reads a whole percentage above 0.

@@ -33,13 +33,13 @@ pub(super) async fn watch(
             now,
         ) != now
         {
-            reporter.recorder.record(EventKind::VirtualAddress {
+            reporter.recorder.record(EventKind::VirtualIp {
                 machine: name.clone(),
                 held,
             });
         }
     };
-    let script = include_str!("virtual-address.sh");
+    let script = include_str!("virtual-ip.sh");
     context
         .keep_running(script, &[&address.to_string()], &machine, &fleet, report)
         .await;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints `yes` or `no` five times a second, depending on whether the machine has an address: virtual-address.sh ADDRESS
+# Prints `yes` or `no` five times a second, depending on whether the machine has an address: virtual-ip.sh ADDRESS
 # Ends when nobody reads the output any more.
 set -e
 while sleep 0.2; do
