@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_engine::scenario::SCENARIO;
-use quorate_model::{ChoiceRule, Cluster};
+use quorate_model::{SelectorRule, Cluster};
 use quorate_syntax::target;
 use serde_json::{Value as Json, json};
 
@@ -35,13 +35,13 @@ impl Completer {
             clients[key] = json!({ "anyOf": below(&checks, key) });
         }
         let machines = cluster.machines.keys().map(|it| it.as_str());
-        let choices = ChoiceRule::WORDS
+        let selections = SelectorRule::WORDS
             .iter()
-            .filter(|(_, it)| *it != ChoiceRule::Except)
+            .filter(|(_, it)| *it != SelectorRule::Except)
             .map(|(word, _)| *word);
         let targets = machines
             .chain(target::GROUPS)
-            .chain(choices)
+            .chain(selections)
             .chain([target::CHOSEN]);
         Self {
             schema: json!({ "anyOf": [steps, { "properties": clients }] }),

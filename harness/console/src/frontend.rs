@@ -16,7 +16,7 @@ pub(crate) trait Frontend: Debug {
     fn close(&self);
 
     /// Whether somebody sees mistakes, and can correct them.
-    fn is_attended(&self) -> bool;
+    fn is_interactive(&self) -> bool;
 
     /// Shows the cluster as it is now.
     fn show(&self, cluster: &Cluster, history: &History);

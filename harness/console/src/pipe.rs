@@ -22,7 +22,7 @@ impl Frontend for Pipe {
 
     fn close(&self) {}
 
-    fn is_attended(&self) -> bool {
+    fn is_interactive(&self) -> bool {
         stdin().is_terminal()
     }
 

@@ -56,16 +56,16 @@ impl<F: Frontend> Console for Interpreter<F> {
 }
 
 /// Closes the console however the session ends.
-struct Opened<'a>(&'a dyn Frontend);
+struct CloseGuard<'a>(&'a dyn Frontend);
 
-impl Drop for Opened<'_> {
+impl Drop for CloseGuard<'_> {
     fn drop(&mut self) {
         self.0.close();
     }
 }
 
 /// Why a line was not carried out, ready to be shown.
-type Refusal = String;
+type Rejection = String;
 
 struct Session<'a> {
     controls: Controls<'a>,
@@ -101,7 +101,7 @@ impl<'a> Session<'a> {
             controls, frontend, ..
         } = *self;
         flush().await;
-        let _opened = Opened(frontend);
+        let _opened = CloseGuard(frontend);
         frontend
             .open(&controls.scenario.cluster)
             .map_err(|error| broken(format!("cannot open the console: {error}")))?;
@@ -113,19 +113,19 @@ impl<'a> Session<'a> {
             ));
         }
         tokio::select! {
-            never = keep_showing(controls, frontend) => match never {},
-            ended = self.follow_commands() => ended,
+            never = refresh_view(controls, frontend) => match never {},
+            ended = self.run_commands() => ended,
         }
     }
 
-    async fn follow_commands(&mut self) -> Result<()> {
+    async fn run_commands(&mut self) -> Result<()> {
         while !self.is_over {
             let line = tokio::select! {
                 biased;
                 () = self.controls.cancel.cancelled() => return Err(Failure::Interrupted),
                 line = self.frontend.read() => line,
                 () = tokio::time::sleep(IDLE_TIMEOUT), if self.scope.attached => {
-                    self.end_forgotten_faults().await;
+                    self.revert_faults_when_idle().await;
                     continue;
                 }
             };
@@ -140,7 +140,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    async fn follow(&mut self, line: &str) -> Result<(), Refusal> {
+    async fn follow(&mut self, line: &str) -> Result<(), Rejection> {
         match Command::parse(line, self.controls.scenario.folder())? {
             Command::Nothing => {}
             Command::Help => self.frontend.say(include_str!("help.txt").trim_end()),
@@ -162,7 +162,7 @@ impl<'a> Session<'a> {
     fn note(&mut self, failure: Failure) {
         let counts = match failure {
             Failure::Failed(_) | Failure::Violated(_) => true,
-            Failure::Unhealthy(_) | Failure::Broken(_) => !self.frontend.is_attended(),
+            Failure::Unhealthy(_) | Failure::Broken(_) => !self.frontend.is_interactive(),
             Failure::Interrupted => false,
         };
         if counts && self.result.is_ok() {
@@ -171,7 +171,7 @@ impl<'a> Session<'a> {
     }
 
     /// Runs a step and returns its result, or refuses a step that cannot work.
-    async fn take(&mut self, node: Node, adds_client: bool) -> Result<Result<()>, Refusal> {
+    async fn take(&mut self, node: Node, adds_client: bool) -> Result<Result<()>, Rejection> {
         let controls = self.controls;
         let (step, warnings) = controls.parse(&node, &mut self.scope).map_err(shown)?;
         if !warnings.is_empty() {
@@ -217,7 +217,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn save(&mut self, path: &Path) -> Result<(), Refusal> {
+    fn save(&mut self, path: &Path) -> Result<(), Rejection> {
         let Controls {
             scenario, monitor, ..
         } = self.controls;
@@ -247,7 +247,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    async fn end_forgotten_faults(&mut self) {
+    async fn revert_faults_when_idle(&mut self) {
         if self.has_faults() {
             self.controls.recorder.notice(format!(
                 "ending all faults, because nothing was typed for {}",
@@ -279,7 +279,7 @@ impl<'a> Session<'a> {
     }
 }
 
-async fn keep_showing(controls: Controls<'_>, frontend: &dyn Frontend) -> Infallible {
+async fn refresh_view(controls: Controls<'_>, frontend: &dyn Frontend) -> Infallible {
     loop {
         frontend.show(&controls.scenario.cluster, &controls.monitor.history());
         tokio::time::sleep(REFRESH_INTERVAL).await;
@@ -292,11 +292,11 @@ async fn flush() {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn shown(problems: Problems) -> Refusal {
+fn shown(problems: Problems) -> Rejection {
     problems.render(Rendering::Fancy)
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn refused(failure: Failure) -> Refusal {
+fn refused(failure: Failure) -> Rejection {
     format!("error: {}", failure.reason())
 }

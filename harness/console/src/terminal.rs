@@ -77,7 +77,7 @@ impl Frontend for Terminal {
         }
     }
 
-    fn is_attended(&self) -> bool {
+    fn is_interactive(&self) -> bool {
         true
     }
 

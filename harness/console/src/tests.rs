@@ -1,8 +1,8 @@
 //! The verdicts of sessions in the console, and the scenarios that they save.
 
-#[path = "../../engine/src/tests/world.rs"]
+#[path = "../../engine/src/tests/fake_cluster.rs"]
 #[allow(dead_code, reason = "these tests use only a part of the fake cluster")]
-mod world;
+mod fake_cluster;
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -19,8 +19,8 @@ use quorate_model::history::History;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
 use tokio::time::{Instant, sleep_until};
-use world::Trouble::{ApiDown, Interrupt, WriteLost};
-use world::{Timeline, events_of};
+use fake_cluster::Anomaly::{ApiDown, Interrupt, WriteLost};
+use fake_cluster::{Timeline, events_of};
 
 use crate::frontend::Frontend;
 use crate::load::load;
@@ -28,7 +28,7 @@ use crate::session::Interpreter;
 
 /// Types each line after its delay in seconds.
 #[derive(Debug, Default)]
-struct Typist {
+struct ScriptedFrontend {
     lines: RefCell<VecDeque<(u64, String)>>,
     due: RefCell<Option<Instant>>,
     is_script: bool,
@@ -36,14 +36,14 @@ struct Typist {
 }
 
 #[async_trait(?Send)]
-impl Frontend for &Typist {
+impl Frontend for &ScriptedFrontend {
     fn open(&self, _: &Cluster) -> std::io::Result<()> {
         Ok(())
     }
 
     fn close(&self) {}
 
-    fn is_attended(&self) -> bool {
+    fn is_interactive(&self) -> bool {
         !self.is_script
     }
 
@@ -66,7 +66,7 @@ impl Frontend for &Typist {
     }
 }
 
-impl Typist {
+impl ScriptedFrontend {
     fn new(lines: &[(u64, &str)]) -> Self {
         let lines = lines
             .iter()
@@ -102,7 +102,7 @@ fn cluster() -> Scenario {
 fn saved(lines: &[(u64, &str)], timeline: &Timeline) -> (Scenario, String) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("My Test.yaml");
-    let typist = Typist::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
+    let typist = ScriptedFrontend::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
     typist.works_on(&cluster(), timeline);
     assert!(
         !typist.heard.borrow().contains("error:"),
@@ -125,9 +125,9 @@ fn a_mistake_never_ends_a_session_but_breaks_a_script() {
     ]
     .map(|it| (1, it));
     for (is_script, verdict) in [(false, Passed), (true, Broken)] {
-        let summary = Typist {
+        let summary = ScriptedFrontend {
             is_script,
-            ..Typist::new(&lines)
+            ..ScriptedFrontend::new(&lines)
         }
         .works_on(&cluster(), &[]);
         assert_eq!(summary.verdict, verdict, "{}", summary.reason);
@@ -141,11 +141,11 @@ fn a_mistake_never_ends_a_session_but_breaks_a_script() {
 fn a_false_check_or_a_lost_write_fails_a_session_at_its_end() {
     let false_check = (1, "expect: { api: unreachable, within: 30s }");
     let summary =
-        Typist::new(&[false_check, false_check, (1, "hold: 1s")]).works_on(&cluster(), &[]);
+        ScriptedFrontend::new(&[false_check, false_check, (1, "hold: 1s")]).works_on(&cluster(), &[]);
     assert_eq!((summary.verdict, summary.steps.len()), (Failed, 3));
     assert_eq!(summary.failure.unwrap().step, Some(0));
 
-    let summary = Typist::new(&[(1, "hold: 20s")]).works_on(&cluster(), &[(5.0..900.0, WriteLost)]);
+    let summary = ScriptedFrontend::new(&[(1, "hold: 20s")]).works_on(&cluster(), &[(5.0..900.0, WriteLost)]);
     assert_eq!(summary.verdict, Failed);
 }
 
@@ -155,7 +155,7 @@ fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
         let mut scenario = cluster();
         scenario.scope.attached = attached;
         let summary =
-            Typist::new(&[(1, "isolate: master2"), (32 * 60, "quit")]).works_on(&scenario, &[]);
+            ScriptedFrontend::new(&[(1, "isolate: master2"), (32 * 60, "quit")]).works_on(&scenario, &[]);
         assert_eq!(
             (summary.faults[1].begun - summary.faults[0].begun).as_secs() / 60,
             minutes
@@ -171,7 +171,7 @@ fn steps_after_a_failure_run_but_the_run_stays_failed() {
     std::fs::write(&file, text).unwrap();
     let mut scenario = plan::load(&file, &LoadOptions::default()).unwrap().scenario;
     scenario.steps_from = StepSource::FileThenConsole;
-    let summary = Typist::new(&[
+    let summary = ScriptedFrontend::new(&[
         (1, "expect: { node: chosen, is: not-ready, within: 2m }"),
         (1, "start: chosen"),
     ])
@@ -236,7 +236,7 @@ fn neither_a_hangup_nor_a_known_failure_excuses_a_false_check() {
     let known =
         "{ expect: { api: unreachable, within: 30s }, known-failure: 'https://example.com/1' }";
     let summary =
-        Typist::new(&[(1, known), (600, "quit")]).works_on(&cluster(), &[(99.0..999.0, Interrupt)]);
+        ScriptedFrontend::new(&[(1, known), (600, "quit")]).works_on(&cluster(), &[(99.0..999.0, Interrupt)]);
     assert_eq!((summary.verdict, summary.known_failure), (Failed, None));
 }
 
@@ -246,7 +246,7 @@ fn why_names_what_is_broken_now() {
         ("hold: 1s", "no cause found"),
         ("kill: [master1, master2]", "etcd has lost its quorum"),
     ] {
-        let typist = Typist::new(&[(1, fault), (10, "why")]);
+        let typist = ScriptedFrontend::new(&[(1, fault), (10, "why")]);
         typist.works_on(&cluster(), &[]);
         assert!(
             typist.heard.borrow().contains(answer),

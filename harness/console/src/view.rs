@@ -18,7 +18,7 @@ const SILENCE: Duration = Duration::from_secs(2);
 /// The columns for the state of a client.
 const STATE_WIDTH: usize = 20;
 
-const FINE: char = '_';
+const ALL_OK: char = '_';
 const SOME_FAILED: char = 'x';
 const ALL_FAILED: char = '#';
 const NO_DATA: char = ' ';
@@ -86,7 +86,7 @@ impl View {
         lines.extend(fitted(
             self.machines
                 .iter()
-                .map(|it| (it.line(names), it.is_well()))
+                .map(|it| (it.line(names), it.is_healthy()))
                 .collect(),
             for_machines,
         ));
@@ -108,7 +108,7 @@ impl View {
             .fold(8, usize::max)
             .min(width / 3);
         let legend =
-            format!("each second: {FINE} fine  {SOME_FAILED} some failed  {ALL_FAILED} all failed");
+            format!("each second: {ALL_OK} fine  {SOME_FAILED} some failed  {ALL_FAILED} all failed");
         lines.push(Line::from(vec![
             format!("{:names$} ", "CLIENTS").bold(),
             legend.dim(),
@@ -129,9 +129,9 @@ impl View {
 /// At most `room` lines. Each comes with whether all is well there.
 fn fitted(mut lines: Vec<(Line<'static>, bool)>, room: usize) -> Vec<Line<'static>> {
     if lines.len() > room {
-        lines.sort_by_key(|(_, is_well)| *is_well);
+        lines.sort_by_key(|(_, is_healthy)| *is_healthy);
         let hidden = lines.split_off(room.saturating_sub(1));
-        let troubled = hidden.iter().filter(|(_, is_well)| !is_well).count();
+        let troubled = hidden.iter().filter(|(_, is_healthy)| !is_healthy).count();
         lines.push((
             format!("and {} more, {troubled} of them in trouble", hidden.len()).into(),
             true,
@@ -144,8 +144,8 @@ fn shown(text: &str) -> String {
     output::safe(&secret::mask(text))
 }
 
-fn painted(text: String, is_well: bool) -> Span<'static> {
-    if is_well { text.into() } else { text.red() }
+fn painted(text: String, is_healthy: bool) -> Span<'static> {
+    if is_healthy { text.into() } else { text.red() }
 }
 
 impl MachineRow {
@@ -189,7 +189,7 @@ impl MachineRow {
                 .chain(leases),
         );
         let [etcd, server] =
-            [etcd, server].map(|it| it.map(|(text, is_well)| (text.to_owned(), is_well)));
+            [etcd, server].map(|it| it.map(|(text, is_healthy)| (text.to_owned(), is_healthy)));
         let [node, etcd, server] =
             [node, etcd, server].map(|it| it.unwrap_or(("-".to_owned(), true)));
         Self([
@@ -202,14 +202,14 @@ impl MachineRow {
         ])
     }
 
-    fn is_well(&self) -> bool {
-        self.0.iter().all(|(_, is_well)| *is_well)
+    fn is_healthy(&self) -> bool {
+        self.0.iter().all(|(_, is_healthy)| *is_healthy)
     }
 
     fn line(&self, names: usize) -> Line<'static> {
         let cells = self.0.iter().zip([names, 9, 11, 11, 12, 0]);
         cells
-            .map(|((text, is_well), width)| painted(format!("{text:width$}"), *is_well))
+            .map(|((text, is_healthy), width)| painted(format!("{text:width$}"), *is_healthy))
             .collect()
     }
 }
@@ -223,7 +223,7 @@ impl Lane {
         for request in between(requests, from, history.now) {
             let mark = &mut marks[request.sent.offset_from(from) as usize];
             *mark = match (*mark, request.ok) {
-                (NO_DATA | FINE, true) => FINE,
+                (NO_DATA | ALL_OK, true) => ALL_OK,
                 (NO_DATA | ALL_FAILED, false) => ALL_FAILED,
                 _ => SOME_FAILED,
             };
@@ -246,7 +246,7 @@ impl Lane {
         let name = console::pad_str(&self.name, names, console::Alignment::Left, Some("…"));
         let mut line = Line::from(format!("{name} "));
         for same in self.marks[self.marks.len().saturating_sub(seconds)..].chunk_by(char::eq) {
-            line += String::from_iter(same).fg(if same[0] == FINE {
+            line += String::from_iter(same).fg(if same[0] == ALL_OK {
                 Color::Green
             } else {
                 Color::Red

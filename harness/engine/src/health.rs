@@ -20,10 +20,10 @@ use crate::{Engine, Inspection};
 /// The time limit for each part of the health check.
 const LIMIT: Duration = Duration::from_secs(180);
 /// The same for a cluster that somebody else built: it should be healthy already.
-const LIMIT_ATTACHED: Duration = Duration::from_secs(60);
+const TIMEOUT_EXISTING: Duration = Duration::from_secs(60);
 /// The time limit for pods after the last step. If a container failed to start while the API was
 /// down, kubelet waits up to five minutes before it tries again.
-const LIMIT_PODS: Duration = Duration::from_secs(360);
+const TIMEOUT_PODS: Duration = Duration::from_secs(360);
 /// The pause before a failed attempt is repeated.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -34,7 +34,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(super) async fn check(engine: &Engine<'_>, phase: Phase) -> Result<()> {
     let health = HealthCheck { engine, phase };
     let (clocks, inspections) = engine
-        .world
+        .backend
         .inspections()
         .await
         .into_iter()
@@ -48,7 +48,7 @@ pub(super) async fn check(engine: &Engine<'_>, phase: Phase) -> Result<()> {
         // No fault has been injected, so the details need not wait. The basics still explain them.
         let ((), details) = try_join(basics, details.map(Ok)).await?;
         details?;
-        engine.world.start_observer_pods().await?;
+        engine.backend.start_observer_pods().await?;
     }
     health
         .expect("check that the cluster works", &Check::new(ClusterWorking))
@@ -130,7 +130,7 @@ impl HealthCheck<'_> {
 
     fn limit(&self) -> Duration {
         let is_attached = self.phase == Phase::BringUp && !self.engine.scenario.cluster.disposable;
-        if is_attached { LIMIT_ATTACHED } else { LIMIT }
+        if is_attached { TIMEOUT_EXISTING } else { LIMIT }
     }
 
     /// Waits for a check.
@@ -145,7 +145,7 @@ impl HealthCheck<'_> {
 
     async fn inspect_once(&self, inspection: Inspection) -> Result<()> {
         let span = self.span(inspection.title());
-        let result = self.engine.world.inspect(inspection).await;
+        let result = self.engine.backend.inspect(inspection).await;
         self.end(
             &span,
             result.map_err(|failure| failure.with(inspection.symptom())),
@@ -156,14 +156,14 @@ impl HealthCheck<'_> {
     /// has failed or is broken.
     async fn inspect(&self, inspection: Inspection) -> Result<()> {
         let limit = match (self.phase, inspection) {
-            (Phase::Scenario, Inspection::Dns | Inspection::Workload) => LIMIT_PODS,
+            (Phase::Scenario, Inspection::Dns | Inspection::Workload) => TIMEOUT_PODS,
             _ => self.limit(),
         };
         let limit = limit * slowness();
         let span = self.span(inspection.title());
         let mut last = broken("no answer");
         let attempts = async {
-            while let Err(failure) = self.engine.world.inspect(inspection).await {
+            while let Err(failure) = self.engine.backend.inspect(inspection).await {
                 if failure != last {
                     span.progress(failure.reason());
                 }

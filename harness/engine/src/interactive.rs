@@ -40,7 +40,7 @@ pub struct Controls<'a> {
 impl<'a> Controls<'a> {
     /// Hands the run over to the user. From now on, a violated invariant does not stop the steps.
     pub(crate) fn open(engine: &'a Engine<'a>) -> Self {
-        engine.is_by_hand.set(true);
+        engine.is_interactive.set(true);
         engine.recorder.record(EventKind::ConsoleOpened);
         Self {
             scenario: engine.scenario,
@@ -65,7 +65,7 @@ impl<'a> Controls<'a> {
     /// The step conflicts with an active fault, or the cluster does not support it.
     pub async fn admit(&self, step: &Step) -> Result<()> {
         plan::check_now(&self.scenario.cluster, &self.monitor.history(), step).map_err(broken)?;
-        self.engine.world.admit(step).await
+        self.engine.backend.admit(step).await
     }
 
     /// Runs an admitted step.
@@ -90,7 +90,7 @@ impl<'a> Controls<'a> {
     /// Diagnoses the current state of the cluster.
     pub async fn diagnose(&self) -> Diagnosis {
         let at = self.recorder.now();
-        self.engine.world.record_snapshot().await;
+        self.engine.backend.record_snapshot().await;
         quorate_diagnosis::diagnose(&self.monitor.history(), None, at)
     }
 
@@ -98,6 +98,6 @@ impl<'a> Controls<'a> {
     /// this includes a fault whose injection failed halfway.
     pub async fn revert_all(&self) -> Vec<String> {
         let machines = Vec::from_iter(self.scenario.cluster.machines.keys().cloned());
-        self.engine.world.revert(&machines, &[]).await.failed
+        self.engine.backend.revert(&machines, &[]).await.failed
     }
 }

@@ -119,10 +119,10 @@ impl Engine<'_> {
                 CheckTracker::at_once
             };
             trackers.replace(Vec::from_iter(
-                always.invariant.check().map(|it| self.look(it, tracker)),
+                always.invariant.check().map(|it| self.track_check(it, tracker)),
             ));
         }
-        self.world.refresh();
+        self.backend.refresh();
         let seen = async {
             // An application that may start later counts at once if it works already.
             self.wait(TOLERANCE * slowness(), |history| {
@@ -179,7 +179,7 @@ impl Engine<'_> {
         };
         let trackers = watched.trackers.borrow();
         let tracker = trackers[0].borrow();
-        if tracker.first_true.is_some() || check.awaits_choice(&self.scenario.cluster, history) {
+        if tracker.first_true.is_some() || check.awaits_selection(&self.scenario.cluster, history) {
             return Judgement::True;
         }
         tracker.latest.clone()
@@ -211,7 +211,7 @@ impl Engine<'_> {
     /// Fails if the breach of an invariant ends the steps. A known failure does that only on a
     /// cluster of the user's, which must not get worse.
     pub(super) fn no_breach(&self, history: &History) -> Result<()> {
-        if self.is_by_hand.get() {
+        if self.is_interactive.get() {
             return Ok(());
         }
         self.note_breaches(history);

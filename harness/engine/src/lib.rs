@@ -1,11 +1,11 @@
 //! Runs the steps of a scenario on a cluster that is up, and decides the verdict. It knows the
-//! cluster only as a [`World`] and by its events, so verdicts can be tested without machines.
+//! cluster only as a [`ClusterBackend`] and by its events, so verdicts can be tested without machines.
 //!
 //! [`scenario`] reads the steps, and [`plan`] refuses those that cannot work.
 //!
 //! `monitor` follows the events, and a `tracker` says what they mean for one check. `health` proves
-//! the cluster healthy, `invariants` watches `always`, `choice` turns targets into machines, and
-//! `demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
+//! the cluster healthy, `invariants` watches `always`, `selector` turns targets into machines, and
+//! `on_demand` runs the tests that some checks need. `server` takes the steps that a Rust test asks
 //! for with a `request`, and `interactive` those that the user types in a [`Console`].
 //! `verdict` ends the run.
 //!
@@ -16,8 +16,8 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
-mod choice;
-mod demand;
+mod selector;
+mod on_demand;
 pub mod failure;
 mod health;
 mod interactive;
@@ -29,7 +29,7 @@ pub mod scenario;
 mod server;
 mod tracker;
 mod verdict;
-mod world;
+mod backend;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,7 @@ use std::fmt;
 use std::pin::pin;
 use std::time::Duration;
 
-pub use choice::known as known_machines;
+pub use selector::known as known_machines;
 use failure::{Failure, Result, broken, end, failed, unseen};
 pub use interactive::{Console, Controls};
 use invariants::WatchedInvariant;
@@ -55,12 +55,12 @@ use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
 use quorate_steps::fault;
 use quorate_steps::fault::{Fault, RevertedFaults};
 use quorate_steps::procedure::Procedure;
-pub use request::{Line, OwnStep, PassedStep, TestRequest};
+pub use request::{Line, CustomStep, PassedStep, TestRequest};
 pub use server::StepServer;
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 use tracker::{Breach, CheckTracker};
-pub use world::{Inspection, World};
+pub use backend::{Inspection, ClusterBackend};
 
 use crate::scenario::{Action, Scenario, Step, StepSource};
 
@@ -70,7 +70,7 @@ const PENDING_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
 /// A scenario and the cluster that it runs on.
 pub struct Engine<'a> {
     scenario: &'a Scenario,
-    world: &'a dyn World,
+    backend: &'a dyn ClusterBackend,
     monitor: &'a Monitor,
     recorder: &'a Recorder,
     cancel: &'a CancellationToken,
@@ -78,7 +78,7 @@ pub struct Engine<'a> {
     stop: RefCell<CancellationToken>,
     console: Option<&'a dyn Console>,
     /// Whether a person takes the steps. A violated invariant does not stop them.
-    is_by_hand: Cell<bool>,
+    is_interactive: Cell<bool>,
     /// Whether the invariants are no longer watched.
     is_closed: Cell<bool>,
     /// How many steps have been recorded.
@@ -91,7 +91,7 @@ pub struct Engine<'a> {
     /// Once a step has failed: whether its scenario has announced that.
     step_failed_as_known: OnceCell<bool>,
     /// For each step that has injected a fault into chosen machines, the step that has chosen them.
-    choosing_steps: RefCell<BTreeMap<usize, usize>>,
+    selecting_steps: RefCell<BTreeMap<usize, usize>>,
     /// What tests could not try on this cluster.
     untried: RefCell<BTreeSet<String>>,
     /// The targets that a search has found, such as `node-of role=primary`.
@@ -104,7 +104,7 @@ pub struct Engine<'a> {
 
 /// How reports name a step.
 #[derive(Debug, Clone)]
-struct Heading {
+struct StepLabel {
     /// Its index, from 0.
     index: usize,
     /// Its line, from 1, or [`NO_LINE`].
@@ -113,7 +113,7 @@ struct Heading {
     is_known_to_fail: bool,
 }
 
-impl fmt::Display for Heading {
+impl fmt::Display for StepLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.line == NO_LINE {
             return write!(f, "step {} ({})", self.index + 1, self.title);
@@ -179,7 +179,7 @@ impl<'a> Engine<'a> {
     /// An engine that has not taken a step yet.
     pub fn new(
         scenario: &'a Scenario,
-        world: &'a dyn World,
+        backend: &'a dyn ClusterBackend,
         monitor: &'a Monitor,
         recorder: &'a Recorder,
         cancel: &'a CancellationToken,
@@ -187,13 +187,13 @@ impl<'a> Engine<'a> {
     ) -> Self {
         Self {
             scenario,
-            world,
+            backend,
             monitor,
             recorder,
             cancel,
             stop: RefCell::new(cancel.clone()),
             console: None,
-            is_by_hand: Cell::default(),
+            is_interactive: Cell::default(),
             is_closed: Cell::default(),
             planned: Cell::new(scenario.planned_steps().len()),
             seed,
@@ -205,7 +205,7 @@ impl<'a> Engine<'a> {
                 .collect(),
             steps_began: Cell::default(),
             step_failed_as_known: OnceCell::new(),
-            choosing_steps: RefCell::default(),
+            selecting_steps: RefCell::default(),
             untried: RefCell::default(),
             found_targets: RefCell::default(),
             turn: Cell::default(),
@@ -261,12 +261,12 @@ impl<'a> Engine<'a> {
         let judged = async {
             let closing = Box::pin(self.test_during(&checks, watched)).await;
             if self.has_unexpected_failure(&closing.ended) {
-                self.stop_at(&closing.ended).await;
+                self.open_console_on_failure(&closing.ended).await;
             }
             let verdict = self.judge(closing).await;
             // Some failures, such as lost writes, show only now.
             if !self.scenario.has_known_failure() {
-                self.stop_at(&verdict).await;
+                self.open_console_on_failure(&verdict).await;
             }
             verdict
         };
@@ -274,9 +274,9 @@ impl<'a> Engine<'a> {
     }
 
     /// Opens the console if the run has failed and the user has asked for that, but only once.
-    async fn stop_at(&self, ended: &Result<()>) {
+    async fn open_console_on_failure(&self, ended: &Result<()>) {
         if let (Some(console), Err(failure)) = (self.console, ended)
-            && !self.is_by_hand.get()
+            && !self.is_interactive.get()
             && !self.cancel.is_cancelled()
         {
             console.after_failure(Controls::open(self), failure).await;
@@ -291,7 +291,7 @@ impl<'a> Engine<'a> {
         let reused = self.scenario.apps().into_iter().filter(|it| it.is_reused());
         always
             .chain(reused)
-            .try_for_each(|app| self.world.use_app(app))
+            .try_for_each(|app| self.backend.use_app(app))
     }
 
     /// Takes the steps of a scenario file, or those that are typed instead.
@@ -300,7 +300,7 @@ impl<'a> Engine<'a> {
             return console.instead_of_steps(Controls::open(self)).await;
         }
         for (index, step) in self.scenario.planned_steps().iter().enumerate() {
-            let heading = Heading {
+            let heading = StepLabel {
                 index,
                 line: step.line(),
                 title: step.to_string(),
@@ -319,7 +319,7 @@ impl<'a> Engine<'a> {
         line: u32,
         expects: Option<String>,
         known_failure: Option<&str>,
-    ) -> Heading {
+    ) -> StepLabel {
         let index = self.planned.replace(self.planned.get() + 1);
         self.recorder.record(EventKind::StepPlanned {
             step: index,
@@ -328,7 +328,7 @@ impl<'a> Engine<'a> {
             expects,
         });
         record_known_failure(ScenarioPart::Step(index), known_failure, self.recorder);
-        Heading {
+        StepLabel {
             index,
             line,
             title,
@@ -339,7 +339,7 @@ impl<'a> Engine<'a> {
     /// Does some work as a step of the run: it has a span, and its failure names it.
     async fn as_step<T>(
         &self,
-        heading: &Heading,
+        heading: &StepLabel,
         work: impl AsyncFnOnce(&Span) -> Result<T>,
     ) -> Result<T> {
         let title = heading.title.clone();
@@ -383,7 +383,7 @@ impl<'a> Engine<'a> {
             self.await_start_up().await?;
         }
         for app in step.check().into_iter().flat_map(|check| check.spec().apps) {
-            self.world.use_app(app)?;
+            self.backend.use_app(app)?;
         }
         let mut machines = Vec::new();
         match &step.action {
@@ -403,14 +403,14 @@ impl<'a> Engine<'a> {
 
     /// Waits until a check is true.
     async fn expect(&self, check: &Check, within: Duration, span: &Span) -> Result<()> {
-        let tracked = self.look(check, CheckTracker::once_true);
+        let tracked = self.track_check(check, CheckTracker::once_true);
         self.test_during(&[check], self.await_true(check, &tracked, within, span))
             .await
     }
 
     /// Fails unless a check is true from its first answer on, for some time.
     async fn hold(&self, step: usize, check: &Check, time: Duration, span: &Span) -> Result<()> {
-        let tracked = self.look(check, CheckTracker::at_once);
+        let tracked = self.track_check(check, CheckTracker::at_once);
         let held = async {
             let settling = self.settling.read().await;
             span.progress("waiting for the first evidence");
@@ -421,7 +421,7 @@ impl<'a> Engine<'a> {
                 .await?
                 .map_or(Ok(()), Err)?;
             // Nobody may have looked for a while, so new evidence must confirm it.
-            let confirmation = self.look(check, CheckTracker::at_once);
+            let confirmation = self.track_check(check, CheckTracker::at_once);
             let CheckSpec { apps, uses_api, .. } = check.spec();
             self.await_requests(apps, uses_api).await?;
             self.await_answer(check, &[&tracked, &confirmation]).await
@@ -450,7 +450,7 @@ impl<'a> Engine<'a> {
         tokio::select! {
             biased;
             failure = self.aborted() => Err(failure),
-            () = self.world.await_requests(&clients) => Ok(()),
+            () = self.backend.await_requests(&clients) => Ok(()),
         }
     }
 
@@ -477,20 +477,20 @@ impl<'a> Engine<'a> {
     }
 
     /// Tracks a check, by what the observers see from now on.
-    fn look(&self, check: &Check, tracker: fn(Check, Moment, Duration) -> CheckTracker) -> Tracked {
+    fn track_check(&self, check: &Check, tracker: fn(Check, Moment, Duration) -> CheckTracker) -> Tracked {
         let tracked = self.monitor.track(tracker(
             check.clone(),
             self.recorder.now(),
             self.tolerance(check),
         ));
-        self.world.refresh();
+        self.backend.refresh();
         tracked
     }
 
     /// For how long a check that must hold may be without evidence.
     fn tolerance(&self, check: &Check) -> Duration {
         let for_writes = match check.spec().awaits_writes {
-            true => PENDING_REQUESTS_TIMEOUT + self.scenario.time_for_a_new_write(),
+            true => PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout(),
             false => Duration::ZERO,
         };
         TOLERANCE.max(for_writes) * slowness()
@@ -517,7 +517,7 @@ impl<'a> Engine<'a> {
         if seen.is_some_and(|at| at <= deadline) {
             return Ok(());
         }
-        self.was_running_before(deadline, within)?;
+        self.require_no_stall(deadline, within)?;
         if seen.is_some() {
             return Ok(());
         }
@@ -533,7 +533,7 @@ impl<'a> Engine<'a> {
                 })
             )
         };
-        let patience = PENDING_REQUESTS_TIMEOUT + self.scenario.time_for_a_new_write();
+        let patience = PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout();
         self.wait(patience * slowness(), |_| (!is_early()).then_some(()))
             .await?;
         let tracker = tracked.borrow();
@@ -545,7 +545,7 @@ impl<'a> Engine<'a> {
     }
 
     /// Fails if Quorate did not run when a time limit ended, or for a quarter of it.
-    fn was_running_before(&self, deadline: Moment, within: Duration) -> Result<()> {
+    fn require_no_stall(&self, deadline: Moment, within: Duration) -> Result<()> {
         let history = self.monitor.history();
         let stalled = history.stalled(deadline - within, deadline);
         if history.has_stalled(deadline, deadline) || stalled > within / 4 {
@@ -561,7 +561,7 @@ impl<'a> Engine<'a> {
         let since = self.monitor.judged().clock.show(tracker.latest_since);
         match &tracker.latest {
             Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::TooEarly => {
-                let needed = PENDING_REQUESTS_TIMEOUT + self.scenario.time_for_a_new_write();
+                let needed = PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout();
                 let fix = format!(
                     "give this check at least {}",
                     format_duration(needed.max(TOLERANCE))
@@ -640,8 +640,8 @@ impl<'a> Engine<'a> {
         match &procedure.repairs {
             Some(target) => {
                 let on = self.machines(index, target, span).await?;
-                let spared = match &procedure.repairs_choice {
-                    Some(choice) => self.faults_of_other_choices(choice, &on),
+                let spared = match &procedure.repairs_selection {
+                    Some(choice) => self.faults_of_other_selections(choice, &on),
                     None => Vec::new(),
                 };
                 self.expect_repaired(&on, &spared).await
@@ -659,7 +659,7 @@ impl<'a> Engine<'a> {
         on: Option<&[MachineName]>,
     ) -> Result<()> {
         let stop = self.stop.borrow().child_token();
-        let mut work = pin!(self.world.run(step, procedure, on, &stop));
+        let mut work = pin!(self.backend.run(step, procedure, on, &stop));
         let ended = tokio::select! {
             ended = &mut work => ended,
             _ = self.breach(), if procedure.upgrade.is_some() => {
@@ -677,7 +677,7 @@ impl<'a> Engine<'a> {
             missed,
             failed,
             ..
-        } = self.world.revert(on, spared).await;
+        } = self.backend.revert(on, spared).await;
         if !failed.is_empty() {
             return Err(Failure::Broken(failed.join("; ")));
         }
@@ -708,8 +708,8 @@ impl<'a> Engine<'a> {
                 Some(from) => self.sides(step, target, from, span).await?,
                 None => self.machines(step, target, span).await?,
             };
-            if let Some(choice) = self.choosing_step(step, fault) {
-                self.choosing_steps.borrow_mut().insert(step, choice);
+            if let Some(choice) = self.selecting_step(step, fault) {
+                self.selecting_steps.borrow_mut().insert(step, choice);
             }
             // Choosing takes time, and no fault may follow a failure.
             if !verb.reverts() {
@@ -718,11 +718,11 @@ impl<'a> Engine<'a> {
             self.recorder.record(injection_began(&verb, &on));
             if verb.is_restore() {
                 let spared = self.spared_by(fault, &on);
-                self.world
+                self.backend
                     .restore(step, &on, only.as_deref(), &spared)
                     .await?;
             } else {
-                self.world.inject(step, &verb, &on).await?;
+                self.backend.inject(step, &verb, &on).await?;
             }
             Ok(on)
         });

@@ -28,9 +28,9 @@ pub enum TestRequest {
         reply: oneshot::Sender<PassedStep>,
     },
     /// Follows a step that consists of the test's own code.
-    Own {
+    Custom {
         /// The step.
-        step: OwnStep,
+        step: CustomStep,
         /// Gets the step once it has passed.
         reply: oneshot::Sender<PassedStep>,
     },
@@ -47,7 +47,7 @@ pub enum TestRequest {
 
 /// A step that consists of the test's own code.
 #[derive(Debug)]
-pub struct OwnStep {
+pub struct CustomStep {
     /// What the step shows.
     pub title: String,
     /// The time limit.

@@ -22,12 +22,12 @@ use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use crate::failure::{Failure, Result, broken, failed};
-use crate::request::{Line, OwnStep, PassedStep, TestRequest};
+use crate::request::{Line, CustomStep, PassedStep, TestRequest};
 use crate::scenario::{Action, Step, Written, next_step, place};
-use crate::{Engine, Heading, plan};
+use crate::{Engine, StepLabel, plan};
 
 /// The title of the step that stands for the code between the steps of a test.
-const OWN_CODE: &str = "the test's own code";
+const TEST_CODE: &str = "the test's own code";
 
 /// Serves the requests of a Rust test.
 pub struct StepServer<'a> {
@@ -42,9 +42,9 @@ pub struct StepServer<'a> {
     /// Ends the steps that change nothing, once the run has failed.
     stop: CancellationToken,
     /// The first step of its own that the test has dropped before it had ended.
-    dropped: OnceCell<Heading>,
+    dropped: OnceCell<StepLabel>,
     /// Whether the test's own code has failed, before anything else did.
-    has_failed_itself: Cell<bool>,
+    has_test_code_failed: Cell<bool>,
 }
 
 impl<'a> StepServer<'a> {
@@ -57,27 +57,27 @@ impl<'a> StepServer<'a> {
             changing: Mutex::default(),
             stop: CancellationToken::new(),
             dropped: OnceCell::new(),
-            has_failed_itself: Cell::default(),
+            has_test_code_failed: Cell::default(),
         }
     }
 
     /// Whether the run has failed only because of the test's own code.
-    pub fn has_failed_itself(&self) -> bool {
-        self.has_failed_itself.get()
+    pub fn has_test_code_failed(&self) -> bool {
+        self.has_test_code_failed.get()
     }
 
     /// Serves requests until the test has ended, or the run has failed.
     pub async fn serve(&self, mut requests: mpsc::UnboundedReceiver<TestRequest>) -> Result<()> {
-        let mut under_way = FuturesUnordered::new();
+        let mut in_flight = FuturesUnordered::new();
         let mut ended = loop {
             tokio::select! {
                 // A step that is under way reports a violation or an interrupt itself.
                 biased;
-                Some(step) = under_way.next() => if let Err(failure) = step { break Err(failure) },
+                Some(step) = in_flight.next() => if let Err(failure) = step { break Err(failure) },
                 failure = self.engine.aborted() => break Err(failure),
                 request = requests.recv() => match request {
                     Some(TestRequest::Pass) => break Ok(()),
-                    Some(request) => under_way.push(self.handle(request)),
+                    Some(request) => in_flight.push(self.handle(request)),
                     None => break Err(Failure::Interrupted),
                 },
             }
@@ -88,7 +88,7 @@ impl<'a> StepServer<'a> {
             if ended.is_err() {
                 self.stop.cancel();
             }
-            match under_way.next().await {
+            match in_flight.next().await {
                 Some(step) => ended = ended.and(step),
                 None => return ended.and_then(|()| self.no_dropped_step()),
             }
@@ -111,13 +111,13 @@ impl<'a> StepServer<'a> {
         let (taken, reply) = match request {
             TestRequest::Take { step, reply } => (self.take(&step).await?, reply),
             TestRequest::Revert { of, at, reply } => (self.revert(of, at).await?, reply),
-            TestRequest::Own { step, reply } => {
+            TestRequest::Custom { step, reply } => {
                 (self.unless_stopped(self.follow(step)).await?, reply)
             }
             TestRequest::Fail { reason, at } => {
                 let heading =
-                    self.plan(OWN_CODE, Some(format!("{OWN_CODE} to succeed")), &at, None);
-                let fail = async |_: &Span| Err(self.own_failure(&reason));
+                    self.plan(TEST_CODE, Some(format!("{TEST_CODE} to succeed")), &at, None);
+                let fail = async |_: &Span| Err(self.test_code_failure(&reason));
                 return self.engine.as_step(&heading, fail).await;
             }
             TestRequest::Pass => return Ok(()),
@@ -135,7 +135,7 @@ impl<'a> StepServer<'a> {
         expects: Option<String>,
         at: &Line,
         known_failure: Option<&str>,
-    ) -> Heading {
+    ) -> StepLabel {
         let (line, elsewhere) = if self.engine.scenario.path.as_os_str() == at.file.as_str() {
             (at.number, String::new())
         } else {
@@ -178,7 +178,7 @@ impl<'a> StepServer<'a> {
         let work = async |span: &Span| {
             let cluster = &self.engine.scenario.cluster;
             plan::check_next(cluster, self.changes.borrow().values(), step).map_err(broken)?;
-            self.engine.world.admit(step).await?;
+            self.engine.backend.admit(step).await?;
             self.engine.step(heading.index, step, span).await
         };
         let machines = self.engine.as_step(&heading, work).await?;
@@ -198,7 +198,7 @@ impl<'a> StepServer<'a> {
         let _turn = self.unless_stopped(turn).await?;
         let taken = self.run(&step, at).await?;
         if let Action::Fault(fault) = &mut step.action {
-            if fault.earlier_choice.is_some() {
+            if fault.earlier_selection.is_some() {
                 let spared = self.engine.spared_by(fault, &taken.machines);
                 fault.spared = SparedFaults::These(spared);
             }
@@ -233,7 +233,7 @@ impl<'a> StepServer<'a> {
     }
 
     /// Waits for a step that consists of the test's own code.
-    async fn follow(&self, mut step: OwnStep) -> Result<PassedStep> {
+    async fn follow(&self, mut step: CustomStep) -> Result<PassedStep> {
         let engine = self.engine;
         let expects = format!("{} within {}", step.title, format_duration(step.within));
         let heading = self.plan(
@@ -259,7 +259,7 @@ impl<'a> StepServer<'a> {
             };
             match ended {
                 Ok(Ok(ended)) => {
-                    ended.map_err(|reason| self.own_failure(&reason).with(Subject::Mention(reason)))
+                    ended.map_err(|reason| self.test_code_failure(&reason).with(Subject::Mention(reason)))
                 }
                 Ok(Err(_)) => {
                     span.end(Verdict::Interrupted, Some("the test dropped it".to_owned()));
@@ -267,8 +267,8 @@ impl<'a> StepServer<'a> {
                     Ok(())
                 }
                 Err(_) => {
-                    engine.was_running_before(deadline, within)?;
-                    Err(self.own_failure(&span.overdue(within)))
+                    engine.require_no_stall(deadline, within)?;
+                    Err(self.test_code_failure(&span.overdue(within)))
                 }
             }
         };
@@ -279,8 +279,8 @@ impl<'a> StepServer<'a> {
         })
     }
 
-    fn own_failure(&self, reason: &str) -> Failure {
-        self.has_failed_itself.set(!self.stop.is_cancelled());
+    fn test_code_failure(&self, reason: &str) -> Failure {
+        self.has_test_code_failed.set(!self.stop.is_cancelled());
         failed(SymptomKind::ConditionUnmet, reason)
     }
 

@@ -76,7 +76,7 @@ impl CheckTracker {
         let now = history.now;
         self.note(check::judge(&self.check, cluster, history, self.since), now);
         let applies = (self.applies_at_once || self.first_true.is_some())
-            && !self.check.awaits_choice(cluster, history);
+            && !self.check.awaits_selection(cluster, history);
         if !applies {
             self.applies_since = now;
         }

@@ -46,7 +46,7 @@ pub(super) struct FinalState {
 }
 
 /// Why the writes to an application, or to the API, could not be read back.
-type Unread<'a> = BTreeMap<Option<&'a str>, Doubt>;
+type AuditErrors<'a> = BTreeMap<Option<&'a str>, Doubt>;
 
 /// Why a run did not pass. Of several reasons, the first one here is the one to report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,9 +76,9 @@ impl Engine<'_> {
             let mut trackers = watched.trackers.borrow_mut();
             let has_been_true = trackers.iter().any(|it| it.borrow().first_true.is_some());
             let check = watched.always.invariant.check().filter(|_| has_been_true);
-            trackers.extend(check.map(|it| self.look(it, CheckTracker::at_once)));
+            trackers.extend(check.map(|it| self.track_check(it, CheckTracker::at_once)));
         }
-        self.world.refresh();
+        self.backend.refresh();
         let had_failed = self.has_unexpected_failure(&ended);
         let mut is_reported = false;
         let complete = self.monitor.find(|history| {
@@ -187,7 +187,7 @@ impl Engine<'_> {
         let has_passed_so_far = closing.ended.is_ok();
         let unread = self.read_back(&closing).await.unwrap_or_else(|failure| {
             closing.ended = closing.ended.clone().and(Err(failure));
-            Unread::new()
+            AuditErrors::new()
         });
         let mut reasons = Vec::new();
         for (index, watched) in self.invariants.iter().enumerate() {
@@ -243,22 +243,22 @@ impl Engine<'_> {
     }
 
     /// Reads back all writes. After a failure, that needs the faults to be reverted first.
-    async fn read_back(&self, FinalState { ended, span, .. }: &FinalState) -> Result<Unread<'_>> {
+    async fn read_back(&self, FinalState { ended, span, .. }: &FinalState) -> Result<AuditErrors<'_>> {
         let invariants = self.scenario.always.iter().map(|it| &it.invariant);
         let needs_api = invariants
             .filter(|it| it.is_about_each_write())
             .any(|it| matches!(it.traffic(), Some(Traffic::Writes | Traffic::Watch)));
         if !has_verdict(ended) {
-            return Ok(Unread::new());
+            return Ok(AuditErrors::new());
         }
         if ended.is_err() {
-            self.world.wind_down(ended).await;
+            self.backend.wind_down(ended).await;
         }
         let read = async {
             if ended.is_err() && needs_api {
                 self.await_write().await;
             }
-            self.world.stop_writing().await?;
+            self.backend.stop_writing().await?;
             let applications = self
                 .scenario
                 .clients
@@ -296,7 +296,7 @@ impl Engine<'_> {
         let limit = of.map_or(API_AUDIT_TIMEOUT, |_| APPLICATION_AUDIT_TIMEOUT);
         let end = self.recorder.now() + limit * slowness();
         loop {
-            match self.world.audit(of).await {
+            match self.backend.audit(of).await {
                 Err(doubt)
                     if (is_needed || is_added && doubt.obstacle == Obstacle::Cluster)
                         && self.recorder.now() < end =>
@@ -314,7 +314,7 @@ impl Engine<'_> {
         &self,
         index: usize,
         closing: &FinalState,
-        unread: &Unread<'_>,
+        unread: &AuditErrors<'_>,
     ) -> (InvariantResult, Option<Failure>) {
         let watched = &self.invariants[index];
         let history = self.monitor.history();

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::named::named;
-use crate::{Machine, MachineName, Role, Selector, Service, Target};
+use crate::{Machine, MachineName, Role, PodSelector, Service, Target};
 
 /// The action of a step that injects a fault into a machine, or reverts faults there.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub struct FaultAction {
     pub parameters: Json,
     /// The pods that the fault is confined to. It then spares the rest of the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pods: Option<Selector>,
+    pub pods: Option<PodSelector>,
     /// The index of the step that injected a fault in pods. In a later step, the same labels may
     /// select other pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -320,7 +320,7 @@ pub enum Peers {
     OtherMasters,
     /// Machines that are only known when the step runs. Events have their names instead.
     #[serde(skip)]
-    Choice(Target),
+    Selector(Target),
     /// These machines.
     #[serde(untagged)]
     Machines(Vec<MachineName>),
@@ -330,7 +330,7 @@ impl Peers {
     /// Whether they may include a machine without the fault.
     pub fn include(&self, machine: &MachineName, role: Role) -> bool {
         match self {
-            Self::Others | Self::Choice(_) => true,
+            Self::Others | Self::Selector(_) => true,
             Self::OtherMasters => role == Role::Master,
             Self::Machines(machines) => machines.contains(machine),
         }
@@ -342,7 +342,7 @@ impl fmt::Display for Peers {
         match self {
             Self::Others => f.write_str("all others"),
             Self::OtherMasters => f.write_str("the other masters"),
-            Self::Choice(choice) => write!(f, "{choice}"),
+            Self::Selector(choice) => write!(f, "{choice}"),
             Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
         }
     }

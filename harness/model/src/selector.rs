@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The pods with some labels: `app=db`, or `app=db in shop`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
-pub struct Selector {
+pub struct PodSelector {
     /// A label selector, as for `kubectl get --selector`.
     pub labels: String,
     /// Without it, the pods can be in any namespace, but must all be in the same one.
@@ -14,7 +14,7 @@ pub struct Selector {
     pub namespace: Option<String>,
 }
 
-impl fmt::Display for Selector {
+impl fmt::Display for PodSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.labels)?;
         self.namespace

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::named::named;
-use crate::{Cluster, MachineName, Role, Roles, Selector};
+use crate::{Cluster, MachineName, Role, Roles, PodSelector};
 
 /// The machines that a step acts on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,11 +11,11 @@ pub enum Target {
     /// These machines.
     Machines(Vec<MachineName>),
     /// Machines chosen when the step runs.
-    NewChoice {
+    Selector {
         /// The part that the machine plays.
-        part: ChoiceRule,
+        rule: SelectorRule,
         /// What the choice is about, if it needs that.
-        of: Option<ChoiceArgument>,
+        of: Option<SelectorArgument>,
         /// The name of the choice.
         name: Option<String>,
     },
@@ -27,20 +27,20 @@ pub enum Target {
 
 /// What a choice is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ChoiceArgument {
-    /// The workload of [`ChoiceRule::WorkerOf`].
+pub enum SelectorArgument {
+    /// The workload of [`SelectorRule::WorkerOf`].
     Workload(String),
-    /// The pods of [`ChoiceRule::NodeOf`], except those that are paused or wait for a restart.
-    Pods(Selector),
+    /// The pods of [`SelectorRule::NodeOf`], except those that are paused or wait for a restart.
+    Pods(PodSelector),
     /// The pods of a fault that does not say `on`. These may also be paused or wait for a restart.
-    PodsOfFault(Selector),
+    PodsOfFault(PodSelector),
     /// The pods of a fault that hits only one of them. One of their nodes is chosen at random.
-    OnePod(Selector),
-    /// A command that prints the pods or nodes of [`ChoiceRule::NodeOf`].
+    OnePod(PodSelector),
+    /// A command that prints the pods or nodes of [`SelectorRule::NodeOf`].
     Command(String),
-    /// The Lease of [`ChoiceRule::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
+    /// The Lease of [`SelectorRule::HolderOf`]: `NAME`, or `NAMESPACE/NAME` outside of `default`.
     Lease(String),
-    /// The machines of [`ChoiceRule::Except`].
+    /// The machines of [`SelectorRule::Except`].
     Rest(Except),
 }
 
@@ -72,11 +72,11 @@ impl fmt::Display for Except {
 impl Target {
     /// Whether it is a new choice that is made at random.
     pub fn is_random(&self) -> bool {
-        use ChoiceRule::{Majority, Minority, NotEtcdLeader, OneMaster, OneWorker};
+        use SelectorRule::{Majority, Minority, NotEtcdLeader, OneMaster, OneWorker};
         matches!(
             self,
-            Self::NewChoice {
-                part: OneMaster | OneWorker | Minority | Majority | NotEtcdLeader,
+            Self::Selector {
+                rule: OneMaster | OneWorker | Minority | Majority | NotEtcdLeader,
                 ..
             }
         )
@@ -87,12 +87,12 @@ impl Target {
         match self {
             Self::Machines(machines)
             | Self::Except(Except { machines, .. })
-            | Self::NewChoice {
-                of: Some(ChoiceArgument::Rest(Except { machines, .. })),
+            | Self::Selector {
+                of: Some(SelectorArgument::Rest(Except { machines, .. })),
                 ..
             } => Some(machines.clone()),
-            Self::NewChoice { part, .. } => {
-                let roles = part.roles(cluster.roles());
+            Self::Selector { rule, .. } => {
+                let roles = rule.roles(cluster.roles());
                 let all = cluster.machines.values();
                 let meant = all.filter(|machine| roles.contains(&machine.role));
                 Some(meant.map(|machine| machine.name.clone()).collect())
@@ -106,21 +106,21 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Machines(machines) => f.write_str(&MachineName::list(machines)),
-            Self::NewChoice { part, of, name } => {
+            Self::Selector { rule, of, name } => {
                 match of {
-                    None => write!(f, "{part}"),
-                    Some(ChoiceArgument::Workload(of) | ChoiceArgument::Lease(of)) => {
-                        write!(f, "{part} {of}")
+                    None => write!(f, "{rule}"),
+                    Some(SelectorArgument::Workload(of) | SelectorArgument::Lease(of)) => {
+                        write!(f, "{rule} {of}")
                     }
                     Some(
-                        ChoiceArgument::Pods(pods)
-                        | ChoiceArgument::PodsOfFault(pods)
-                        | ChoiceArgument::OnePod(pods),
+                        SelectorArgument::Pods(pods)
+                        | SelectorArgument::PodsOfFault(pods)
+                        | SelectorArgument::OnePod(pods),
                     ) => {
-                        write!(f, "{part} {pods}")
+                        write!(f, "{rule} {pods}")
                     }
-                    Some(ChoiceArgument::Command(command)) => write!(f, "{part} $({command})"),
-                    Some(ChoiceArgument::Rest(rest)) => write!(f, "{rest}"),
+                    Some(SelectorArgument::Command(command)) => write!(f, "{rule} $({command})"),
+                    Some(SelectorArgument::Rest(rest)) => write!(f, "{rest}"),
                 }?;
                 name.iter().try_for_each(|name| write!(f, " as {name}"))
             }
@@ -135,7 +135,7 @@ named! {
     /// A way to choose machines when a step runs. Random choices skip machines with an active fault. Choices that concern etcd are
     /// made among the etcd machines if the topology has any, and among the masters otherwise.
     #[derive(Hash)]
-    pub enum ChoiceRule {
+    pub enum SelectorRule {
         /// Any one master.
         OneMaster = "one-master",
         /// The masters in turn: the first time the first one, then the second, and so on.
@@ -169,7 +169,7 @@ named! {
     }
 }
 
-impl ChoiceRule {
+impl SelectorRule {
     /// The roles of the machines that it chooses from.
     pub fn roles(self, roles: Roles) -> Vec<Role> {
         match self {
@@ -195,7 +195,7 @@ impl ChoiceRule {
         Self::WORDS
             .iter()
             .find(|(known, _)| *known == name)
-            .map(|(_, part)| *part)
+            .map(|(_, rule)| *rule)
     }
 
     /// How many machines it chooses at least, out of a number of candidates.

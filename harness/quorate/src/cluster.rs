@@ -9,7 +9,7 @@ use std::time::Duration;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use quorate_engine::scenario::Written;
-use quorate_engine::{OwnStep, PassedStep, TestRequest};
+use quorate_engine::{CustomStep, PassedStep, TestRequest};
 use quorate_model::event::Verdict;
 use quorate_model::slowness::slowness;
 use quorate_runner::Ready;
@@ -324,7 +324,7 @@ impl Cluster {
         C: Future<Output = Result<T>>,
     {
         let (end, ended) = oneshot::channel();
-        let step = OwnStep {
+        let step = CustomStep {
             title: title.to_owned(),
             within,
             at: Location::caller().into(),
@@ -332,7 +332,7 @@ impl Cluster {
             progress,
             ended,
         };
-        let passed = self.ask(move |reply| TestRequest::Own { step, reply });
+        let passed = self.ask(move |reply| TestRequest::Custom { step, reply });
         async move {
             let mut passed = std::pin::pin!(passed);
             let result = tokio::select! {

@@ -4,7 +4,7 @@ use std::panic::Location;
 use std::path::PathBuf;
 
 use quorate_engine::TestRequest;
-use quorate_engine::scenario::{TestDeclaration, Written, WrittenClients};
+use quorate_engine::scenario::{TestDeclaration, Written, DeclaredClients};
 use quorate_runner::{Link, Ready};
 use quorate_steps::constructors::{Clients, Fault, Invariant, Load, Procedure, kind};
 use tokio::sync::{mpsc, oneshot};
@@ -113,7 +113,7 @@ impl Test {
     pub fn clients(mut self, name: &str, clients: Clients) -> Self {
         self.declaration
             .clients
-            .push(WrittenClients::here(name, clients));
+            .push(DeclaredClients::here(name, clients));
         self
     }
 

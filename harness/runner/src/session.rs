@@ -110,7 +110,7 @@ impl Session {
                 .map(|it| it.file.display().to_string()),
             options: options.as_written.clone(),
             test: options.test.clone(),
-            folder: scenario.distant_folder().map(|it| it.display().to_string()),
+            folder: scenario.external_base_dir().map(|it| it.display().to_string()),
         });
         if let times @ 2.. = slowness() {
             let notice = format!(

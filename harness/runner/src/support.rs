@@ -1,6 +1,6 @@
 //! Finds the steps that the machines do not support, or make milder than they are in reality.
 
-use quorate_engine::plan::walk::Walk;
+use quorate_engine::plan::planner::Planner;
 use quorate_engine::scenario::{Scenario, Step};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Direction, FaultAction, MachineName, Service};
@@ -48,7 +48,7 @@ pub async fn unsupported(
         .transpose()?;
     let mut problems = Problems::default();
     let mut reported = Vec::new();
-    let mut walk = Walk::new(&scenario.cluster);
+    let mut walk = Planner::new(&scenario.cluster);
     let mut uses = Vec::new();
     for step in &scenario.steps {
         let machines = walk.machines(step);

@@ -36,7 +36,7 @@ pub struct Procedure {
     pub repairs: Option<Target>,
     /// The earlier choice that `repairs` names. It is kept separately, because the console and the Rust
     /// API replace `repairs` with machines.
-    pub repairs_choice: Option<Target>,
+    pub repairs_selection: Option<Target>,
     /// What it does with a snapshot of etcd.
     pub snapshot: Option<Snapshot>,
     /// Whether it is a step of `finally`.
@@ -126,9 +126,9 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
         command::decode(node, runs, problems)
     });
     let repairs = fields.read("repairs", problems, |n, p| target::decode(n, scope, p));
-    let repairs_choice = fields
+    let repairs_selection = fields
         .get("repairs")
-        .and_then(|node| target::earlier_choice(node.scalar()?, scope));
+        .and_then(|node| target::earlier_selection(node.scalar()?, scope));
     let snapshot = fields.read("snapshot", problems, |n, p| SNAPSHOTS.decode(n, p));
     let common = decode_common(&fields, problems);
     Some(Procedure {
@@ -136,7 +136,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Pro
         on,
         within: within.unwrap_or(DEFAULT_LIMIT),
         repairs,
-        repairs_choice,
+        repairs_selection,
         snapshot,
         ..common
     })

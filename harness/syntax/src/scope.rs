@@ -34,7 +34,7 @@ pub struct Scope {
     /// The clients of each application, by its name.
     pub clients: BTreeMap<String, Vec<App>>,
     /// The names that steps give to choices with `as`.
-    pub choices: Vec<(String, Place)>,
+    pub selections: Vec<(String, Place)>,
     /// The machines of choices that were made already, by their name. `None` is the latest one.
     /// Only Rust tests and the console read steps that late.
     pub chosen: BTreeMap<Option<String>, Vec<MachineName>>,
@@ -79,15 +79,15 @@ impl Scope {
     }
 
     /// The target for an earlier choice with this name, or for the latest one.
-    pub(crate) fn choice(&self, name: Option<String>) -> Target {
+    pub(crate) fn selection(&self, name: Option<String>) -> Target {
         match self.chosen.get(&name) {
             Some(machines) => Target::Machines(machines.clone()),
             None => Target::Chosen(name),
         }
     }
 
-    pub(crate) fn has_choice(&self, name: &str) -> bool {
-        self.choices.iter().any(|(known, _)| known == name)
+    pub(crate) fn has_selection(&self, name: &str) -> bool {
+        self.selections.iter().any(|(known, _)| known == name)
     }
 
     /// Whether the workload has an object of one of these kinds and this name, or may have it: it

@@ -1,6 +1,6 @@
 //! Pods by their labels: `SELECTOR`, or `SELECTOR in NAMESPACE`.
 
-use quorate_model::Selector;
+use quorate_model::PodSelector;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
 
@@ -22,7 +22,7 @@ pub fn parse(
     place: &Place,
     scope: &Scope,
     problems: &mut Problems,
-) -> Option<Selector> {
+) -> Option<PodSelector> {
     let (labels, namespace) = match text.rsplit_once(" in ") {
         // In `tier in (web, db)`, the word belongs to the selector.
         Some((labels, namespace)) if !namespace.contains('(') => (labels, Some(namespace.trim())),
@@ -44,7 +44,7 @@ pub fn parse(
         warn_of_unknown_labels(labels, place, scope, problems);
     }
     let is_valid = namespace.is_none_or(|it| name::check_label(it, "a namespace", place, problems));
-    is_valid.then(|| Selector {
+    is_valid.then(|| PodSelector {
         labels: labels.to_owned(),
         namespace: namespace.map(str::to_owned),
     })

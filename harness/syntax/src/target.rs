@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_model::source::Place;
 use quorate_model::text::quoted;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Except, MachineName, Peers, Role, Roles, Service, Target,
+    SelectorArgument, SelectorRule, Except, MachineName, Peers, Role, Roles, Service, Target,
 };
 use serde_json::{Value as Json, json};
 
@@ -40,7 +40,7 @@ pub fn group(word: &str, roles: Roles) -> Option<&'static [Role]> {
 pub fn is_reserved(word: &str) -> bool {
     matches!(word, CHOSEN | "others" | "other-masters")
         || group(word, Roles::new(|_| true, false)).is_some()
-        || ChoiceRule::of(word).is_some()
+        || SelectorRule::of(word).is_some()
 }
 
 /// Reads a target.
@@ -59,10 +59,10 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Tar
 }
 
 /// The choice that a word refers to, if it is `chosen` or a name from `as`.
-pub fn earlier_choice(word: &str, scope: &Scope) -> Option<Target> {
+pub fn earlier_selection(word: &str, scope: &Scope) -> Option<Target> {
     match word {
         CHOSEN => Some(Target::Chosen(None)),
-        name if scope.has_choice(name) => Some(Target::Chosen(Some(name.to_owned()))),
+        name if scope.has_selection(name) => Some(Target::Chosen(Some(name.to_owned()))),
         _ => None,
     }
 }
@@ -78,28 +78,28 @@ fn decode_word(
         Some(Target::Machines(machines))
     } else if scope.has_machine(word) {
         Some(Target::Machines(vec![MachineName(word.to_owned())]))
-    } else if let Some(Target::Chosen(name)) = earlier_choice(word, scope) {
-        Some(scope.choice(name))
-    } else if let Some((part, about)) = part(choice) {
+    } else if let Some(Target::Chosen(name)) = earlier_selection(word, scope) {
+        Some(scope.selection(name))
+    } else if let Some((rule, about)) = rule(choice) {
         let of = match about {
-            Some(about) => Some(decode_of(part, about, place, scope, problems)?),
+            Some(about) => Some(decode_of(rule, about, place, scope, problems)?),
             None => None,
         };
         if name.is_some_and(|name| !is_free(name, place, scope, problems)) {
             return None;
         }
         Some(match (of, name) {
-            (Some(ChoiceArgument::Rest(rest)), None) => unnamed_rest(rest),
-            (of, name) => Target::NewChoice {
-                part,
+            (Some(SelectorArgument::Rest(rest)), None) => unnamed_rest(rest),
+            (of, name) => Target::Selector {
+                rule,
                 of,
                 name: name.map(str::to_owned),
             },
         })
-    } else if let Some(part) = ChoiceRule::of(choice) {
+    } else if let Some(rule) = SelectorRule::of(choice) {
         problems
-            .error(place, format!("`{part}` is incomplete"))
-            .fix(format!("write for example `{}`", example(part)));
+            .error(place, format!("`{rule}` is incomplete"))
+            .fix(format!("write for example `{}`", example(rule)));
         None
     } else if name.is_some() {
         let problem = format!(
@@ -190,39 +190,39 @@ fn with_labels(
 
 /// Reads what a choice is about.
 fn decode_of(
-    part: ChoiceRule,
+    rule: SelectorRule,
     about: &str,
     place: &Place,
     scope: &Scope,
     problems: &mut Problems,
-) -> Option<ChoiceArgument> {
-    match part {
-        ChoiceRule::NodeOf => match about.strip_prefix("$(").and_then(|it| it.strip_suffix(')')) {
+) -> Option<SelectorArgument> {
+    match rule {
+        SelectorRule::NodeOf => match about.strip_prefix("$(").and_then(|it| it.strip_suffix(')')) {
             Some(text) => {
                 let node = Node {
                     place: place.clone(),
                     value: Value::Scalar(text.to_owned()),
                 };
                 command::decode(&node, CommandLocation::OnHost, problems)
-                    .map(ChoiceArgument::Command)
+                    .map(SelectorArgument::Command)
             }
-            None => selector::parse(about, place, scope, problems).map(ChoiceArgument::Pods),
+            None => selector::parse(about, place, scope, problems).map(SelectorArgument::Pods),
         },
-        ChoiceRule::HolderOf => {
+        SelectorRule::HolderOf => {
             let lease = name::object(about);
             if lease.is_none() {
                 let problem = format!("{} is not the name of a Lease", quoted(about));
                 problems.error(place, problem).fix(name::OBJECT);
             }
-            lease.map(ChoiceArgument::Lease)
+            lease.map(SelectorArgument::Lease)
         }
-        ChoiceRule::Except => {
-            decode_except(about, place, scope, problems).map(ChoiceArgument::Rest)
+        SelectorRule::Except => {
+            decode_except(about, place, scope, problems).map(SelectorArgument::Rest)
         }
         _ => {
             let workload = name::object(about).unwrap_or_else(|| about.to_owned());
             let exists = scope.has_object(&OWNERS, &workload, place, problems);
-            exists.then_some(ChoiceArgument::Workload(workload))
+            exists.then_some(SelectorArgument::Workload(workload))
         }
     }
 }
@@ -245,7 +245,7 @@ fn decode_except(
             )
             .fix(format!(
                 "write for example `{}`",
-                example(ChoiceRule::Except)
+                example(SelectorRule::Except)
             ));
         return None;
     };
@@ -272,30 +272,30 @@ fn unnamed_rest(rest: Except) -> Target {
     match *rest.without {
         Target::Machines(_) => Target::Machines(rest.machines),
         Target::Chosen(_) | Target::Except(_) => Target::Except(rest),
-        Target::NewChoice { .. } => Target::NewChoice {
-            part: ChoiceRule::Except,
-            of: Some(ChoiceArgument::Rest(rest)),
+        Target::Selector { .. } => Target::Selector {
+            rule: SelectorRule::Except,
+            of: Some(SelectorArgument::Rest(rest)),
             name: None,
         },
     }
 }
 
 /// The kind of a choice and what it is about: `one-master`, or `worker-of` and `web`.
-fn part(choice: &str) -> Option<(ChoiceRule, Option<&str>)> {
+fn rule(choice: &str) -> Option<(SelectorRule, Option<&str>)> {
     if before_command(choice).contains(EXCEPT) {
-        return Some((ChoiceRule::Except, Some(choice)));
+        return Some((SelectorRule::Except, Some(choice)));
     }
-    let (part, about) = choice
+    let (rule, about) = choice
         .split_once(' ')
-        .map_or((choice, None), |(part, about)| (part, Some(about.trim())));
-    let part = ChoiceRule::of(part)?;
-    let valid = match part {
-        ChoiceRule::Except => false,
-        ChoiceRule::NodeOf | ChoiceRule::HolderOf => about.is_some(),
-        ChoiceRule::WorkerOf => about.is_some_and(|about| !about.contains(' ')),
+        .map_or((choice, None), |(rule, about)| (rule, Some(about.trim())));
+    let rule = SelectorRule::of(rule)?;
+    let valid = match rule {
+        SelectorRule::Except => false,
+        SelectorRule::NodeOf | SelectorRule::HolderOf => about.is_some(),
+        SelectorRule::WorkerOf => about.is_some_and(|about| !about.contains(' ')),
         _ => about.is_none(),
     };
-    valid.then_some((part, about))
+    valid.then_some((rule, about))
 }
 
 /// A target without the command of `node-of`, which can have any words.
@@ -314,15 +314,15 @@ fn with_name(choice: &str) -> (&str, Option<&str>) {
 }
 
 /// The names that steps give to choices.
-pub fn choices(steps: &Node) -> Vec<(String, Place)> {
+pub fn selections(steps: &Node) -> Vec<(String, Place)> {
     match &steps.value {
         Value::Map(entries) => entries
             .iter()
-            .flat_map(|entry| choices(&entry.value))
+            .flat_map(|entry| selections(&entry.value))
             .collect(),
-        Value::List(items) => items.iter().flat_map(choices).collect(),
+        Value::List(items) => items.iter().flat_map(selections).collect(),
         Value::Scalar(text) => match with_name(text) {
-            (choice, Some(name)) if is_choice(choice) => {
+            (choice, Some(name)) if is_selector_syntax(choice) => {
                 vec![(name.to_owned(), steps.place.clone())]
             }
             _ => Vec::new(),
@@ -332,19 +332,19 @@ pub fn choices(steps: &Node) -> Vec<(String, Place)> {
 }
 
 /// Whether a text is a choice, and not a command that happens to have the word `except`.
-fn is_choice(text: &str) -> bool {
+fn is_selector_syntax(text: &str) -> bool {
     match before_command(text).split_once(EXCEPT) {
         Some((group, _)) => {
             is_reserved(group.split(WITH).next().unwrap_or(group).trim()) || group == "balancer"
         }
-        None => part(text).is_some(),
+        None => rule(text).is_some(),
     }
 }
 
 /// Whether a choice can have this name.
 fn is_free(name: &str, place: &Place, scope: &Scope, problems: &mut Problems) -> bool {
     let is_taken = scope
-        .choices
+        .selections
         .iter()
         .any(|(other, first)| other == name && first.start < place.start);
     if is_taken || is_reserved(name) || scope.has_machine(name) {
@@ -367,7 +367,7 @@ fn decode_list(items: &[Node], scope: &Scope, problems: &mut Problems) -> Option
         }
         let name = item.scalar().unwrap_or_default();
         if !scope.has_machine(name) {
-            if is_reserved(name) || scope.has_choice(name) {
+            if is_reserved(name) || scope.has_selection(name) {
                 let problem = format!("{} cannot be in a list", quoted(name));
                 problems
                     .error(&item.place, problem)
@@ -395,25 +395,25 @@ pub fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Opti
     }
     Some(match decode(node, scope, problems)? {
         Target::Machines(machines) => Peers::Machines(machines),
-        choice => Peers::Choice(choice),
+        choice => Peers::Selector(choice),
     })
 }
 
 fn part_names() -> Vec<&'static str> {
-    ChoiceRule::WORDS
+    SelectorRule::WORDS
         .iter()
-        .map(|(_, part)| example(*part))
+        .map(|(_, rule)| example(*rule))
         .collect()
 }
 
 /// How a choice is written.
-fn example(part: ChoiceRule) -> &'static str {
-    match part {
-        ChoiceRule::WorkerOf => "worker-of web",
-        ChoiceRule::NodeOf => "node-of app=db",
-        ChoiceRule::HolderOf => "holder-of my-lease",
-        ChoiceRule::Except => "masters except etcd-leader",
-        _ => part.as_str(),
+fn example(rule: SelectorRule) -> &'static str {
+    match rule {
+        SelectorRule::WorkerOf => "worker-of web",
+        SelectorRule::NodeOf => "node-of app=db",
+        SelectorRule::HolderOf => "holder-of my-lease",
+        SelectorRule::Except => "masters except etcd-leader",
+        _ => rule.as_str(),
     }
 }
 

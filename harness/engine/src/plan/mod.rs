@@ -1,7 +1,7 @@
 //! Goes through the steps of a scenario. Before any machine starts, it refuses steps that cannot
 //! work, such as `kill` of a machine that is off.
 
-pub mod walk;
+pub mod planner;
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use quorate_model::problem::Problem;
 use quorate_steps::fault;
 use quorate_steps::fault::Fault;
 use quorate_syntax::{Problems, Resolver};
-use walk::Walk;
+use planner::Planner;
 
 use crate::scenario;
 use crate::scenario::{Action, LoadedScenario, Scenario, Step};
 
 /// Returns an error for each step that conflicts with an earlier one or cannot work on the topology.
 pub fn check(scenario: &Scenario) -> Problems {
-    let mut walk = Walk::new(&scenario.cluster);
+    let mut walk = Planner::new(&scenario.cluster);
     let mut problems = Problems::default();
     for step in scenario.steps.iter().chain(&scenario.finally) {
         if problems.has_too_many_errors() {
@@ -64,7 +64,7 @@ pub(crate) fn check_next<'a>(
     earlier: impl IntoIterator<Item = &'a Step>,
     next: &Step,
 ) -> Result<(), Problem> {
-    let mut walk = Walk::new(cluster);
+    let mut walk = Planner::new(cluster);
     for step in earlier {
         walk.step(step)?;
     }
@@ -73,10 +73,10 @@ pub(crate) fn check_next<'a>(
 
 /// Why a step cannot work on the cluster as it is now.
 pub(crate) fn check_now(cluster: &Cluster, history: &History, next: &Step) -> Result<(), Problem> {
-    check_after(Walk::after(cluster, history), cluster, next)
+    check_after(Planner::after(cluster, history), cluster, next)
 }
 
-fn check_after(mut walk: Walk<'_>, cluster: &Cluster, next: &Step) -> Result<(), Problem> {
+fn check_after(mut walk: Planner<'_>, cluster: &Cluster, next: &Step) -> Result<(), Problem> {
     walk.step(next)?;
     let impossible = next
         .fault()

@@ -35,7 +35,7 @@ pub struct TestDeclaration {
     /// Its images that no registry has.
     pub images: Vec<Written>,
     /// The clients of each application, with its name.
-    pub clients: Vec<WrittenClients>,
+    pub clients: Vec<DeclaredClients>,
     /// Its invariants.
     pub always: Vec<Written>,
     /// Steps that the cluster must be built for.
@@ -48,13 +48,13 @@ pub struct TestDeclaration {
 
 /// The clients of an application in a test.
 #[derive(Debug, Clone)]
-pub struct WrittenClients {
+pub struct DeclaredClients {
     name: String,
     settings: Written,
     factory: Option<Factory>,
 }
 
-impl WrittenClients {
+impl DeclaredClients {
     /// Clients that the caller has written.
     #[track_caller]
     pub fn here(name: &str, clients: Clients) -> Self {

@@ -19,7 +19,7 @@ use serde_json::{Value as Json, json};
 
 use super::{Action, Scenario, StepSource, shipped, step};
 
-const MOST_INVARIANTS: usize = 100;
+const MAX_INVARIANTS: usize = 100;
 
 /// The keys of a scenario file.
 pub static SCENARIO: Table = Table {
@@ -233,7 +233,7 @@ pub fn decode_scenario(
         .get("steps")
         .and_then(Node::items)
         .unwrap_or_default();
-    scope.choices = steps.iter().flat_map(target::choices).collect();
+    scope.selections = steps.iter().flat_map(target::selections).collect();
     scope.runs = steps_from != StepSource::File || steps.iter().any(has_commands);
     let own = own.unwrap_or_default();
     let clients = fields.read("clients", problems, |node, problems| {
@@ -241,7 +241,7 @@ pub fn decode_scenario(
     });
     let load = fields.read("load", problems, |n, p| load::decode(n, &scope, p));
     let always = fields.read("always", problems, |node, problems| {
-        at_most(node, MOST_INVARIANTS, "invariants", problems)?;
+        at_most(node, MAX_INVARIANTS, "invariants", problems)?;
         invariant::decode(node, &scope, problems)
     });
     let steps = fields.read("steps", problems, |n, p| step::decode(n, &scope, p));

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use code::place;
-pub use code::{TestDeclaration, Written, WrittenClients};
+pub use code::{TestDeclaration, Written, DeclaredClients};
 pub use file::{
     LoadedScenario, SCENARIO, decode_scenario, is_topology, load, load_text, load_topology, schema,
     validate,
@@ -23,7 +23,7 @@ pub use file::{
 use quorate_model::event::names::OTHER_LEASES;
 use quorate_model::problem::Problem;
 use quorate_model::source::Place;
-use quorate_model::{App, ChoiceRule, Cluster, CustomCommands, Target, Workload, WorkloadPart};
+use quorate_model::{App, SelectorRule, Cluster, CustomCommands, Target, Workload, WorkloadPart};
 use quorate_observers::client::ClientSpec;
 use quorate_observers::probe::ObserverTargets;
 use quorate_remote::capability::Capability;
@@ -84,7 +84,7 @@ pub enum StepSource {
     /// From the console.
     Console,
     /// There are none. The run only provides a healthy cluster.
-    Nowhere,
+    NoSteps,
 }
 
 impl StepSource {
@@ -99,7 +99,7 @@ impl Scenario {
     pub fn planned_steps(&self) -> &[Step] {
         match self.steps_from {
             StepSource::File | StepSource::FileThenConsole => &self.steps,
-            StepSource::Test | StepSource::Console | StepSource::Nowhere => &[],
+            StepSource::Test | StepSource::Console | StepSource::NoSteps => &[],
         }
     }
 
@@ -121,7 +121,7 @@ impl Scenario {
 
     /// The folder that the paths in its file start from, if the file is somewhere else. That is
     /// true of the schedules of `quorate explore`.
-    pub fn distant_folder(&self) -> Option<PathBuf> {
+    pub fn external_base_dir(&self) -> Option<PathBuf> {
         let source = &self.written.place.source;
         let folder = Path::new(".").join(source.folder());
         let is_distant = source.path.parent() != Some(source.folder());
@@ -134,7 +134,7 @@ impl Scenario {
         self.cluster.workload.parts.append(&mut self.workload.parts);
         Self {
             name: "up".to_owned(),
-            steps_from: StepSource::Nowhere,
+            steps_from: StepSource::NoSteps,
             clients: Vec::new(),
             always: Vec::new(),
             finally: Vec::new(),
@@ -212,8 +212,8 @@ impl Scenario {
             matches!(
                 step.fault(),
                 Some(Fault {
-                    on: Target::NewChoice {
-                        part: ChoiceRule::DnsMaster,
+                    on: Target::Selector {
+                        rule: SelectorRule::DnsMaster,
                         ..
                     },
                     ..
@@ -242,7 +242,7 @@ impl Scenario {
     }
 
     /// How long it can take until a client has given up both the write that is under way and the next.
-    pub(crate) fn time_for_a_new_write(&self) -> Duration {
+    pub(crate) fn next_write_timeout(&self) -> Duration {
         2 * self
             .clients
             .iter()

@@ -17,7 +17,7 @@ use serde_json::{Value as Json, json};
 
 use super::{Action, Step};
 
-const MOST_STEPS: usize = 1000;
+const MAX_STEPS: usize = 1000;
 
 const RUN: Field = Field::required(
     "run: { command: ./replace-master.sh, within: 10m }",
@@ -63,7 +63,7 @@ static STEPS: LazyLock<TableUnion> = LazyLock::new(|| {
 });
 
 pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Step>> {
-    at_most(node, MOST_STEPS, "steps", problems)?;
+    at_most(node, MAX_STEPS, "steps", problems)?;
     let items = list(node, problems)?;
     if items.is_empty() {
         problems
@@ -84,7 +84,7 @@ pub(super) fn decode_finally(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Vec<Step>> {
-    at_most(node, MOST_STEPS, "steps", problems)?;
+    at_most(node, MAX_STEPS, "steps", problems)?;
     Some(
         list(node, problems)?
             .iter()
@@ -101,7 +101,7 @@ fn decode_last(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<St
         snapshot,
         ..
     } = &procedure;
-    let is_part = matches!(on, Some(Target::NewChoice { .. }));
+    let is_part = matches!(on, Some(Target::Selector { .. }));
     if is_part || repairs.is_some() || snapshot.is_some() {
         let problem =
             "a step of `finally` cannot choose machines, act on faults or have a `snapshot`";
@@ -131,7 +131,7 @@ pub(crate) fn next(
         .into_iter()
         .filter(|(_, it)| !it.is_empty());
     let named = history
-        .named_choices
+        .named_selections
         .iter()
         .map(|(name, machines)| (Some(name.clone()), machines.as_slice()));
     for (name, machines) in latest.chain(named) {
@@ -140,11 +140,11 @@ pub(crate) fn next(
             .insert(name, machines.iter().cloned().map(MachineName).collect());
     }
     // Unlike a file, a test can give a name again, for example in a loop.
-    let choices = target::choices(node);
+    let selections = target::selections(node);
     scope
-        .choices
-        .retain(|(old, _)| choices.iter().all(|(new, _)| new != old));
-    scope.choices.extend(choices);
+        .selections
+        .retain(|(old, _)| selections.iter().all(|(new, _)| new != old));
+    scope.selections.extend(selections);
     finish(|problems| decode_one(node, scope, problems))
 }
 

@@ -3,7 +3,7 @@
 use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 
-use super::world::Trouble::{
+use super::fake_cluster::Anomaly::{
     ApiDown, AppDown, NotReady, ReplicaStuck, ScriptsFail, TestsFail, TwoPrimaries, WriteRepeated,
 };
 use super::{assert_verdict, events, scenario};

@@ -3,7 +3,7 @@
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 use quorate_model::history::History;
 
-use super::world::Trouble::*;
+use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, events, play, scenario};
 
 const EVER: f64 = f64::MAX;
@@ -246,10 +246,10 @@ fn a_fault_in_pods_does_not_hide_their_worker_from_worker_of() {
 }
 
 /// The machines of all choices in these steps.
-fn choices(steps: &str) -> Vec<Vec<String>> {
+fn selections(steps: &str) -> Vec<Vec<String>> {
     let events = events(&scenario(&format!("steps: [{steps}]")).unwrap(), &[]);
-    let choices = History::of(&events).choices.into_iter();
-    choices.map(|it| it.machines).collect()
+    let selections = History::of(&events).selections.into_iter();
+    selections.map(|it| it.machines).collect()
 }
 
 #[test]
@@ -262,9 +262,9 @@ fn the_sides_of_a_partition_do_not_overlap_by_chance() {
     ] {
         let round =
             format!("{{ partition: {{ {sides} }} }}, {{ restore: chosen }}, {{ hold: 5s }}, ");
-        let choices = choices(&round.repeat(3));
-        assert_eq!(choices.len(), 6, "{sides}");
-        for pair in choices.chunks(2) {
+        let selections = selections(&round.repeat(3));
+        assert_eq!(selections.len(), 6, "{sides}");
+        for pair in selections.chunks(2) {
             assert!(
                 pair[0].iter().all(|it| !pair[1].contains(it)),
                 "{sides}: {pair:?}"
@@ -277,7 +277,7 @@ fn the_sides_of_a_partition_do_not_overlap_by_chance() {
 fn no_master_gets_two_turns_because_another_was_skipped() {
     let steps =
         "{ slow: { on: master1, rate: 1mbit } }, { reboot: next-master }, { reboot: next-master }";
-    assert_eq!(choices(steps), [["master2"], ["master3"]]);
+    assert_eq!(selections(steps), [["master2"], ["master3"]]);
 }
 
 #[test]
@@ -329,9 +329,9 @@ fn repairs_ignores_the_faults_of_another_choice_on_the_same_node() {
     };
     assert_verdict(&text("node"), &[], Passed, "");
     assert_verdict(&text("chosen"), &[], Failed, "not repaired");
-    let on_new_choice = text("chosen, on: node-of role=primary");
+    let on_selector = text("chosen, on: node-of role=primary");
     assert_verdict(
-        &on_new_choice.replace("pause", "isolate"),
+        &on_selector.replace("pause", "isolate"),
         &[],
         Failed,
         "not repaired",

@@ -3,7 +3,7 @@
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 
 use super::assert_verdict;
-use super::world::Trouble::{AppDown, ReplicaStuck, ScriptsFail, WriteLost, WritesUnlisted};
+use super::fake_cluster::Anomaly::{AppDown, ReplicaStuck, ScriptsFail, WriteLost, WritesUnlisted};
 
 const EVER: f64 = f64::MAX;
 const CUT: &str = "{ partition: { on: worker1 } }, { hold: 60s }, { restore: worker1 }";

@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 use quorate_model::event::{EventKind, Verdict};
 
-use super::world::Timeline;
-use super::world::Trouble::{ApiDown, Exits};
+use super::fake_cluster::Timeline;
+use super::fake_cluster::Anomaly::{ApiDown, Exits};
 use super::{assert_verdict, events, loaded, scenario};
 
 #[track_caller]

@@ -7,7 +7,7 @@ use std::ops::Range;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::world::Trouble;
+use super::fake_cluster::Anomaly;
 use crate::Inspection;
 
 const KNOWN: &str = ", known-failure: 'https://example.com/1'";
@@ -68,33 +68,33 @@ const FALSE_CHECKS: [&str; 5] = [
     "not: { controllers: working }",
 ];
 
-const TROUBLES: [Trouble; 26] = [
-    Trouble::ApiDown,
-    Trouble::ApiDown,
-    Trouble::ApiFrozen,
-    Trouble::ConnectionsHang("master2"),
-    Trouble::ApiFlaky,
-    Trouble::ApiSlow,
-    Trouble::ReadOnly,
-    Trouble::AppDown,
-    Trouble::AppDown,
-    Trouble::ClientsStuck,
-    Trouble::WatchStalls,
-    Trouble::WatchErrs,
-    Trouble::WriteLost,
-    Trouble::RefusedPresent,
-    Trouble::WriteRepeated,
-    Trouble::ReplicaStuck,
-    Trouble::TwoPrimaries,
-    Trouble::WritesUnlisted,
-    Trouble::Exits("worker1"),
-    Trouble::Exits("master2"),
-    Trouble::NotReady("master3"),
-    Trouble::TestsFail,
-    Trouble::Unwell(Inspection::Workload),
-    Trouble::ScriptsFail,
-    Trouble::Silent,
-    Trouble::Stall,
+const TROUBLES: [Anomaly; 26] = [
+    Anomaly::ApiDown,
+    Anomaly::ApiDown,
+    Anomaly::ApiFrozen,
+    Anomaly::ConnectionsHang("master2"),
+    Anomaly::ApiFlaky,
+    Anomaly::ApiSlow,
+    Anomaly::ReadOnly,
+    Anomaly::AppDown,
+    Anomaly::AppDown,
+    Anomaly::ClientsStuck,
+    Anomaly::WatchStalls,
+    Anomaly::WatchErrs,
+    Anomaly::WriteLost,
+    Anomaly::RefusedPresent,
+    Anomaly::WriteRepeated,
+    Anomaly::ReplicaStuck,
+    Anomaly::TwoPrimaries,
+    Anomaly::WritesUnlisted,
+    Anomaly::Exits("worker1"),
+    Anomaly::Exits("master2"),
+    Anomaly::NotReady("master3"),
+    Anomaly::TestsFail,
+    Anomaly::Unwell(Inspection::Workload),
+    Anomaly::ScriptsFail,
+    Anomaly::Silent,
+    Anomaly::Stall,
 ];
 
 /// The two sides of a partition.
@@ -125,7 +125,7 @@ pub(super) struct Case {
     clients: &'static str,
     pub(super) always: Vec<Entry>,
     pub(super) steps: Vec<Step>,
-    pub(super) timeline: Vec<(Range<f64>, Trouble)>,
+    pub(super) timeline: Vec<(Range<f64>, Anomaly)>,
 }
 
 /// The text of its scenario.
@@ -182,7 +182,7 @@ impl Generator {
                 .map(|_| self.trouble())
                 .collect(),
         };
-        for lasting in [Trouble::FaultsSlow, Trouble::ClientsStuck] {
+        for lasting in [Anomaly::FaultsSlow, Anomaly::ClientsStuck] {
             case.timeline
                 .extend(self.one_in(6).then_some((0.0..f64::MAX, lasting)));
         }
@@ -285,16 +285,16 @@ impl Generator {
         }
     }
 
-    fn trouble(&mut self) -> (Range<f64>, Trouble) {
+    fn trouble(&mut self) -> (Range<f64>, Anomaly) {
         let trouble = self.pick(&TROUBLES);
         let start = f64::from(self.0.random_range(0..24)) / 2.0 + 0.1;
         let seconds = match trouble {
-            Trouble::WriteLost | Trouble::RefusedPresent | Trouble::WriteRepeated => 1000.0,
+            Anomaly::WriteLost | Anomaly::RefusedPresent | Anomaly::WriteRepeated => 1000.0,
             _ if self.one_in(80) => 1000.0,
             _ if self.one_in(20) => 36.0,
             _ => self.pick(&[0.25, 1.25, 2.5, 3.75, 5.25, 7.5, 12.0]),
         };
-        let is_from_the_start = trouble == Trouble::AppDown && self.one_in(8);
+        let is_from_the_start = trouble == Anomaly::AppDown && self.one_in(8);
         (
             if is_from_the_start { -1.0 } else { start }..start + seconds,
             trouble,

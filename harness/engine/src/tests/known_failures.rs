@@ -3,7 +3,7 @@
 use quorate_model::event::Verdict;
 use quorate_model::event::Verdict::{Broken, Failed, Passed};
 
-use super::world::Trouble::{ApiDown, Silent, WriteLost, WritesUnlisted};
+use super::fake_cluster::Anomaly::{ApiDown, Silent, WriteLost, WritesUnlisted};
 use super::{play, scenario};
 
 const LINK: &str = "known-failure: 'https://example.com/1'";

@@ -14,13 +14,13 @@ mod rust;
 mod second_judge;
 mod time_limits;
 mod verdicts;
-mod world;
+mod fake_cluster;
 
 use quorate_builder::topology::LoadOptions;
 use quorate_model::event::{Event, Verdict};
 use quorate_reports::report::Summary;
 use quorate_syntax::Rendering;
-use world::{Timeline, events_of};
+use fake_cluster::{Timeline, events_of};
 
 use crate::scenario::{LoadedScenario, Scenario, load};
 

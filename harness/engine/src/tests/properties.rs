@@ -8,7 +8,7 @@ use quorate_reports::report::Summary;
 use quorate_steps::check::{Invariant, Traffic, invariant, syntax};
 use quorate_syntax::table::Field;
 
-use super::world::{Timeline, Trouble};
+use super::fake_cluster::{Timeline, Anomaly};
 use super::{play, scenario};
 
 /// The places in which a check can stand. A harmless fault comes first, because some checks refer
@@ -135,7 +135,7 @@ fn without_observers_neither_a_check_nor_its_negation_gets_a_verdict() {
     for check in checks().into_iter().flatten() {
         for (name, place) in PLACES {
             let Some((verdict, reason)) =
-                verdict(place, &check, "1s", &[(0.0..f64::MAX, Trouble::Silent)])
+                verdict(place, &check, "1s", &[(0.0..f64::MAX, Anomaly::Silent)])
             else {
                 continue;
             };
@@ -152,7 +152,7 @@ fn a_check_that_must_stay_true_never_passes_if_its_observers_fall_silent() {
             for (time, silence) in [("3s", 22.0..f64::MAX), ("45s", 22.0..60.0)] {
                 let place = place.replace("FAULT, ", "FAULT, { hold: 21s }, ");
                 let Some((verdict, reason)) =
-                    verdict(&place, &check, time, &[(silence.clone(), Trouble::Silent)])
+                    verdict(&place, &check, time, &[(silence.clone(), Anomaly::Silent)])
                 else {
                     continue;
                 };
@@ -186,7 +186,7 @@ fn no_limit_passes_if_its_client_falls_silent() {
                 PLACES[2].1,
                 &limit,
                 time,
-                &[(silence.clone(), Trouble::Silent)],
+                &[(silence.clone(), Anomaly::Silent)],
             )
             .unwrap();
             // A pod remembers its last crash, so the list at the end covers a gap before it.
@@ -247,8 +247,8 @@ fn is_exceeded(limit: &Invariant, summary: &Summary) -> bool {
     }
 }
 
-fn troubles() -> impl Strategy<Value = Vec<(std::ops::Range<f64>, Trouble)>> {
-    use Trouble::*;
+fn troubles() -> impl Strategy<Value = Vec<(std::ops::Range<f64>, Anomaly)>> {
+    use Anomaly::*;
     let trouble = prop::sample::select(
         &[
             ApiDown,
@@ -297,7 +297,7 @@ proptest! {
     #[test]
     fn an_outage_is_measured_to_half_a_second_whenever_it_happens(at in 1.0..12.0_f64, lasts in 0.0..12.0_f64, hangs: bool) {
         prop_assume!((lasts - 5.0).abs() > 0.5);
-        let timeline = [(at..at + lasts, if hangs { Trouble::ApiFrozen } else { Trouble::ApiDown })];
+        let timeline = [(at..at + lasts, if hangs { Anomaly::ApiFrozen } else { Anomaly::ApiDown })];
         for limit in ["api: { connection: new, outage-below: 5s }", "writes: { outage-below: 5s }"] {
             let (verdict, reason) = verdict(PLACES[2].1, limit, "12s", &timeline).unwrap();
             prop_assert_eq!(verdict, if lasts > 5.0 { Failed } else { Passed }, "{}: {}", limit, reason);

@@ -12,10 +12,10 @@ use quorate_steps::constructors::{Check, Fault, Pods, Procedure, Requests, Targe
 use quorate_syntax::Rendering;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::world::Trouble::{ApiDown, Interrupt, NotReady, Stall};
-use super::world::{Timeline, events_of};
+use super::fake_cluster::Anomaly::{ApiDown, Interrupt, NotReady, Stall};
+use super::fake_cluster::{Timeline, events_of};
 use crate::scenario::{TestDeclaration, Written};
-use crate::{Line, OwnStep, PassedStep, StepServer, TestRequest};
+use crate::{Line, CustomStep, PassedStep, StepServer, TestRequest};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -51,7 +51,7 @@ impl Code {
         let (end, ended) = oneshot::channel();
         let (report, progress) = watch::channel(String::new());
         report.send_replace("no widget yet".to_owned());
-        let step = OwnStep {
+        let step = CustomStep {
             title: "a widget".to_owned(),
             within: MINUTE,
             at: line(7),
@@ -63,7 +63,7 @@ impl Code {
             tokio::time::sleep(time).await;
             result.map(|result| end.send(result))
         };
-        join(self.ask(|reply| TestRequest::Own { step, reply }), work)
+        join(self.ask(|reply| TestRequest::Custom { step, reply }), work)
             .await
             .0
     }

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use super::events;
 use super::generator::{Case, Generator, LIMITS, Step};
-use super::world::Trouble;
+use super::fake_cluster::Anomaly;
 use crate::scenario::{Scenario, load_text};
 
 fn variable(name: &str) -> Option<u64> {
@@ -238,10 +238,10 @@ fn a_stricter_limit_never_makes_a_run_pass() {
 #[test]
 fn a_longer_outage_never_makes_a_run_pass() {
     let outages = [
-        Trouble::ApiDown,
-        Trouble::AppDown,
-        Trouble::ReadOnly,
-        Trouble::WatchStalls,
+        Anomaly::ApiDown,
+        Anomaly::AppDown,
+        Anomaly::ReadOnly,
+        Anomaly::WatchStalls,
     ];
     assert_relation(
         |case| {

@@ -4,8 +4,8 @@ use quorate_model::event::EventKind;
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
 use quorate_model::slowness::slowness;
 
-use super::world::Timeline;
-use super::world::Trouble::*;
+use super::fake_cluster::Timeline;
+use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, events, play, scenario};
 use crate::Inspection;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
 
-use super::world::Trouble::*;
+use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, play, scenario};
 use crate::Inspection;
 

@@ -382,8 +382,8 @@ fn commands_run_in_the_folder_that_the_other_paths_start_from() {
     let file = elsewhere.path().join("far.yaml");
     let loaded = load_text(text, &file, scripts.path(), &LoadOptions::default()).unwrap();
     assert_eq!(loaded.scenario.folder(), scripts.path());
-    assert_eq!(loaded.scenario.distant_folder().unwrap(), scripts.path());
+    assert_eq!(loaded.scenario.external_base_dir().unwrap(), scripts.path());
     fs::write(&file, text).unwrap();
     let loaded = load(&file, &LoadOptions::default()).unwrap();
-    assert_eq!(loaded.scenario.distant_folder(), None);
+    assert_eq!(loaded.scenario.external_base_dir(), None);
 }

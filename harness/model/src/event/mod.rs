@@ -20,7 +20,7 @@ use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
 use crate::{
-    App, ChoiceRule, Doubt, FaultAction, Judgement, MachineName, Moment, Object, ScenarioPart,
+    App, SelectorRule, Doubt, FaultAction, Judgement, MachineName, Moment, Object, ScenarioPart,
     Service, State, Symptom,
 };
 
@@ -716,11 +716,11 @@ pub enum EventKind {
         since: Option<Timestamp>,
     },
     /// Machines were chosen for a fault.
-    Choice {
+    Selection {
         /// The scenario's step.
         step: usize,
         /// How they were chosen.
-        part: ChoiceRule,
+        rule: SelectorRule,
         /// The name of the choice.
         #[serde(skip_serializing_if = "Option::is_none")]
         name: Option<String>,

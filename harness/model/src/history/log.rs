@@ -76,7 +76,7 @@ fn plausible(event: Event) -> Result<Event, serde_json::Error> {
     const LONGEST: f64 = 100.0 * 366.0 * 86400.0;
     const STEPS: usize = 1 << 20;
     let (time, step) = match &event.what {
-        EventKind::StepPlanned { step, .. } | EventKind::Choice { step, .. } => (None, Some(*step)),
+        EventKind::StepPlanned { step, .. } | EventKind::Selection { step, .. } => (None, Some(*step)),
         EventKind::SpanStarted { step, .. } | EventKind::Fault { step, .. } => (None, *step),
         EventKind::Violation { since, .. } => (since.map(Moment::since_start), None),
         EventKind::Judged { result, .. } => (result.since.map(Moment::since_start), None),

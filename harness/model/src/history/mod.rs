@@ -31,7 +31,7 @@ use crate::event::{
 };
 use crate::slowness::slowness;
 use crate::snapshot::Snapshot;
-use crate::{App, ChoiceRule, Doubt, Effect, FaultAction, Judgement, Moment, State};
+use crate::{App, SelectorRule, Doubt, Effect, FaultAction, Judgement, Moment, State};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -130,9 +130,9 @@ pub struct History {
     /// The latest fault.
     pub last_fault: Option<LastFault>,
     /// All choices of machines, oldest first.
-    pub choices: Vec<ChosenMachines>,
+    pub selections: Vec<SelectedMachines>,
     /// The machines of choices that have a name.
-    pub named_choices: BTreeMap<String, Vec<String>>,
+    pub named_selections: BTreeMap<String, Vec<String>>,
     /// The state of each watch, by the kind of object that it watches.
     pub listed: BTreeMap<String, WatchState>,
     /// How many times a watch was disconnected.
@@ -224,13 +224,13 @@ pub struct NodeStatus {
 
 /// Machines that a step has chosen.
 #[derive(Debug, Clone)]
-pub struct ChosenMachines {
+pub struct SelectedMachines {
     /// The index of the step.
     pub step: usize,
     /// The name by which later steps refer to it.
     pub name: Option<String>,
     /// How it has chosen them.
-    pub part: ChoiceRule,
+    pub rule: SelectorRule,
     /// Their names.
     pub machines: Vec<String>,
 }
@@ -319,8 +319,8 @@ impl History {
     /// no such choice.
     pub fn chosen(&self, name: Option<&str>) -> &[String] {
         match name {
-            None => self.choices.last().map_or(&[], |it| &it.machines),
-            Some(name) => self.named_choices.get(name).map_or(&[], Vec::as_slice),
+            None => self.selections.last().map_or(&[], |it| &it.machines),
+            Some(name) => self.named_selections.get(name).map_or(&[], Vec::as_slice),
         }
     }
 
@@ -486,20 +486,20 @@ impl History {
                     self.moves.push((event.at, machine.clone()));
                 }
             }
-            EventKind::Choice {
+            EventKind::Selection {
                 step,
-                part,
+                rule,
                 machines,
                 name,
                 ..
             } => {
-                self.choices.push(ChosenMachines {
+                self.selections.push(SelectedMachines {
                     step: *step,
                     name: name.clone(),
-                    part: *part,
+                    rule: *rule,
                     machines: machines.clone(),
                 });
-                self.named_choices
+                self.named_selections
                     .extend(name.iter().map(|name| (name.clone(), machines.clone())));
             }
             EventKind::Watch {

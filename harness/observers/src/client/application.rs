@@ -31,17 +31,17 @@ use crate::probe::chain;
 /// The pause before a client is asked again at the start.
 const PAUSE: Duration = Duration::from_millis(250);
 /// The most seconds that a write gets to reach the replica which a client reads from.
-const LONGEST_LAG: u64 = 30;
+const MAX_LAG: u64 = 30;
 /// A client that has had no acknowledgement for this long has no old primary any more.
-const LONGEST_SILENCE: Duration = Duration::from_secs(120);
+const MAX_SILENCE: Duration = Duration::from_secs(120);
 /// How long a write that seems lost gets to appear after all.
-const SECOND_LOOK: Duration = Duration::from_secs(5);
+const RECHECK_DELAY: Duration = Duration::from_secs(5);
 /// The time limit for deleting the numbers.
 const CLEAN_UP: Duration = Duration::from_secs(20);
 /// How many numbers a message names.
 const EXAMPLES: usize = 5;
 /// The most losses in an event. Later ones are merged.
-const MOST_LOSSES: usize = 200;
+const MAX_LOSSES: usize = 200;
 
 /// An application with its clients. They stop when this is dropped.
 pub struct Application {
@@ -226,7 +226,7 @@ impl Application {
         &self,
         cut_off: impl Fn(&MachineName) -> bool,
     ) -> Result<WritesAudit, Doubt> {
-        self.audit_after(LONGEST_LAG, cut_off).await
+        self.audit_after(MAX_LAG, cut_off).await
     }
 
     /// If a write may still appear, this reads again when that write is `lag` seconds old.
@@ -254,8 +254,8 @@ impl Application {
                 .copied()
                 .rfind(is_acknowledged);
             if latest.is_some_and(|it| !is_among(&it, &found.by_all) && !self.is_final(&it)) {
-                self.lag.update(|lag| (2 * lag).min(LONGEST_LAG));
-                return Err(self.not_whole(writer, &audit));
+                self.lag.update(|lag| (2 * lag).min(MAX_LAG));
+                return Err(self.not_converged(writer, &audit));
             }
         }
         let awaited = self.last_awaited_write(&ended, &found);
@@ -263,7 +263,7 @@ impl Application {
             at + Duration::from_secs(lag) - self.recorder.now()
         });
         if audit.lost > 0 || !left.is_zero() {
-            sleep(left.max(SECOND_LOOK * slowness())).await;
+            sleep(left.max(RECHECK_DELAY * slowness())).await;
             found = self.read_all(&readers).await?;
             audit = self.compare(&ended, &found);
         }
@@ -291,10 +291,10 @@ impl Application {
 
     /// Whether it is no use waiting for a later acknowledgement than this one.
     fn is_final(&self, latest: &Write) -> bool {
-        self.lag.get() == LONGEST_LAG && self.recorder.now() - latest.at > LONGEST_SILENCE
+        self.lag.get() == MAX_LAG && self.recorder.now() - latest.at > MAX_SILENCE
     }
 
-    fn not_whole(&self, writer: &Writer, audit: &WritesAudit) -> Doubt {
+    fn not_converged(&self, writer: &Writer, audit: &WritesAudit) -> Doubt {
         let reason = format!(
             "{} of {} acknowledged writes to {} are missing, among them the latest of {}",
             audit.lost,
@@ -419,7 +419,7 @@ fn add_example(examples: &mut Vec<String>, write: &Write) {
 
 /// Adds a lost write to the losses of its client.
 fn add_loss(losses: &mut Vec<Loss>, writer: &Writer, write: &Write, follows_loss: bool) {
-    let is_merged = follows_loss || losses.len() >= MOST_LOSSES;
+    let is_merged = follows_loss || losses.len() >= MAX_LOSSES;
     match losses.last_mut().filter(|_| is_merged) {
         Some(loss) => {
             loss.end = write.at;

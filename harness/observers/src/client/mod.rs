@@ -89,7 +89,7 @@ impl Endpoint {
     /// If this host cannot open another port on its loopback interface.
     pub fn other(&self, host: &str, port: u16) -> io::Result<Self> {
         let (host, port) = match &self.tunnel {
-            Some(tunnel) => ("127.0.0.1", tunnel.entrance((host.to_owned(), port))?),
+            Some(tunnel) => ("127.0.0.1", tunnel.forward((host.to_owned(), port))?),
             None => (host, port),
         };
         Ok(Self {

@@ -17,13 +17,13 @@ use crate::Relay;
 pub struct Tunnel {
     pub(super) relay: Relay,
     timeout: Duration,
-    entrances: Mutex<HashMap<Server, Entrance>>,
+    forwards: Mutex<HashMap<Server, Forward>>,
 }
 
 /// A host and a port.
 type Server = (String, u16);
 
-struct Entrance {
+struct Forward {
     port: u16,
     _task: AbortOnDropHandle<()>,
 }
@@ -34,18 +34,18 @@ impl Tunnel {
         Self {
             relay,
             timeout,
-            entrances: Mutex::default(),
+            forwards: Mutex::default(),
         }
     }
 
     /// The port that leads to a server.
-    pub(super) fn entrance(&self, server: Server) -> io::Result<u16> {
-        let mut entrances = self
-            .entrances
+    pub(super) fn forward(&self, server: Server) -> io::Result<u16> {
+        let mut forwards = self
+            .forwards
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if let Some(entrance) = entrances.get(&server) {
-            return Ok(entrance.port);
+        if let Some(forward) = forwards.get(&server) {
+            return Ok(forward.port);
         }
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
@@ -57,7 +57,7 @@ impl Tunnel {
             self.timeout,
         );
         let _task = AbortOnDropHandle::new(tokio::spawn(serve));
-        entrances.insert(server, Entrance { port, _task });
+        forwards.insert(server, Forward { port, _task });
         Ok(port)
     }
 }

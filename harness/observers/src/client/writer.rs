@@ -170,18 +170,18 @@ impl Writer {
     /// Keeps starting new clients that write one number each. A client that stays connected to an
     /// old primary would never meet the new one. Returns only if a client crashes.
     pub(super) async fn run_new_clients(&self, next: &AtomicU64) -> Result<Infallible, String> {
-        let mut under_way = FuturesUnordered::new();
+        let mut in_flight = FuturesUnordered::new();
         let mut due = Instant::now() + NEW_CLIENT_PAUSE;
         loop {
             tokio::select! {
                 () = sleep_until(due) => {
-                    if under_way.is_empty() || self.is_served_quickly() {
+                    if in_flight.is_empty() || self.is_served_quickly() {
                         let write = self.write_as_new_client(next.fetch_add(1, Ordering::Relaxed));
-                        under_way.push(timeout(NEW_CLIENT_TIMEOUT * slowness(), write));
+                        in_flight.push(timeout(NEW_CLIENT_TIMEOUT * slowness(), write));
                     }
                     due = Instant::now() + NEW_CLIENT_INTERVAL;
                 }
-                Some(ended) = under_way.next() => {
+                Some(ended) = in_flight.next() => {
                     ended.unwrap_or(Ok(()))?;
                     due = due.min(Instant::now() + NEW_CLIENT_PAUSE);
                 }

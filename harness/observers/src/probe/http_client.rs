@@ -52,7 +52,7 @@ impl HttpClient {
 
     /// Sends the request over the open connection, and waits for as long as that lasts. Like other
     /// clients, it repeats the request if an old connection has ended without a response.
-    pub(super) async fn ask_again(&mut self) -> Result<u16, RequestError> {
+    pub(super) async fn retry_request(&mut self) -> Result<u16, RequestError> {
         if let Some(connection) = &mut self.open
             && let Ok(head) = connection.ask(&self.path, &self.headers).await
         {
@@ -118,7 +118,7 @@ mod tests {
     async fn a_connection_is_reused_until_it_ends_and_carries_the_given_host() {
         let (mut client, requests) = serve("Content-Length: 0\r\n\r\n", 2);
         for expected in [0, 0, 1, 1, 2] {
-            assert_eq!(client.ask_again().await.unwrap(), 200);
+            assert_eq!(client.retry_request().await.unwrap(), 200);
             let (connection, mut lines) = requests.recv().unwrap();
             lines.retain(|it| it.starts_with("host:"));
             assert_eq!(
@@ -140,7 +140,7 @@ mod tests {
         ] {
             let (mut client, _) = serve(rest, 1);
             assert_eq!(client.ask_once().await.is_ok(), is_complete, "{rest}");
-            assert_eq!(client.ask_again().await.is_ok(), is_complete, "{rest}");
+            assert_eq!(client.retry_request().await.is_ok(), is_complete, "{rest}");
         }
     }
 }

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::RestartPolicy;
-use quorate_model::{Cluster, Doubt, Obstacle, Selector};
+use quorate_model::{Cluster, Doubt, Obstacle, PodSelector};
 
 use super::answer::ask;
 use super::machine;
@@ -63,7 +63,7 @@ pub struct Holder {
 
 /// The running pods that a selector matches, unless they are being deleted. They are all in one
 /// namespace.
-pub async fn pods(client: &Client, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+pub async fn pods(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
     in_one_namespace(staying(matching(client, selector).await?), selector)
 }
 
@@ -89,7 +89,7 @@ pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<N
         let node = node.name.as_str();
         if !name.starts_with("node/") {
             // A node must be found even if the API cannot list pods.
-            reject_namesake(host, node, &all_pods(client).await.unwrap_or_default())?;
+            reject_ambiguous_name(host, node, &all_pods(client).await.unwrap_or_default())?;
         }
         return Ok(NodeOrPod::Node(node.to_owned()));
     }
@@ -106,7 +106,7 @@ pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<N
 }
 
 /// Fails if the host name of a node also names a pod that runs elsewhere.
-fn reject_namesake(host: &str, node: &str, pods: &[RunningPod]) -> Result<(), Doubt> {
+fn reject_ambiguous_name(host: &str, node: &str, pods: &[RunningPod]) -> Result<(), Doubt> {
     let Some(RunningPod { name, machine, .. }) = pod_at(host, pods).filter(|it| it.machine != node)
     else {
         return Ok(());
@@ -129,7 +129,7 @@ fn pod_at<'a>(host: &str, pods: &'a [RunningPod]) -> Option<&'a RunningPod> {
     named.next().is_none().then_some(first)
 }
 
-fn in_one_namespace(pods: Vec<RunningPod>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+fn in_one_namespace(pods: Vec<RunningPod>, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
     let namespaces: BTreeSet<&str> = pods.iter().map(|pod| pod.namespace.as_str()).collect();
     let namespaces = Vec::from_iter(namespaces);
     let [first, _, ..] = namespaces[..] else {
@@ -142,7 +142,7 @@ fn in_one_namespace(pods: Vec<RunningPod>, selector: &Selector) -> Result<Vec<Ru
     Err(Doubt::new(Obstacle::Quorate, reason))
 }
 
-async fn matching(client: &Client, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+async fn matching(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
     let api = match &selector.namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
@@ -254,7 +254,7 @@ mod tests {
     fn the_name_of_a_node_is_ambiguous_if_a_pod_elsewhere_has_it() {
         for (machine, is_clear) in [("db-1", true), ("db-2", false)] {
             let pods = [pod("default", "db-1", machine)];
-            assert_eq!(reject_namesake("db-1", "db-1", &pods).is_ok(), is_clear);
+            assert_eq!(reject_ambiguous_name("db-1", "db-1", &pods).is_ok(), is_clear);
         }
     }
 
@@ -303,7 +303,7 @@ mod tests {
 
     #[test]
     fn pods_in_two_namespaces_are_refused() {
-        let selector = Selector {
+        let selector = PodSelector {
             labels: "app=db".to_owned(),
             namespace: None,
         };

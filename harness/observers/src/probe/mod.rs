@@ -22,7 +22,7 @@ mod reused;
 mod route;
 mod sampler;
 mod stream;
-mod under_way;
+mod in_flight;
 mod virtual_ip;
 pub mod watch;
 mod writer;
@@ -85,7 +85,7 @@ struct ObserverContext {
     /// Changes when all observers must report the current state again, even if nothing has
     /// changed.
     refresh: tokio::sync::watch::Receiver<u64>,
-    under_way: under_way::RequestsUnderWay,
+    in_flight: in_flight::InFlightRequests,
     cancel: CancellationToken,
 }
 
@@ -185,7 +185,7 @@ impl Observers {
         let context = ObserverContext {
             recorder: recorder.clone(),
             refresh: refreshed,
-            under_way: Default::default(),
+            in_flight: Default::default(),
             cancel,
         };
         let mut tasks = JoinSet::new();
@@ -297,7 +297,7 @@ impl Observers {
 
     /// Waits until the requests that these clients have sent so far are recorded.
     pub async fn await_requests(&self, clients: &[App]) {
-        self.context.under_way.ended(clients).await;
+        self.context.in_flight.ended(clients).await;
     }
 
     /// Makes every observer report the current state again, even if nothing has changed.

@@ -17,8 +17,8 @@ use super::certificates::ServerCertificates;
 use super::request::PATH;
 
 /// The pause between two looks at the connection. It doubles while the master cannot be reached.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+const MIN_PAUSE: Duration = Duration::from_millis(250);
+const MAX_PAUSE: Duration = Duration::from_secs(8);
 
 /// A connection, and the master that it should lead to.
 pub(super) struct PinnedConnection {
@@ -36,16 +36,16 @@ impl PinnedConnection {
     /// A connection to the right master is never touched, so it hangs for as long as a real
     /// client's would. The client then reconnects to any master, also like a real one.
     pub(super) async fn maintain(&self) {
-        let mut pause = SHORTEST_PAUSE;
+        let mut pause = MIN_PAUSE;
         loop {
             sleep(pause * slowness()).await;
             if self.connection.certificate().is_none() || self.leads_to_master(&self.connection) {
-                pause = SHORTEST_PAUSE;
+                pause = MIN_PAUSE;
             } else if let Some(replacement) = self.connect_to_master().await {
                 self.connection.replace_with(&replacement);
-                pause = SHORTEST_PAUSE;
+                pause = MIN_PAUSE;
             } else {
-                pause = LONGEST_PAUSE.min(2 * pause);
+                pause = MAX_PAUSE.min(2 * pause);
             }
         }
     }

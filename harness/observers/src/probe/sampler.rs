@@ -60,7 +60,7 @@ impl Sampler {
                 self.start_relay().await;
                 let mut started = Instant::now();
                 let answer = {
-                    let mut request = pin!(client.ask_again());
+                    let mut request = pin!(client.retry_request());
                     loop {
                         match tokio::time::timeout_at((started + timeout).into(), &mut request)
                             .await
@@ -99,7 +99,7 @@ impl Sampler {
     }
 
     async fn request(self: Arc<Self>, request: Arc<Request>) {
-        let _under_way = self.context.under_way.add(&self.client);
+        let _in_flight = self.context.in_flight.add(&self.client);
         let started = Instant::now();
         let mut server = None;
         let attempt = within(

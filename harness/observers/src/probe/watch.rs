@@ -572,7 +572,7 @@ mod tests {
         let context = ObserverContext {
             recorder,
             refresh,
-            under_way: Default::default(),
+            in_flight: Default::default(),
             cancel: cancel.clone(),
         };
         let watching = tokio::spawn(watch(NODES, Api::all(refuses_once()), node, context));

@@ -7,17 +7,17 @@ use quorate_model::slowness::slowness;
 use quorate_model::{Doubt, Obstacle};
 
 /// A relay that sends no heartbeat for this long is frozen, or cut off from this host.
-const LONGEST_SILENCE: Duration = Duration::from_millis(1250);
+const MAX_SILENCE: Duration = Duration::from_millis(1250);
 
 fn silent() -> Doubt {
     Doubt::new(Obstacle::Quorate, "the machine does not answer")
 }
 
 #[derive(Default)]
-pub(super) struct Health(Mutex<Signs>);
+pub(super) struct Health(Mutex<Activity>);
 
 #[derive(Default)]
-struct Signs {
+struct Activity {
     /// When the last frame arrived, if the relay runs.
     heard: Option<Instant>,
     /// The latest problem, and when it was last seen.
@@ -26,12 +26,12 @@ struct Signs {
 
 impl Health {
     /// Notes that a frame has arrived.
-    pub(super) fn hear(&self) {
+    pub(super) fn record_frame(&self) {
         self.signs().heard = Some(Instant::now());
     }
 
     pub(super) fn end(&self, reason: Doubt) {
-        *self.signs() = Signs {
+        *self.signs() = Activity {
             heard: None,
             problem: Some((Instant::now(), reason)),
         };
@@ -46,18 +46,18 @@ impl Health {
     }
 
     pub(super) fn problem_since(&self, start: Instant) -> Option<Doubt> {
-        let Signs { heard, problem } = &*self.signs();
+        let Activity { heard, problem } = &*self.signs();
         match problem {
             Some((seen, problem)) => (heard.is_none() || *seen >= start).then(|| problem.clone()),
             None => heard.is_none().then(silent),
         }
     }
 
-    fn signs(&self) -> MutexGuard<'_, Signs> {
+    fn signs(&self) -> MutexGuard<'_, Activity> {
         let mut signs = lock(&self.0);
         if signs
             .heard
-            .is_some_and(|it| it.elapsed() > LONGEST_SILENCE * slowness())
+            .is_some_and(|it| it.elapsed() > MAX_SILENCE * slowness())
         {
             signs.problem = Some((Instant::now(), silent()));
         }
@@ -75,13 +75,13 @@ mod tests {
 
     #[test]
     fn a_silence_spoils_the_requests_that_were_under_way_but_no_later_ones() {
-        let before = Instant::now() - 2 * LONGEST_SILENCE * slowness();
-        let health = Health(Mutex::new(Signs {
+        let before = Instant::now() - 2 * MAX_SILENCE * slowness();
+        let health = Health(Mutex::new(Activity {
             heard: Some(before),
             problem: None,
         }));
         assert_eq!(health.problem_since(before), Some(silent()));
-        health.hear();
+        health.record_frame();
         assert_eq!(health.problem_since(before), Some(silent()));
         assert_eq!(
             health.problem_since(Instant::now() + Duration::from_millis(1)),

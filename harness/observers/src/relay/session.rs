@@ -163,7 +163,7 @@ async fn read_frames(
         let kind = reader.read_u8().await?;
         let mut data = vec![0; reader.read_u16().await?.into()];
         reader.read_exact(&mut data).await?;
-        health.hear();
+        health.record_frame();
         let mut channels = lock(channels);
         channels.starting = None;
         if let Some(channel) = channels.open.get(&number) {

@@ -232,11 +232,11 @@ impl<'a> Context<'a> {
             .iter()
             .filter(|_| self.violated)
             .find_map(|step| {
-                let under_way = step
+                let in_flight = step
                     .restarts
                     .iter()
                     .filter(|restart| (restart.start..restart.end).contains(&self.at));
-                let names = under_way
+                let names = in_flight
                     .map(ToString::to_string)
                     .collect::<Vec<_>>()
                     .join(" and ");

@@ -122,7 +122,7 @@ fn class(what: &EventKind) -> &'static str {
         EventKind::Violation { .. } | EventKind::Unexplained { .. } | EventKind::Crash(_) => {
             "failed"
         }
-        EventKind::Choice { .. }
+        EventKind::Selection { .. }
         | EventKind::Notice { .. }
         | EventKind::Caveat { .. }
         | EventKind::Stall { .. } => "note",
@@ -191,14 +191,14 @@ impl Describer {
                 // The title of a custom fault begins with the same word.
                 format!("{kind}: {}", title.strip_prefix("fault ").unwrap_or(&title))
             }
-            EventKind::Choice {
-                part,
+            EventKind::Selection {
+                rule,
                 name,
                 machines,
                 why,
                 ..
             } => {
-                let name = name.as_deref().unwrap_or(part.as_str());
+                let name = name.as_deref().unwrap_or(rule.as_str());
                 format!("chose {} as {name}: {why}", machines.join(", "))
             }
             EventKind::Node {

@@ -83,7 +83,7 @@ pub(crate) async fn require_support(
 /// Quorate may be unable to log in.
 fn candidates(testbed: &Testbed, target: &Target) -> Target {
     let cluster = &testbed.scenario.cluster;
-    let (Target::NewChoice { .. }, Some(machines)) = (target, target.candidates(cluster)) else {
+    let (Target::Selector { .. }, Some(machines)) = (target, target.candidates(cluster)) else {
         return target.clone();
     };
     let history = testbed.monitor.history();

@@ -1,6 +1,6 @@
 //! Runs a scenario on a [`Testbed`]: health check, workload, clients, steps, and cleanup.
 //!
-//! [`quorate_engine`] takes the steps, on the real cluster of [`world`]. Nothing here knows how the
+//! [`quorate_engine`] takes the steps, on the real cluster of [`backend`]. Nothing here knows how the
 //! cluster was built, so this module imports nothing from the builder or the providers.
 
 mod admission;
@@ -10,7 +10,7 @@ mod health;
 mod pod_network;
 mod rust_test;
 mod watchdog;
-mod world;
+mod backend;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -25,7 +25,7 @@ use quorate_engine::{Console, Engine};
 use quorate_model::event::Phase;
 use quorate_observers::probe::Observers;
 pub use rust_test::{Link, Ready};
-use world::RealWorld;
+use backend::RealBackend;
 
 use crate::artifacts::logs;
 use crate::testbed::{ClusterCondition, Testbed, secrets};
@@ -72,7 +72,7 @@ impl<'a> Execution<'a> {
         )
         .await;
         let observers = observers.map_err(broken)?;
-        let world = RealWorld {
+        let backend = RealBackend {
             testbed,
             observers: &observers,
             applications: &self.applications,
@@ -82,7 +82,7 @@ impl<'a> Execution<'a> {
         };
         let engine = Engine::new(
             &testbed.scenario,
-            &world,
+            &backend,
             &testbed.monitor,
             &testbed.recorder,
             &testbed.cancel,
@@ -92,8 +92,8 @@ impl<'a> Execution<'a> {
         // Without optimization, futures of this size would overflow the stack as they are passed on.
         let work = Box::pin(async {
             engine.check_health().await?;
-            Box::pin(set_up(&world)).await?;
-            Box::pin(take_steps(&world, &engine, input)).await
+            Box::pin(set_up(&backend)).await?;
+            Box::pin(take_steps(&backend, &engine, input)).await
         });
         let ended = watchdog::guard(testbed, host_failure, work).await;
         for application in &self.applications.all() {
@@ -110,11 +110,11 @@ impl<'a> Execution<'a> {
     /// Records why the run `ended` as it did, reverts all faults, and collects the logs. Fails if a
     /// fault could not be reverted.
     pub(crate) async fn wind_down(&self, ended: &Result<()>) -> Result<()> {
-        let reverted = world::wind_down(self.testbed, ended).await;
+        let reverted = backend::wind_down(self.testbed, ended).await;
         if self.testbed.standing.is_some() && ended.is_ok() && reverted.is_ok() {
             // A persistent cluster keeps its logs. The output of commands must still be masked.
             secrets::learn(self.testbed).await;
-        } else if self.testbed.scenario.steps_from != StepSource::Nowhere || ended.is_err() {
+        } else if self.testbed.scenario.steps_from != StepSource::NoSteps || ended.is_err() {
             logs::collect(self.testbed).await;
         }
         reverted
@@ -134,9 +134,9 @@ impl<'a> Execution<'a> {
 }
 
 /// Installs the scenario's workload on a healthy cluster, and starts the clients.
-async fn set_up(world: &RealWorld<'_>) -> Result<()> {
-    let testbed = world.testbed;
-    let api = world.observers.balancer();
+async fn set_up(backend: &RealBackend<'_>) -> Result<()> {
+    let testbed = backend.testbed;
+    let api = backend.observers.balancer();
     let install = Box::pin(async {
         // A reused cluster was compared before the health check too, but pods can move while it
         // recovers.
@@ -145,24 +145,24 @@ async fn set_up(world: &RealWorld<'_>) -> Result<()> {
         workload::complete(testbed, api).await
     });
     let inventory = testbed.monitor.follow(install).await?;
-    world.inventory.get_or_init(|| inventory);
+    backend.inventory.get_or_init(|| inventory);
     testbed.monitor.follow(flush(testbed)).await?;
-    let start = clients::start(testbed, api, world.applications);
+    let start = clients::start(testbed, api, backend.applications);
     testbed.monitor.follow(start).await
 }
 
-async fn take_steps(world: &RealWorld<'_>, engine: &Engine<'_>, input: &StepInput) -> Result<()> {
-    let testbed = world.testbed;
-    let api = world.observers.balancer();
+async fn take_steps(backend: &RealBackend<'_>, engine: &Engine<'_>, input: &StepInput) -> Result<()> {
+    let testbed = backend.testbed;
+    let api = backend.observers.balancer();
     let steps = async {
         match input.link.take() {
             Some(link) => rust_test::run(testbed, engine, api, link).await,
-            None if testbed.scenario.steps_from == StepSource::Nowhere => Ok(()),
+            None if testbed.scenario.steps_from == StepSource::NoSteps => Ok(()),
             None => engine.run(engine.take_all()).await,
         }
     };
-    let steps = names::guard(testbed, api, &world.late_steps, Box::pin(steps));
-    clients::guard(&world.applications.all(), Box::pin(steps)).await
+    let steps = names::guard(testbed, api, &backend.late_steps, Box::pin(steps));
+    clients::guard(&backend.applications.all(), Box::pin(steps)).await
 }
 
 /// Writes all files of machines that Quorate has built to their disks.

@@ -51,7 +51,7 @@ pub(super) async fn run(
         server.serve(requests).await
     });
     let ended = ended.await;
-    if server.has_failed_itself() {
+    if server.has_test_code_failed() {
         testbed.condition.set(ClusterCondition::Blameless);
     }
     ended

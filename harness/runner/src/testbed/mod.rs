@@ -174,7 +174,7 @@ impl Testbed {
             let name = variable("IP", machine.name.as_str());
             variables.push((name, machine.ip.to_string()));
         }
-        for (name, machines) in &history.named_choices {
+        for (name, machines) in &history.named_selections {
             variables.push((variable("CHOSEN", name), machines.join(" ")));
         }
         variables

@@ -65,7 +65,7 @@ pub(super) fn check_of(probe: Probe, given: &CheckYaml<'_>, problems: &mut Probl
                 Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
                     machines.clone()
                 }
-                Target::Chosen(_) | Target::NewChoice { .. } => given.scope.of(NODES),
+                Target::Chosen(_) | Target::Selector { .. } => given.scope.of(NODES),
             };
             (
                 app::describe(&probe, from),

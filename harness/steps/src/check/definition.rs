@@ -176,7 +176,7 @@ pub(super) fn targeted<'a>(
             .map(|machine| machine.name.as_str())
             .collect(),
         Some(Target::Machines(machines)) => machines.iter().map(MachineName::as_str).collect(),
-        Some(Target::NewChoice { .. }) => history.chosen(None).iter().map(String::as_str).collect(),
+        Some(Target::Selector { .. }) => history.chosen(None).iter().map(String::as_str).collect(),
         Some(Target::Chosen(name)) => history
             .chosen(name.as_deref())
             .iter()

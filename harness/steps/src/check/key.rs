@@ -87,7 +87,7 @@ impl<'a> CheckYaml<'a> {
         };
         let problem = match &target {
             Target::Chosen(_) => return Some(target),
-            Target::NewChoice { .. } => "a check cannot choose machines".to_owned(),
+            Target::Selector { .. } => "a check cannot choose machines".to_owned(),
             Target::Machines(machines) | Target::Except(Except { machines, .. }) => {
                 let is_wrong = |machine: &&MachineName| {
                     self.scope

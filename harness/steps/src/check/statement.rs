@@ -70,7 +70,7 @@ impl Check {
     }
 
     /// Whether it is about machines that no step has chosen yet.
-    pub fn awaits_choice(&self, cluster: &Cluster, history: &History) -> bool {
+    pub fn awaits_selection(&self, cluster: &Cluster, history: &History) -> bool {
         targeted(self.spec().on, cluster, history).is_empty()
     }
 }
@@ -121,7 +121,7 @@ pub fn judge(check: &Check, cluster: &Cluster, history: &History, since: Moment)
     {
         return doubt.into();
     }
-    if check.awaits_choice(cluster, history) {
+    if check.awaits_selection(cluster, history) {
         return Judgement::unknown(Obstacle::Quorate, "no machine has been chosen");
     }
     let judged = check

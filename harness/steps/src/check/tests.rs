@@ -7,7 +7,7 @@ use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
 use quorate_model::{
-    ChoiceRule, Judgement, MachineName, Moment, Obstacle, Replicated, State, Target,
+    SelectorRule, Judgement, MachineName, Moment, Obstacle, Replicated, State, Target,
 };
 
 use super::invariant::Traffic;
@@ -477,9 +477,9 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
         let machines = machines.iter().map(ToString::to_string).collect();
         story.add(
             11.0,
-            EventKind::Choice {
+            EventKind::Selection {
                 step: 1,
-                part: ChoiceRule::Minority,
+                rule: SelectorRule::Minority,
                 name: name.map(str::to_owned),
                 machines,
                 why: String::new(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{SCENARIO, load};
-use quorate_model::ChoiceRule;
+use quorate_model::SelectorRule;
 use quorate_syntax::Rendering;
 use serde_json::{Value as Json, json};
 
@@ -275,7 +275,7 @@ fn every_key_and_word_of_the_language_has_a_constructor() {
 
 #[test]
 fn every_choice_and_group_is_a_target() {
-    let choices = [
+    let selections = [
         Target::OneMaster,
         Target::NextMaster,
         Target::OneWorker,
@@ -292,8 +292,8 @@ fn every_choice_and_group_is_a_target() {
         Target::holder_of("operators/my-lease"),
         Target::Masters.except(Target::EtcdLeader),
     ];
-    assert_eq!(choices.len(), ChoiceRule::WORDS.len());
-    for (choice, (word, _)) in choices.into_iter().zip(ChoiceRule::WORDS) {
+    assert_eq!(selections.len(), SelectorRule::WORDS.len());
+    for (choice, (word, _)) in selections.into_iter().zip(SelectorRule::WORDS) {
         assert!(choice.to_string().split(' ').any(|it| it == *word));
         assert_valid(&Fault::kill(choice.named("victim")));
     }

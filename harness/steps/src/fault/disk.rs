@@ -4,7 +4,7 @@ use futures::FutureExt;
 use kube::ResourceExt;
 use quorate_model::text::format_size;
 use quorate_model::{
-    ChoiceArgument, ETCD_DISK, Effect, FaultAction, MachineName, Selector, Service, Target,
+    SelectorArgument, ETCD_DISK, Effect, FaultAction, MachineName, PodSelector, Service, Target,
 };
 use quorate_remote::capability::Capability;
 use quorate_syntax::table::Field;
@@ -80,7 +80,7 @@ pub(super) static SLOW: Key = Key {
 };
 
 /// Reads whose volumes are meant. Without pods, the step must clearly mean etcd.
-fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Selector> {
+fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<PodSelector> {
     if given.fields.get("pods").is_some() {
         return given.pods(problems);
     }
@@ -92,8 +92,8 @@ fn decode_pods(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Selecto
         }
         (
             Some(on),
-            Some(Target::NewChoice {
-                of: Some(ChoiceArgument::Pods(pods)),
+            Some(Target::Selector {
+                of: Some(SelectorArgument::Pods(pods)),
                 ..
             }),
         ) => {

@@ -2,7 +2,7 @@
 
 use quorate_model::source::Place;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Except, FaultAction, MachineName, Role, Selector, Service, Target,
+    SelectorArgument, SelectorRule, Except, FaultAction, MachineName, Role, PodSelector, Service, Target,
 };
 use quorate_remote::capability::Capability;
 use quorate_syntax::diagnostic::listed;
@@ -193,7 +193,7 @@ impl<'a> FaultYaml<'a> {
     }
 
     /// Reads the parameter `pods`.
-    pub(super) fn pods(&self, problems: &mut Problems) -> Option<Selector> {
+    pub(super) fn pods(&self, problems: &mut Problems) -> Option<PodSelector> {
         self.fields.read("pods", problems, |node, problems| {
             selector::parse(text(node, problems)?, &node.place, self.scope, problems)
         })
@@ -243,14 +243,14 @@ fn reject_stacked_etcd(
 }
 
 /// The target of a fault in these pods that does not say `on`.
-pub(super) fn nodes_of(pods: Selector, spec: &FaultSpec) -> Target {
+pub(super) fn nodes_of(pods: PodSelector, spec: &FaultSpec) -> Target {
     let argument = if spec.hits_one_pod {
-        ChoiceArgument::OnePod(pods)
+        SelectorArgument::OnePod(pods)
     } else {
-        ChoiceArgument::PodsOfFault(pods)
+        SelectorArgument::PodsOfFault(pods)
     };
-    Target::NewChoice {
-        part: ChoiceRule::NodeOf,
+    Target::Selector {
+        rule: SelectorRule::NodeOf,
         of: Some(argument),
         name: None,
     }
@@ -271,8 +271,8 @@ fn runs(
     let (wrong, fix) = match on {
         Target::Machines(machines)
         | Target::Except(Except { machines, .. })
-        | Target::NewChoice {
-            of: Some(ChoiceArgument::Rest(Except { machines, .. })),
+        | Target::Selector {
+            of: Some(SelectorArgument::Rest(Except { machines, .. })),
             ..
         } => {
             let runs = |machine: &&MachineName| {
@@ -285,12 +285,12 @@ fn runs(
                 .map(MachineName::as_str);
             (listed(wrong), format!("it runs on {}", listed(able)))
         }
-        Target::NewChoice { part, .. } => {
-            let among = part.roles(scope.roles());
+        Target::Selector { rule, .. } => {
+            let among = rule.roles(scope.roles());
             let wrong = if among.iter().any(|role| roles.contains(role)) {
                 String::new()
             } else {
-                part.among(scope.roles())
+                rule.among(scope.roles())
             };
             (
                 wrong,

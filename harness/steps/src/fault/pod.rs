@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
-use quorate_model::{Effect, FaultAction, MachineName, Selector, Service, SymptomKind};
+use quorate_model::{Effect, FaultAction, MachineName, PodSelector, Service, SymptomKind};
 use quorate_observers::probe::locate;
 use quorate_syntax::{Field, Problems, Words, target, text_schema};
 use serde_json::{Value as Json, json};
@@ -152,7 +152,7 @@ pub(super) async fn find(
 }
 
 /// The running pods with some labels, on all machines.
-async fn locate(tools: &FaultTools<'_>, selector: &Selector) -> Result<Vec<locate::RunningPod>> {
+async fn locate(tools: &FaultTools<'_>, selector: &PodSelector) -> Result<Vec<locate::RunningPod>> {
     tools
         .list_pods(async |client| locate::pods(client, selector).await)
         .await

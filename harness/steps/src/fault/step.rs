@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_model::{FaultAction, Target};
-use quorate_syntax::target::earlier_choice;
+use quorate_syntax::target::earlier_selection;
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, Scope, text};
 
@@ -19,7 +19,7 @@ pub struct Fault {
     pub on: Target,
     /// The [`Target::Chosen`] that the step names, if any. In the console and in Rust, `on` has only
     /// its machines.
-    pub earlier_choice: Option<Target>,
+    pub earlier_selection: Option<Target>,
     /// For `restore`: the name of the fault to end, unless it ends all.
     pub only: Option<String>,
     /// For `restore`: the faults that stay.
@@ -43,7 +43,7 @@ impl Fault {
         Some(Self {
             verb,
             on,
-            earlier_choice: None,
+            earlier_selection: None,
             only,
             spared: SparedFaults::AllBut(Box::new(self.verb.in_step(step))),
         })
@@ -84,7 +84,7 @@ pub fn decode(key: &str, value: &Node, scope: &Scope, problems: &mut Problems) -
     Some(Fault {
         verb,
         on,
-        earlier_choice: target.and_then(|word| earlier_choice(word, scope)),
+        earlier_selection: target.and_then(|word| earlier_selection(word, scope)),
         only: only.map(str::to_owned),
         spared: SparedFaults::These(Vec::new()),
     })

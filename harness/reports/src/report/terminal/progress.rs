@@ -100,7 +100,7 @@ impl Progress {
             }
             EventKind::Node { .. }
             | EventKind::ComponentLease { .. }
-            | EventKind::Choice { .. }
+            | EventKind::Selection { .. }
             | EventKind::VirtualIp { .. }
                 if self.is_by_hand =>
             {

@@ -11,8 +11,8 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    ChoiceArgument, ChoiceRule, Cluster, Doubt, Except, FaultAction, MachineName, Moment, Obstacle,
-    Peers, Replicated, Selector, Service, Subject, SymptomKind, Target, qualified_name,
+    SelectorArgument, SelectorRule, Cluster, Doubt, Except, FaultAction, MachineName, Moment, Obstacle,
+    Peers, Replicated, PodSelector, Service, Subject, SymptomKind, Target, qualified_name,
 };
 use quorate_observers::probe::locate::{NodeOrPod, RunningPod};
 use quorate_steps::fault::Fault;
@@ -23,9 +23,9 @@ use crate::failure::{Result, broken, failed};
 
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
 /// elects a leader within 2 s.
-const FIND_LEADER: Duration = Duration::from_secs(30);
+const SELECTOR_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause before the next look for pods or for the holder of a Lease.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whatever the distribution, the pods of the cluster's DNS have this label.
 const DNS_LABEL: &str = "k8s-app=kube-dns";
@@ -46,7 +46,7 @@ pub fn known(target: &Target, cluster: &Cluster, history: &History) -> Option<Ve
             )
         }
         Target::Except(except) => Some(rest(except, &known(&except.without, cluster, history)?)),
-        Target::NewChoice { .. } => None,
+        Target::Selector { .. } => None,
     }
 }
 
@@ -75,12 +75,12 @@ impl Engine<'_> {
         span: &Span,
     ) -> Result<Vec<MachineName>> {
         let peers = match from {
-            Peers::Choice(peers) => peers.clone(),
+            Peers::Selector(peers) => peers.clone(),
             Peers::Machines(peers) => return self.machines_avoiding(peers, step, on, span).await,
             _ => return self.machines(step, on, span).await,
         };
         // A random choice is made second, so that it can avoid the other side.
-        let own = match matches!(peers, Target::NewChoice { .. }) && !on.is_random() {
+        let own = match matches!(peers, Target::Selector { .. }) && !on.is_random() {
             true => Some(self.select(&[], step, on, span).await?),
             false => None,
         };
@@ -92,7 +92,7 @@ impl Engine<'_> {
         };
         *from = Peers::Machines(peers);
         // `chosen` in later steps means the machines with the fault, so they are recorded last.
-        Ok(self.record_choice(step, on, own, span))
+        Ok(self.record_selection(step, on, own, span))
     }
 
     /// Like [`Self::machines`], but a random choice takes the `avoided` machines only if it must.
@@ -104,22 +104,22 @@ impl Engine<'_> {
         span: &Span,
     ) -> Result<Vec<MachineName>> {
         let selection = self.select(avoided, step, target, span).await?;
-        Ok(self.record_choice(step, target, selection, span))
+        Ok(self.record_selection(step, target, selection, span))
     }
 
     /// Records the selection of a target that is a new choice, and returns its machines.
-    fn record_choice(
+    fn record_selection(
         &self,
         step: usize,
         target: &Target,
         Selection { machines, why }: Selection,
         span: &Span,
     ) -> Vec<MachineName> {
-        if let Target::NewChoice { part, name, .. } = target {
+        if let Target::Selector { rule, name, .. } = target {
             span.progress(format!("chosen: {}", MachineName::list(&machines)));
-            self.recorder.record(EventKind::Choice {
+            self.recorder.record(EventKind::Selection {
                 step,
-                part: *part,
+                rule: *rule,
                 name: name.clone(),
                 machines: machines.iter().map(ToString::to_string).collect(),
                 why,
@@ -136,8 +136,8 @@ impl Engine<'_> {
         target: &Target,
         span: &Span,
     ) -> Result<Selection> {
-        let (part, of) = match target {
-            Target::NewChoice { part, of, .. } => (*part, of),
+        let (rule, of) = match target {
+            Target::Selector { rule, of, .. } => (*rule, of),
             Target::Except(except) => return others(self, step, except, span).await,
             Target::Machines(_) | Target::Chosen(_) => {
                 let known = known(target, &self.scenario.cluster, &self.monitor.history());
@@ -147,32 +147,32 @@ impl Engine<'_> {
                 ));
             }
         };
-        let target = &Target::NewChoice {
-            part,
+        let target = &Target::Selector {
+            rule,
             of: of.clone(),
             name: None,
         };
         match of {
-            None => by_part(self, step, part, avoided, span).await,
-            Some(ChoiceArgument::Workload(workload)) => {
+            None => by_rule(self, step, rule, avoided, span).await,
+            Some(SelectorArgument::Workload(workload)) => {
                 search(self, target, span, async || {
-                    most_pods(self, part, workload, &nodes_running(self, workload).await?)
+                    most_pods(self, rule, workload, &nodes_running(self, workload).await?)
                 })
                 .await
             }
-            Some(ChoiceArgument::Pods(selector)) => {
+            Some(SelectorArgument::Pods(selector)) => {
                 search(self, target, span, async || {
                     nodes_of(self, selector, &serving_pods(self, selector).await?)
                 })
                 .await
             }
-            Some(ChoiceArgument::PodsOfFault(selector)) => {
+            Some(SelectorArgument::PodsOfFault(selector)) => {
                 search(self, target, span, async || {
                     nodes_of(self, selector, &running_pods(self, selector).await?)
                 })
                 .await
             }
-            Some(ChoiceArgument::OnePod(selector)) => {
+            Some(SelectorArgument::OnePod(selector)) => {
                 search(self, target, span, async || {
                     let mut nodes = nodes_of(self, selector, &serving_pods(self, selector).await?)?;
                     nodes
@@ -184,11 +184,11 @@ impl Engine<'_> {
                 })
                 .await
             }
-            Some(ChoiceArgument::Command(command)) => {
+            Some(SelectorArgument::Command(command)) => {
                 search(self, target, span, async || named_by(self, command).await).await
             }
-            Some(ChoiceArgument::Lease(lease)) => holder_of(self, target, lease, span).await,
-            Some(ChoiceArgument::Rest(except)) => others(self, step, except, span).await,
+            Some(SelectorArgument::Lease(lease)) => holder_of(self, target, lease, span).await,
+            Some(SelectorArgument::Rest(except)) => others(self, step, except, span).await,
         }
     }
 
@@ -196,29 +196,29 @@ impl Engine<'_> {
     pub(super) fn end_turn(&self) {
         let history = self.monitor.history();
         let last = history
-            .choices
+            .selections
             .iter()
-            .rfind(|it| it.part == ChoiceRule::NextMaster);
+            .rfind(|it| it.rule == SelectorRule::NextMaster);
         let was_last = |name: &MachineName| last.is_some_and(|it| it.machines == [name.as_str()]);
-        let position = candidates(self, ChoiceRule::NextMaster).position(was_last);
+        let position = candidates(self, SelectorRule::NextMaster).position(was_last);
         self.turn.set(position.map_or(0, |it| it + 1));
     }
 
     /// The step that has chosen the machines of a fault. That may be the current `step`.
-    pub(super) fn choosing_step(&self, step: usize, fault: &Fault) -> Option<usize> {
-        match fault.earlier_choice.as_ref().unwrap_or(&fault.on) {
-            Target::NewChoice { .. } => Some(step),
-            target => self.step_of_choice(target),
+    pub(super) fn selecting_step(&self, step: usize, fault: &Fault) -> Option<usize> {
+        match fault.earlier_selection.as_ref().unwrap_or(&fault.on) {
+            Target::Selector { .. } => Some(step),
+            target => self.step_of_selection(target),
         }
     }
 
     /// The step that has made the earlier choice to which a target refers.
-    fn step_of_choice(&self, target: &Target) -> Option<usize> {
+    fn step_of_selection(&self, target: &Target) -> Option<usize> {
         let Target::Chosen(name) = target else {
             return None;
         };
-        let choices = &self.monitor.history().choices;
-        let choice = choices
+        let selections = &self.monitor.history().selections;
+        let choice = selections
             .iter()
             .rfind(|it| name.is_none() || it.name == *name);
         choice.map(|it| it.step)
@@ -226,8 +226,8 @@ impl Engine<'_> {
 
     /// The faults that `restore` leaves alone on the machines `on`.
     pub(super) fn spared_by(&self, restore: &Fault, on: &[MachineName]) -> Vec<FaultAction> {
-        if let Some(choice) = &restore.earlier_choice {
-            return self.faults_of_other_choices(choice, on);
+        if let Some(choice) = &restore.earlier_selection {
+            return self.faults_of_other_selections(choice, on);
         }
         let history = self.monitor.history();
         let faults = history.injected().map(|it| it.verb.clone());
@@ -236,19 +236,19 @@ impl Engine<'_> {
 
     /// The faults on the machines `on` that have nothing to do with an earlier choice: two choices may
     /// happen to share a machine.
-    pub(super) fn faults_of_other_choices(
+    pub(super) fn faults_of_other_selections(
         &self,
         choice: &Target,
         on: &[MachineName],
     ) -> Vec<FaultAction> {
-        let own = self.step_of_choice(choice);
+        let own = self.step_of_selection(choice);
         let history = self.monitor.history();
-        let choosing_steps = self.choosing_steps.borrow();
+        let selecting_steps = self.selecting_steps.borrow();
         // A choice that has injected no fault stands for its machines, so nothing is spared.
-        if !choosing_steps.values().any(|it| Some(*it) == own) {
+        if !selecting_steps.values().any(|it| Some(*it) == own) {
             return Vec::new();
         }
-        let choice_of = |fault: &FaultRecord| choosing_steps.get(&fault.step?).copied();
+        let choice_of = |fault: &FaultRecord| selecting_steps.get(&fault.step?).copied();
         let active = on.iter().flat_map(|it| history.active_faults(it.as_str()));
         let chosen = active.filter(|it| choice_of(it).is_some());
         let (own, others): (Vec<_>, Vec<_>) = chosen.partition(|it| choice_of(it) == own);
@@ -284,51 +284,51 @@ impl Selection {
 }
 
 /// Makes a choice that is about nothing but its part.
-async fn by_part(
+async fn by_rule(
     engine: &Engine<'_>,
     step: usize,
-    part: ChoiceRule,
+    rule: SelectorRule,
     avoided: &[MachineName],
     span: &Span,
 ) -> Result<Selection> {
     let random = format!("at random, seed {}", engine.seed);
     let lease_of = |service: Service| format!("kube-system/{service}");
-    Ok(match part {
-        ChoiceRule::NextMaster => Selection::new(vec![next_master(engine)?], "it is its turn"),
-        ChoiceRule::NotEtcdLeader => {
-            let leader = leader(engine, part, span).await?;
+    Ok(match rule {
+        SelectorRule::NextMaster => Selection::new(vec![next_master(engine)?], "it is its turn"),
+        SelectorRule::NotEtcdLeader => {
+            let leader = leader(engine, rule, span).await?;
             Selection::new(
-                pick(engine, step, part, Some(&leader), avoided)?,
+                pick(engine, step, rule, Some(&leader), avoided)?,
                 format!("{random}; the etcd leader is on {leader}"),
             )
         }
-        ChoiceRule::EtcdLeader => {
-            Selection::new(vec![leader(engine, part, span).await?], "it is the leader")
+        SelectorRule::EtcdLeader => {
+            Selection::new(vec![leader(engine, rule, span).await?], "it is the leader")
         }
-        ChoiceRule::ControllerManagerLeader => {
+        SelectorRule::ControllerManagerLeader => {
             let lease = lease_of(Service::KubeControllerManager);
-            holder_of(engine, &part, &lease, span).await?
+            holder_of(engine, &rule, &lease, span).await?
         }
-        ChoiceRule::SchedulerLeader => {
-            holder_of(engine, &part, &lease_of(Service::KubeScheduler), span).await?
+        SelectorRule::SchedulerLeader => {
+            holder_of(engine, &rule, &lease_of(Service::KubeScheduler), span).await?
         }
-        ChoiceRule::VipHolder => Selection::new(
-            vec![leader(engine, part, span).await?],
+        SelectorRule::VipHolder => Selection::new(
+            vec![leader(engine, rule, span).await?],
             "it has the virtual address",
         ),
-        ChoiceRule::DnsMaster => {
-            search(engine, &part, span, async || {
-                let dns = Selector {
+        SelectorRule::DnsMaster => {
+            search(engine, &rule, span, async || {
+                let dns = PodSelector {
                     labels: DNS_LABEL.to_owned(),
                     namespace: None,
                 };
                 let pods = running_pods(engine, &dns).await?;
                 let nodes = Vec::from_iter(pods.into_iter().map(|it| it.machine));
-                most_pods(engine, part, "the cluster's DNS", &nodes)
+                most_pods(engine, rule, "the cluster's DNS", &nodes)
             })
             .await?
         }
-        _ => Selection::new(pick(engine, step, part, None, avoided)?, random),
+        _ => Selection::new(pick(engine, step, rule, None, avoided)?, random),
     })
 }
 
@@ -358,7 +358,7 @@ async fn search(
     look: impl AsyncFn() -> Result<Selection, Doubt>,
 ) -> Result<Selection> {
     span.progress(format!("looking for `{target}`"));
-    let limit = FIND_LEADER * slowness();
+    let limit = SELECTOR_TIMEOUT * slowness();
     let deadline = engine.recorder.now() + limit;
     let target = target.to_string();
     loop {
@@ -382,19 +382,19 @@ async fn search(
                 false => broken(reason),
             });
         }
-        engine.wait(ASK_AGAIN, |_| None::<()>).await?;
+        engine.wait(RETRY_INTERVAL, |_| None::<()>).await?;
     }
 }
 
 /// The pods with some labels. The API says which they are, and the history whether they really run.
-async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
-    let mut pods = engine.world.pods(selector).await?;
+async fn running_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
+    let mut pods = engine.backend.pods(selector).await?;
     let none = if pods.is_empty() {
         "no running pod has these labels"
     } else {
         "all pods with these labels are on nodes that are down or NotReady"
     };
-    pods.retain(|pod| really_runs(engine, pod));
+    pods.retain(|pod| is_pod_running(engine, pod));
     if pods.is_empty() {
         return Err(Doubt::new(Obstacle::Cluster, none));
     }
@@ -402,7 +402,7 @@ async fn running_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<Ru
 }
 
 /// The same without those that are paused or wait for a restart. They keep their labels, but serve nobody.
-async fn serving_pods(engine: &Engine<'_>, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+async fn serving_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
     let mut pods = running_pods(engine, selector).await?;
     pods.retain(|pod| serves(engine, pod));
     if pods.is_empty() {
@@ -421,14 +421,14 @@ fn serves(engine: &Engine<'_>, pod: &RunningPod) -> bool {
     liveness == Liveness::Running && pod.has_all_containers
 }
 
-fn really_runs(engine: &Engine<'_>, pod: &RunningPod) -> bool {
+fn is_pod_running(engine: &Engine<'_>, pod: &RunningPod) -> bool {
     let history = engine.monitor.history();
     history.liveness(&pod.machine, pod.started) == Liveness::Running
 }
 
 fn nodes_of(
     engine: &Engine<'_>,
-    selector: &Selector,
+    selector: &PodSelector,
     pods: &[RunningPod],
 ) -> Result<Selection, Doubt> {
     let machines = in_order(engine, pods.iter().map(|pod| &pod.machine))?;
@@ -440,7 +440,7 @@ fn nodes_of(
 async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Doubt> {
     let mut nodes = Vec::new();
     let mut why_none = "the command printed nothing".to_owned();
-    for named in engine.world.named_by(command).await? {
+    for named in engine.backend.named_by(command).await? {
         let (node, pod) = match &named {
             NodeOrPod::Node(node) => (node, None),
             NodeOrPod::Pod(pod) => (&pod.machine, Some(pod)),
@@ -489,7 +489,7 @@ async fn holder_of(
     let needs_renewal = engine.monitor.history().injected().next().is_some();
     let first_seen = OnceCell::new();
     search(engine, target, span, async || {
-        let holder = engine.world.holder(lease).await?;
+        let holder = engine.backend.holder(lease).await?;
         let why = format!("{} holds the Lease {lease}", holder.identity);
         if needs_renewal && *first_seen.get_or_init(|| holder.renewed) == holder.renewed {
             let reason = format!("{why}, but does not renew it");
@@ -519,10 +519,10 @@ fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Doubt> {
 
 fn candidates<'a>(
     engine: &Engine<'a>,
-    part: ChoiceRule,
+    rule: SelectorRule,
 ) -> impl Iterator<Item = &'a MachineName> + use<'a> {
     let cluster = &engine.scenario.cluster;
-    let roles = part.roles(cluster.roles());
+    let roles = rule.roles(cluster.roles());
     let machines = cluster.machines.values();
     machines
         .filter(move |machine| roles.contains(&machine.role))
@@ -539,18 +539,18 @@ fn rank(seed: u64, step: usize, name: &MachineName) -> impl Ord + use<> {
 fn pick(
     engine: &Engine<'_>,
     step: usize,
-    part: ChoiceRule,
+    rule: SelectorRule,
     except: Option<&MachineName>,
     avoided: &[MachineName],
 ) -> Result<Vec<MachineName>> {
-    let size = part.size(candidates(engine, part).count());
+    let size = rule.size(candidates(engine, rule).count());
     let healthy =
-        candidates(engine, part).filter(|name| !engine.has_fault(name) && Some(*name) != except);
+        candidates(engine, rule).filter(|name| !engine.has_fault(name) && Some(*name) != except);
     let mut healthy: Vec<&MachineName> = healthy.collect();
     if healthy.len() < size {
         let healthy = healthy.len();
         return Err(broken(format!(
-            "cannot choose `{part}`: too few machines without an active fault ({healthy} of the {size} needed)"
+            "cannot choose `{rule}`: too few machines without an active fault ({healthy} of the {size} needed)"
         )));
     }
     healthy.sort_by_cached_key(|name| (avoided.contains(name), rank(engine.seed, step, name)));
@@ -565,7 +565,7 @@ fn pick(
 /// The master whose turn it is, or the next one without an active fault.
 fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
     let turn = engine.turn.get();
-    let masters: Vec<&MachineName> = candidates(engine, ChoiceRule::NextMaster).collect();
+    let masters: Vec<&MachineName> = candidates(engine, SelectorRule::NextMaster).collect();
     let mut from_turn = masters.iter().cycle().skip(turn).take(masters.len());
     let next = from_turn.find(|master| !engine.has_fault(master));
     next.map(|master| (*master).clone())
@@ -573,21 +573,21 @@ fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
 }
 
 /// Waits until the leader of etcd or the holder of the virtual address is known.
-async fn leader(engine: &Engine<'_>, part: ChoiceRule, span: &Span) -> Result<MachineName> {
+async fn leader(engine: &Engine<'_>, rule: SelectorRule, span: &Span) -> Result<MachineName> {
     let since = engine.recorder.now();
-    engine.world.refresh();
-    let find = |history: &History| match part {
-        ChoiceRule::VipHolder => address_holder(history, since),
+    engine.backend.refresh();
+    let find = |history: &History| match rule {
+        SelectorRule::VipHolder => address_holder(history, since),
         // The others follow a lost leader until their election timeout.
         _ => etcd_leader(history, since)
             .filter(|it| !history.cut_off(it, &engine.scenario.cluster).is_ongoing()),
     };
-    span.progress(format!("looking for `{part}`"));
-    let limit = FIND_LEADER * slowness();
+    span.progress(format!("looking for `{rule}`"));
+    let limit = SELECTOR_TIMEOUT * slowness();
     let name = engine.wait(limit, find).await?;
     let name = name.ok_or_else(|| {
         broken(format!(
-            "cannot choose `{part}`: Quorate saw none for {}",
+            "cannot choose `{rule}`: Quorate saw none for {}",
             format_duration(limit)
         ))
     })?;
@@ -597,7 +597,7 @@ async fn leader(engine: &Engine<'_>, part: ChoiceRule, span: &Span) -> Result<Ma
 /// The node of each running pod of a workload.
 async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String>, Doubt> {
     let namespace = workload.split_once('/').map_or("default", |it| it.0);
-    let whole_namespace = Selector {
+    let whole_namespace = PodSelector {
         labels: String::new(),
         namespace: Some(namespace.to_owned()),
     };
@@ -606,12 +606,12 @@ async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String
         Replicated::Deployment.owner(workload),
         Replicated::StatefulSet.owner(workload),
     ];
-    let mut pods = engine.world.pods(&whole_namespace).await?;
+    let mut pods = engine.backend.pods(&whole_namespace).await?;
     pods.retain(|pod| {
         pod.application
             .as_ref()
             .is_some_and(|it| owners.contains(it))
-            && really_runs(engine, pod)
+            && is_pod_running(engine, pod)
     });
     Ok(pods.into_iter().map(|pod| pod.machine).collect())
 }
@@ -619,7 +619,7 @@ async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String
 /// The machine with the most pods `of` an application, and how many it runs. `nodes` has the node of each.
 fn most_pods(
     engine: &Engine<'_>,
-    part: ChoiceRule,
+    rule: SelectorRule,
     of: &str,
     nodes: &[String],
 ) -> Result<Selection, Doubt> {
@@ -632,7 +632,7 @@ fn most_pods(
     let cluster = &engine.scenario.cluster;
     let is_master = |name: &MachineName| cluster.masters().any(|it| it.name == *name);
     let history = engine.monitor.history();
-    let healthy = candidates(engine, part)
+    let healthy = candidates(engine, rule)
         .filter(|name| history.faults_of(name.as_str()).all(|it| it.over.is_some()));
     match healthy
         .map(|machine| (count(machine), machine))
@@ -643,7 +643,7 @@ fn most_pods(
             format!("it runs {count} of {} pods of {of}", nodes.len()),
         )),
         _ => {
-            let role = part.among(cluster.roles());
+            let role = rule.among(cluster.roles());
             Err(Doubt::new(
                 Obstacle::Cluster,
                 format!("none of the healthy {role} runs a pod of {of}"),

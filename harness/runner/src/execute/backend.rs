@@ -7,10 +7,10 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_engine::failure::{Failure, Result, broken, failed};
 use quorate_engine::scenario::{Step, StepSource};
-use quorate_engine::{Inspection, World};
+use quorate_engine::{Inspection, ClusterBackend};
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
-use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, Selector};
+use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, PodSelector};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
 use quorate_remote::capability::Capability;
@@ -30,7 +30,7 @@ use crate::workload::Inventory;
 const TARGET_COMMAND_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A real cluster under observation.
-pub(super) struct RealWorld<'a> {
+pub(super) struct RealBackend<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) observers: &'a Observers,
     pub(super) applications: &'a Applications,
@@ -64,7 +64,7 @@ fn failure_of(error: FaultError) -> Failure {
 }
 
 #[async_trait(?Send)]
-impl World for RealWorld<'_> {
+impl ClusterBackend for RealBackend<'_> {
     fn refresh(&self) {
         self.observers.refresh();
     }
@@ -191,7 +191,7 @@ impl World for RealWorld<'_> {
             .await
     }
 
-    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
         locate::pods(&any_api(self.testbed).await?, selector).await
     }
 

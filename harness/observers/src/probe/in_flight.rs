@@ -7,9 +7,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The client of each request, with a token that is cancelled when the request ends.
 #[derive(Debug, Clone, Default)]
-pub(super) struct RequestsUnderWay(Arc<Mutex<Vec<(App, CancellationToken)>>>);
+pub(super) struct InFlightRequests(Arc<Mutex<Vec<(App, CancellationToken)>>>);
 
-impl RequestsUnderWay {
+impl InFlightRequests {
     /// Adds a request, which ends when the result is dropped.
     pub(super) fn add(&self, client: &App) -> DropGuard {
         let ended = CancellationToken::new();

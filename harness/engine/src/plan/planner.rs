@@ -8,7 +8,7 @@ use quorate_model::history::History;
 use quorate_model::problem::Problem;
 use quorate_model::text::quoted;
 use quorate_model::{
-    BalancerKind, ChoiceArgument, ChoiceRule, Cluster, Effect, Except, FaultAction, MachineName,
+    BalancerKind, SelectorArgument, SelectorRule, Cluster, Effect, Except, FaultAction, MachineName,
     Peers, Role, Service, Target,
 };
 use quorate_steps::check::{Check, CheckSpec, Requirement};
@@ -21,7 +21,7 @@ use crate::scenario::{Action, Step};
 
 /// Each step is compared with all active faults, so their number is limited. A fault counts once
 /// for each machine.
-const MOST_ACTIVE_FAULTS: usize = 500;
+const MAX_ACTIVE_FAULTS: usize = 500;
 
 fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, Problem> {
     Err(Problem::new(problem.into(), fix.into()))
@@ -31,13 +31,13 @@ fn invalid<T>(problem: impl Into<String>, fix: impl Into<String>) -> Result<T, P
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum PlannedTarget {
     Machine(MachineName),
-    Chosen(PlannedChoice),
+    Chosen(PlannedSelection),
 }
 
 /// Machines that are chosen during the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct PlannedChoice {
-    part: ChoiceRule,
+struct PlannedSelection {
+    rule: SelectorRule,
     /// The line of the step that chooses.
     line: u32,
     /// How later steps can refer to them.
@@ -62,16 +62,16 @@ impl fmt::Display for PlannedTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Machine(name) => write!(f, "{name}"),
-            Self::Chosen(PlannedChoice {
+            Self::Chosen(PlannedSelection {
                 name: Some(name), ..
             }) => f.write_str(name),
             // A fault in pods makes this choice without saying so.
-            Self::Chosen(PlannedChoice {
-                part: ChoiceRule::NodeOf,
+            Self::Chosen(PlannedSelection {
+                rule: SelectorRule::NodeOf,
                 line,
                 ..
             }) => write!(f, "the node chosen on line {line}"),
-            Self::Chosen(PlannedChoice { part, line, .. }) => write!(f, "{part} from line {line}"),
+            Self::Chosen(PlannedSelection { rule, line, .. }) => write!(f, "{rule} from line {line}"),
         }
     }
 }
@@ -80,27 +80,27 @@ type PlannedFault = (PlannedTarget, FaultAction);
 
 /// The state of the cluster between two steps.
 #[derive(Debug)]
-pub struct Walk<'a> {
+pub struct Planner<'a> {
     cluster: &'a Cluster,
     active: ActiveFaults<PlannedTarget>,
     /// All faults so far, each with the line of its step.
     injected: Vec<(PlannedFault, u32)>,
     /// The choices so far.
-    choices: Vec<PlannedChoice>,
+    selections: Vec<PlannedSelection>,
     /// Whether a procedure has saved a snapshot of etcd.
     any_snapshot: bool,
     /// What the refused steps act on. What later steps find there is unknown.
     refused: Vec<Target>,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> Planner<'a> {
     /// Begins with a cluster that has no fault.
     pub fn new(cluster: &'a Cluster) -> Self {
         Self {
             cluster,
             active: ActiveFaults::default(),
             injected: Vec::new(),
-            choices: Vec::new(),
+            selections: Vec::new(),
             any_snapshot: false,
             refused: Vec::new(),
         }
@@ -299,9 +299,9 @@ impl<'a> Walk<'a> {
         if verb.has(&Effect::EtcdDataLost) {
             self.keeps_quorum(&subjects)?;
         }
-        if !verb.reverts() && self.active.0.len() + subjects.len() > MOST_ACTIVE_FAULTS {
+        if !verb.reverts() && self.active.0.len() + subjects.len() > MAX_ACTIVE_FAULTS {
             let problem = format!(
-                "more than {MOST_ACTIVE_FAULTS} faults would be active, counted once for each machine"
+                "more than {MAX_ACTIVE_FAULTS} faults would be active, counted once for each machine"
             );
             return invalid(problem, "revert some faults before this step");
         }
@@ -325,15 +325,15 @@ impl<'a> Walk<'a> {
         on: &Target,
         line: u32,
     ) -> Result<Vec<PlannedTarget>, Problem> {
-        if matches!(on, Target::NewChoice { .. }) && verb.reverts() {
+        if matches!(on, Target::Selector { .. }) && verb.reverts() {
             let problem = format!(
                 "`{}` cannot choose machines: it reverts an earlier fault",
                 verb.name
             );
             return invalid(problem, self.instead(verb, &[]));
         }
-        if let Some(Peers::Choice(from)) = &verb.from {
-            if matches!((on, from), (Target::Chosen(None), Target::NewChoice { .. })) {
+        if let Some(Peers::Selector(from)) = &verb.from {
+            if matches!((on, from), (Target::Chosen(None), Target::Selector { .. })) {
                 return invalid(
                     "`from` makes a new choice, so `chosen` would be the same machines",
                     "name the earlier choice with `as NAME`, and write `on: NAME`",
@@ -364,10 +364,10 @@ impl<'a> Walk<'a> {
             }
             Target::Chosen(name) => self.chosen(name.as_ref())?.clone(),
             Target::Except(except) => self.rest(except)?,
-            Target::NewChoice { part, of, name } => {
+            Target::Selector { rule, of, name } => {
                 let among = target.candidates(self.cluster).unwrap_or_default();
                 let size = match of {
-                    Some(ChoiceArgument::Rest(except)) => {
+                    Some(SelectorArgument::Rest(except)) => {
                         match self.choose(&except.without, line)?.as_slice() {
                             [PlannedTarget::Chosen(without)] => Self::left(except, without)?,
                             _ => among.len(),
@@ -375,22 +375,22 @@ impl<'a> Walk<'a> {
                     }
                     // These follow the pods, also to a machine with a fault.
                     Some(
-                        ChoiceArgument::Pods(_)
-                        | ChoiceArgument::PodsOfFault(_)
-                        | ChoiceArgument::OnePod(_)
-                        | ChoiceArgument::Command(_)
-                        | ChoiceArgument::Lease(_),
+                        SelectorArgument::Pods(_)
+                        | SelectorArgument::PodsOfFault(_)
+                        | SelectorArgument::OnePod(_)
+                        | SelectorArgument::Command(_)
+                        | SelectorArgument::Lease(_),
                     ) => 1,
-                    Some(ChoiceArgument::Workload(_)) | None => self.size(*part, among.len())?,
+                    Some(SelectorArgument::Workload(_)) | None => self.size(*rule, among.len())?,
                 };
-                let choice = PlannedChoice {
-                    part: *part,
+                let choice = PlannedSelection {
+                    rule: *rule,
                     line,
                     name: name.clone(),
                     among,
                     size,
                 };
-                self.choices.push(choice.clone());
+                self.selections.push(choice.clone());
                 choice
             }
         };
@@ -398,40 +398,40 @@ impl<'a> Walk<'a> {
     }
 
     /// How many machines a part chooses out of so many. Fails if there are too few.
-    fn size(&self, part: ChoiceRule, of: usize) -> Result<usize, Problem> {
-        if part == ChoiceRule::VipHolder {
+    fn size(&self, rule: SelectorRule, of: usize) -> Result<usize, Problem> {
+        if rule == SelectorRule::VipHolder {
             self.has_virtual_ip()?;
         }
-        let what = part.among(self.cluster.roles());
-        if part.size(of) == 0 {
+        let what = rule.among(self.cluster.roles());
+        if rule.size(of) == 0 {
             let fix = format!("use a topology with more {what}, or another target");
             return invalid(
-                format!("`{part}` selects no machine out of {of} {what}"),
+                format!("`{rule}` selects no machine out of {of} {what}"),
                 fix,
             );
         }
-        let follows_pods = matches!(part, ChoiceRule::WorkerOf | ChoiceRule::DnsMaster);
+        let follows_pods = matches!(rule, SelectorRule::WorkerOf | SelectorRule::DnsMaster);
         let mut active: Vec<_> = self.active.0.iter().collect();
         active.retain(|(_, fault)| !(follows_pods && fault.hits_only_pods()));
-        let roles = part.roles(self.cluster.roles());
+        let roles = rule.roles(self.cluster.roles());
         let faulty: usize = roles.iter().map(|role| self.at_least(*role, &active)).sum();
-        if of.saturating_sub(faulty) < part.size(of) {
+        if of.saturating_sub(faulty) < rule.size(of) {
             let problem =
-                format!("cannot choose `{part}`: {faulty} of {of} {what} have an active fault");
+                format!("cannot choose `{rule}`: {faulty} of {of} {what} have an active fault");
             return invalid(problem, "revert some of these faults before this step");
         }
-        Ok(part.size(of))
+        Ok(rule.size(of))
     }
 
     /// A group without an earlier choice. It is the same in each step that writes it.
-    fn rest(&self, except: &Except) -> Result<PlannedChoice, Problem> {
+    fn rest(&self, except: &Except) -> Result<PlannedSelection, Problem> {
         let without = match &*except.without {
             Target::Chosen(name) => self.chosen(name.as_ref())?,
             _ => self.chosen(None)?,
         };
         let name = without.name.as_deref().unwrap_or("chosen");
-        Ok(PlannedChoice {
-            part: ChoiceRule::Except,
+        Ok(PlannedSelection {
+            rule: SelectorRule::Except,
             line: without.line,
             name: Some(format!("{} except {name}", except.group)),
             among: except.machines.clone(),
@@ -440,7 +440,7 @@ impl<'a> Walk<'a> {
     }
 
     /// How many machines of a group a choice leaves. Fails if it is certain to leave none.
-    fn left(except: &Except, without: &PlannedChoice) -> Result<usize, Problem> {
+    fn left(except: &Except, without: &PlannedSelection) -> Result<usize, Problem> {
         let group = &except.machines;
         let shared = without.among.iter().filter(|it| group.contains(it)).count();
         if without.size == without.among.len() && shared == group.len() {
@@ -458,9 +458,9 @@ impl<'a> Walk<'a> {
     }
 
     /// The latest choice, or the one with this name.
-    fn chosen(&self, name: Option<&String>) -> Result<&PlannedChoice, Problem> {
-        let is_meant = |choice: &&PlannedChoice| name.is_none() || choice.name.as_ref() == name;
-        match (self.choices.iter().rfind(is_meant), name) {
+    fn chosen(&self, name: Option<&String>) -> Result<&PlannedSelection, Problem> {
+        let is_meant = |choice: &&PlannedSelection| name.is_none() || choice.name.as_ref() == name;
+        match (self.selections.iter().rfind(is_meant), name) {
             (Some(choice), _) => Ok(choice),
             (None, Some(name)) => invalid(
                 format!("no earlier step chooses machines as `{name}`"),
@@ -475,9 +475,9 @@ impl<'a> Walk<'a> {
 
     /// Fails if the chosen machines have none of these roles. `what` is the missing part, for the
     /// message.
-    fn has(&self, choice: &PlannedChoice, roles: &[Role], what: &str) -> Result<(), Problem> {
-        let PlannedChoice {
-            part, line, among, ..
+    fn has(&self, choice: &PlannedSelection, roles: &[Role], what: &str) -> Result<(), Problem> {
+        let PlannedSelection {
+            rule, line, among, ..
         } = choice;
         if among.iter().any(|name| roles.contains(&self.role(name))) {
             return Ok(());
@@ -486,7 +486,7 @@ impl<'a> Walk<'a> {
             .first()
             .map_or("machines", |name| self.role(name).plural());
         let problem = format!(
-            "`chosen` is one of the {of}, chosen by `{part}` on line {line}, and has no {what}"
+            "`chosen` is one of the {of}, chosen by `{rule}` on line {line}, and has no {what}"
         );
         invalid(problem, "name the machines")
     }
@@ -507,7 +507,7 @@ impl<'a> Walk<'a> {
                 PlannedTarget::Machine(name) => {
                     named += usize::from(self.role(name) == role);
                 }
-                PlannedTarget::Chosen(PlannedChoice { among, size, .. }) => {
+                PlannedTarget::Chosen(PlannedSelection { among, size, .. }) => {
                     let others = among.iter().filter(|name| self.role(name) != role);
                     chosen += size.saturating_sub(others.count());
                 }
@@ -535,7 +535,7 @@ impl<'a> Walk<'a> {
         let (named, chosen) = self.count(self.cluster.roles().etcd, wiped.iter().chain(lost));
         let count = named + chosen;
         let members = self.cluster.members().count();
-        if count <= ChoiceRule::Minority.size(members) {
+        if count <= SelectorRule::Minority.size(members) {
             return Ok(());
         }
         invalid(
@@ -691,19 +691,19 @@ impl<'a> Walk<'a> {
             let mut naming = String::new();
             let on: &str = match subject {
                 PlannedTarget::Machine(name) => name.as_str(),
-                PlannedTarget::Chosen(PlannedChoice {
+                PlannedTarget::Chosen(PlannedSelection {
                     name: Some(name), ..
                 }) => name,
-                PlannedTarget::Chosen(choice) if self.choices.last() == Some(choice) => "chosen",
-                PlannedTarget::Chosen(PlannedChoice { part, line, .. }) => {
-                    let part = match part {
-                        ChoiceRule::WorkerOf => "worker-of NAME",
-                        ChoiceRule::NodeOf => "node-of SELECTOR",
-                        ChoiceRule::HolderOf => "holder-of LEASE",
-                        ChoiceRule::Except => "GROUP except CHOICE",
-                        _ => part.as_str(),
+                PlannedTarget::Chosen(choice) if self.selections.last() == Some(choice) => "chosen",
+                PlannedTarget::Chosen(PlannedSelection { rule, line, .. }) => {
+                    let rule = match rule {
+                        SelectorRule::WorkerOf => "worker-of NAME",
+                        SelectorRule::NodeOf => "node-of SELECTOR",
+                        SelectorRule::HolderOf => "holder-of LEASE",
+                        SelectorRule::Except => "GROUP except CHOICE",
+                        _ => rule.as_str(),
                     };
-                    naming = format!(" (with `{part} as victim` on line {line})");
+                    naming = format!(" (with `{rule} as victim` on line {line})");
                     "victim"
                 }
             };

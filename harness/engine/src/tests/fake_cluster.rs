@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use quorate_engine::failure::{Failure, Result, failed, last_event};
 use quorate_engine::scenario::{Scenario, Step};
-use quorate_engine::{Console, Engine, Inspection, Monitor, World, record_plan};
+use quorate_engine::{Console, Engine, Inspection, Monitor, ClusterBackend, record_plan};
 use quorate_model::event::{
     Etcd, EtcdHash, Event, EventKind, Exit, Pod, Ready, Readyz, Silence, StreamState, WriteOutcome,
     WritesAudit, names,
@@ -21,7 +21,7 @@ use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::{
     App, Doubt, Effect, FaultAction, Judgement, MachineName, Moment, Obstacle, Replicated,
-    Selector, Service, State, SymptomKind,
+    PodSelector, Service, State, SymptomKind,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
@@ -40,7 +40,7 @@ const GRACE: Duration = Duration::from_secs(45);
 
 /// What happens besides the faults of the scenario.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Trouble {
+pub(super) enum Anomaly {
     /// All requests to the API fail at once.
     ApiDown,
     /// All requests to the API hang.
@@ -109,7 +109,7 @@ pub(super) enum Trouble {
 
 /// Troubles with their times, in seconds since the cluster passed the health check. One that begins before
 /// that is there from the start.
-pub(super) type Timeline = [(Range<f64>, Trouble)];
+pub(super) type Timeline = [(Range<f64>, Anomaly)];
 
 /// Runs `steps` against the fake cluster on a paused clock, and returns the event log.
 pub(super) fn events_of(
@@ -128,21 +128,21 @@ pub(super) fn events_of(
         let mut events = recorder.follow();
         let cancel = CancellationToken::new();
         let monitor = Monitor::new(&recorder, &scenario.cluster);
-        let world = Script::new(scenario, timeline, &recorder, &cancel);
+        let backend = FakeCluster::new(scenario, timeline, &recorder, &cancel);
         let engine =
-            Engine::new(scenario, &world, &monitor, &recorder, &cancel, 1).with_console(console);
+            Engine::new(scenario, &backend, &monitor, &recorder, &cancel, 1).with_console(console);
         record_plan(scenario, &recorder);
         let run = async {
             engine.check_health().await?;
             // What the health check has seen must be older than the first step.
             tokio::time::sleep(Duration::from_millis(1)).await;
-            world.begun.set(Some(recorder.now()));
+            backend.begun.set(Some(recorder.now()));
             engine.run(steps(&engine)).await
         };
         let ended = tokio::select! {
             biased;
             ended = run => ended,
-            never = world.observe() => match never {},
+            never = backend.observe() => match never {},
         };
         recorder.record(last_event(ended));
         std::iter::from_fn(|| events.try_recv().ok()).collect()
@@ -157,7 +157,7 @@ enum Client<'a> {
     App(&'a App),
 }
 
-struct Script<'a> {
+struct FakeCluster<'a> {
     scenario: &'a Scenario,
     /// The clients of its applications.
     clients: &'a [App],
@@ -187,7 +187,7 @@ struct Script<'a> {
     acknowledged: Cell<usize>,
 }
 
-impl<'a> Script<'a> {
+impl<'a> FakeCluster<'a> {
     fn new(
         scenario: &'a Scenario,
         timeline: &'a Timeline,
@@ -240,14 +240,14 @@ impl<'a> Script<'a> {
     }
 
     /// When a trouble ends, in seconds from now, if it is under way.
-    fn rest_of(&self, trouble: Trouble) -> Option<f64> {
+    fn rest_of(&self, trouble: Anomaly) -> Option<f64> {
         self.timeline
             .iter()
             .find(|(time, it)| *it == trouble && time.contains(&self.elapsed()))
             .map(|(time, _)| time.end - self.elapsed())
     }
 
-    fn has(&self, trouble: Trouble) -> bool {
+    fn has(&self, trouble: Anomaly) -> bool {
         self.rest_of(trouble).is_some()
     }
 
@@ -275,7 +275,7 @@ impl<'a> Script<'a> {
 
     fn can_write(&self, machine: &MachineName) -> bool {
         !(self.disconnected.borrow().contains(machine)
-            && (self.has(Trouble::ClientsStuck) || self.is_cut_off(machine)))
+            && (self.has(Anomaly::ClientsStuck) || self.is_cut_off(machine)))
     }
 
     /// Ends a container, which has run since its machine last booted.
@@ -302,14 +302,14 @@ impl<'a> Script<'a> {
     /// Ends the containers whose time has come after `since`, and records what the API shows.
     fn report_exits(&self, since: f64) {
         for (time, trouble) in self.timeline {
-            if let Trouble::Exits(node) = trouble
+            if let Anomaly::Exits(node) = trouble
                 && since < time.start
                 && time.start <= self.elapsed()
             {
                 self.exit(node, "app");
             }
         }
-        if !self.exits.borrow().is_empty() && self.is_api_up() && !self.has(Trouble::ApiFrozen) {
+        if !self.exits.borrow().is_empty() && self.is_api_up() && !self.has(Anomaly::ApiFrozen) {
             for exit in self.exits.take() {
                 self.recorder.record(EventKind::Exit(exit));
             }
@@ -361,7 +361,7 @@ impl<'a> Script<'a> {
 
     fn is_api_up(&self) -> bool {
         let mut balancers = self.scenario.cluster.balancers();
-        !self.has(Trouble::ApiDown)
+        !self.has(Anomaly::ApiDown)
             && self.leader().is_some()
             && balancers.any(|it| self.runs(Service::Haproxy, &it.name))
     }
@@ -374,13 +374,13 @@ impl<'a> Script<'a> {
         let mut tick = 0;
         let mut observed = f64::MIN;
         loop {
-            if let Some(rest) = self.rest_of(Trouble::Stall) {
+            if let Some(rest) = self.rest_of(Anomaly::Stall) {
                 tokio::time::advance(Duration::from_secs_f64(rest + 0.001)).await;
             }
-            if self.has(Trouble::Interrupt) {
+            if self.has(Anomaly::Interrupt) {
                 self.cancel.cancel();
             }
-            if self.has(Trouble::Silent) {
+            if self.has(Anomaly::Silent) {
                 waiting.clear();
             } else {
                 self.send(tick, &mut waiting);
@@ -420,7 +420,7 @@ impl<'a> Script<'a> {
                 Client::App(app) if app.is_reused() && !tick.is_multiple_of(4) => false,
                 Client::App(app)
                     if (app.is_in_pod() || matches!(app, App::Client(..) | App::Reader(..)))
-                        && self.has(Trouble::ScriptsFail) =>
+                        && self.has(Anomaly::ScriptsFail) =>
                 {
                     self.recorder.record(EventKind::Unsent {
                         client: app.clone(),
@@ -456,7 +456,7 @@ impl<'a> Script<'a> {
             .timeline
             .iter()
             .any(|(_, trouble)| match (trouble, client) {
-                (Trouble::ConnectionsHang(master), Client::App(App::ReusedApi(_, to))) => {
+                (Anomaly::ConnectionsHang(master), Client::App(App::ReusedApi(_, to))) => {
                     to.as_str() == *master && self.has(*trouble)
                 }
                 _ => false,
@@ -464,20 +464,20 @@ impl<'a> Script<'a> {
         Some(match () {
             () if waited >= TIMEOUT => Err("no answer within 4s"),
             () if is_app => {
-                if self.has(Trouble::AppDown) || is_cut_off {
+                if self.has(Anomaly::AppDown) || is_cut_off {
                     Err("connection refused")
                 } else {
                     Ok(())
                 }
             }
             () if is_stalled => return None,
-            () if self.has(Trouble::ApiFrozen) || self.has(Trouble::ApiSlow) && waited < 2.5 => {
+            () if self.has(Anomaly::ApiFrozen) || self.has(Anomaly::ApiSlow) && waited < 2.5 => {
                 return None;
             }
-            () if !self.is_api_up() || self.has(Trouble::ApiFlaky) && number.is_multiple_of(3) => {
+            () if !self.is_api_up() || self.has(Anomaly::ApiFlaky) && number.is_multiple_of(3) => {
                 Err("connection refused")
             }
-            () if client == Client::Writer && self.has(Trouble::ReadOnly) => {
+            () if client == Client::Writer && self.has(Anomaly::ReadOnly) => {
                 Err("database space exceeded")
             }
             () => Ok(()),
@@ -486,7 +486,7 @@ impl<'a> Script<'a> {
 
     fn record_staleness(&self, reader: &App, has_read: bool) {
         let began = self.recorder.now();
-        if !self.has(Trouble::ReplicaStuck) {
+        if !self.has(Anomaly::ReplicaStuck) {
             self.replicated.set(began);
         } else if has_read {
             self.recorder
@@ -558,7 +558,7 @@ impl<'a> Script<'a> {
                 // A write without any latency stands for one whose start is unknown.
                 latency_ms: latency_ms.max(0.1),
                 server: ok.then(|| {
-                    let is_split = self.has(Trouble::TwoPrimaries)
+                    let is_split = self.has(Anomaly::TwoPrimaries)
                         && from.as_ref().is_some_and(|it| it.as_str() == "worker2");
                     format!("db-{}", u8::from(is_split))
                 }),
@@ -576,8 +576,8 @@ impl<'a> Script<'a> {
     /// Records when the long watch stops or resumes. `gap` says since when it has stopped.
     fn stream(&self, tick: usize, gap: &mut Option<Moment>) {
         let now = self.recorder.now();
-        let delivers = self.is_api_up() && !self.has(Trouble::WatchStalls);
-        if delivers && (tick == 0 || gap.is_some() || self.has(Trouble::WatchErrs)) {
+        let delivers = self.is_api_up() && !self.has(Anomaly::WatchStalls);
+        if delivers && (tick == 0 || gap.is_some() || self.has(Anomaly::WatchErrs)) {
             self.record_stream(
                 StreamState::Delivers,
                 gap.take().map_or(Duration::ZERO, |since| now - since),
@@ -596,7 +596,7 @@ impl<'a> Script<'a> {
         let errors = u64::from(
             self.timeline
                 .iter()
-                .any(|(time, it)| *it == Trouble::WatchErrs && time.start <= now),
+                .any(|(time, it)| *it == Anomaly::WatchErrs && time.start <= now),
         );
         let stream = EventKind::Stream {
             state,
@@ -654,7 +654,7 @@ impl<'a> Script<'a> {
                 ..Etcd::default()
             };
             states.push(EventKind::Etcd(
-                if self.is_off(name) || self.has(Trouble::EtcdUnreached) {
+                if self.is_off(name) || self.has(Anomaly::EtcdUnreached) {
                     silent(Silence::Unreached, "no answer within 2s")
                 } else if self.runs(Service::Etcd, name) {
                     hash.hashes.insert(machine.clone(), 7);
@@ -676,7 +676,7 @@ impl<'a> Script<'a> {
         states.push(EventKind::EtcdHash(hash));
         states.extend(cluster.masters().map(|machine| {
             let is_stopping = self.timeline.iter().any(|(_, trouble)| {
-                matches!(trouble, Trouble::Unready(name) if *name == machine.name.as_str())
+                matches!(trouble, Anomaly::Unready(name) if *name == machine.name.as_str())
                     && self.has(*trouble)
             });
             let ready = self.runs(Service::KubeApiserver, &machine.name)
@@ -727,7 +727,7 @@ impl<'a> Script<'a> {
         if !self.is_api_up() {
             return watches(Some("connection refused")).into();
         }
-        if self.has(Trouble::ApiFrozen) {
+        if self.has(Anomaly::ApiFrozen) {
             return Vec::new();
         }
         [
@@ -749,8 +749,8 @@ impl<'a> Script<'a> {
             let stopped = self
                 .last(name, stops)
                 .filter(|_| !self.runs(Service::Kubelet, name));
-            let is_reported = |(_, it): &(_, Trouble)| {
-                matches!(it, Trouble::NotReady(node) if *node == name.as_str()) && self.has(*it)
+            let is_reported = |(_, it): &(_, Anomaly)| {
+                matches!(it, Anomaly::NotReady(node) if *node == name.as_str()) && self.has(*it)
             };
             let is_lost =
                 stopped.is_some_and(|at| now - at > GRACE) || self.timeline.iter().any(is_reported);
@@ -841,7 +841,7 @@ impl<'a> Script<'a> {
         ];
         pods.extend(controllers.map(|(owner, replicas)| EventKind::Scale {
             owner,
-            replicas: replicas + usize::from(self.has(Trouble::ReplicaMissing)),
+            replicas: replicas + usize::from(self.has(Anomaly::ReplicaMissing)),
         }));
         pods.extend(
             cluster
@@ -862,7 +862,7 @@ impl<'a> Script<'a> {
                 worker,
                 "Running",
             ));
-            let phase = if self.has(Trouble::Undeployed) {
+            let phase = if self.has(Anomaly::Undeployed) {
                 "absent"
             } else {
                 "Running"
@@ -874,7 +874,7 @@ impl<'a> Script<'a> {
                 phase,
             ));
         }
-        let evicted = self.workers().next().filter(|_| self.has(Trouble::Evicted));
+        let evicted = self.workers().next().filter(|_| self.has(Anomaly::Evicted));
         pods.extend(
             evicted.map(|worker| pod(&Replicated::Deployment.owner("web"), 9, worker, "Failed")),
         );
@@ -896,7 +896,7 @@ impl<'a> Script<'a> {
 
     /// Waits while no observer works.
     async fn unless_silent(&self) {
-        while self.has(Trouble::Silent) {
+        while self.has(Anomaly::Silent) {
             sleep(TICK).await;
         }
     }
@@ -907,7 +907,7 @@ fn script_error() -> Doubt {
 }
 
 #[async_trait(?Send)]
-impl World for Script<'_> {
+impl ClusterBackend for FakeCluster<'_> {
     async fn admit(&self, _: &Step) -> Result<()> {
         Ok(())
     }
@@ -932,13 +932,13 @@ impl World for Script<'_> {
         let begun = self.recorder.wall();
         // Steps end between two ticks of the observers.
         sleep(Duration::from_millis(10)).await;
-        if let Some(rest) = self.rest_of(Trouble::FaultsHang) {
+        if let Some(rest) = self.rest_of(Anomaly::FaultsHang) {
             sleep(Duration::from_secs_f64(rest)).await;
         }
-        if self.has(Trouble::FaultsFail) {
+        if self.has(Anomaly::FaultsFail) {
             return Err(Failure::Broken("the fault had no effect".to_owned()));
         }
-        if self.has(Trouble::FaultsSlow) {
+        if self.has(Anomaly::FaultsSlow) {
             if verb.boots() {
                 self.rebooting.replace(on.to_vec());
             }
@@ -1073,12 +1073,12 @@ impl World for Script<'_> {
         sleep(Duration::from_millis(100)).await;
         self.unless_silent().await;
         let judgement = match () {
-            () if self.has(Trouble::ScriptsFail) => script_error().into(),
+            () if self.has(Anomaly::ScriptsFail) => script_error().into(),
             () if !self.is_api_up() => {
                 Judgement::unknown(Obstacle::Cluster, "the API could not be asked")
             }
             () => Judgement::unless(
-                self.has(Trouble::TestsFail)
+                self.has(Anomaly::TestsFail)
                     .then(|| "the test failed".to_owned()),
             ),
         };
@@ -1086,7 +1086,7 @@ impl World for Script<'_> {
     }
 
     /// `app=web` runs on the workers, and `role=primary` on the last of them. The DNS runs on master2.
-    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt> {
+    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
         if !self.is_api_up() {
             return Err(Doubt::new(Obstacle::Cluster, "connection refused"));
         }
@@ -1148,7 +1148,7 @@ impl World for Script<'_> {
     }
 
     async fn inspect(&self, inspection: Inspection) -> Result<()> {
-        if self.has(Trouble::Unwell(inspection)) {
+        if self.has(Anomaly::Unwell(inspection)) {
             Err(failed(
                 SymptomKind::NodeNotReady,
                 format!("{inspection:?} is unwell"),
@@ -1161,33 +1161,33 @@ impl World for Script<'_> {
     async fn stop_writing(&self) -> Result<()> {
         self.is_writing.set(false);
         sleep(TICK).await;
-        if !self.has(Trouble::Silent) && self.is_api_up() && !self.has(Trouble::WatchStalls) {
+        if !self.has(Anomaly::Silent) && self.is_api_up() && !self.has(Anomaly::WatchStalls) {
             self.record_stream(StreamState::Delivers, Duration::ZERO);
-        } else if !self.has(Trouble::Silent) {
+        } else if !self.has(Anomaly::Silent) {
             self.record_stream(StreamState::Stalls, Duration::ZERO);
         }
         Ok(())
     }
 
     async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
-        if self.leader().is_none() || self.has(Trouble::WritesUnlisted) {
+        if self.leader().is_none() || self.has(Anomaly::WritesUnlisted) {
             return Err(Doubt::new(
                 Obstacle::Cluster,
                 "no API server lists the writes",
             ));
         }
-        let lost = usize::from(self.has(Trouble::WriteLost));
+        let lost = usize::from(self.has(Anomaly::WriteLost));
         let acknowledged = self.acknowledged.get();
         let audit = WritesAudit {
             server: "master1".to_owned(),
             acknowledged,
             of: of.map(str::to_owned),
             lost,
-            repeated: usize::from(of.is_some() && self.has(Trouble::WriteRepeated)),
-            refused_present: usize::from(of.is_some() && self.has(Trouble::RefusedPresent)),
+            repeated: usize::from(of.is_some() && self.has(Anomaly::WriteRepeated)),
+            refused_present: usize::from(of.is_some() && self.has(Anomaly::RefusedPresent)),
             ..WritesAudit::default()
         };
-        if !self.has(Trouble::Silent) {
+        if !self.has(Anomaly::Silent) {
             self.recorder.record(EventKind::WritesAudit(audit));
         }
         Ok(())

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use quorate_model::history::History;
-use quorate_model::{App, Doubt, FaultAction, MachineName, Selector, SymptomKind};
+use quorate_model::{App, Doubt, FaultAction, MachineName, PodSelector, SymptomKind};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, Tested};
 use quorate_steps::fault::RevertedFaults;
@@ -15,7 +15,7 @@ use crate::scenario::Step;
 
 /// A cluster with its observers, which record what they see as events. So do faults and procedures.
 #[async_trait(?Send)]
-pub trait World {
+pub trait ClusterBackend {
     /// Makes every observer report the current state again, even if nothing has changed.
     fn refresh(&self);
 
@@ -63,7 +63,7 @@ pub trait World {
     async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested;
 
     /// The running pods that a selector matches.
-    async fn pods(&self, selector: &Selector) -> Result<Vec<RunningPod>, Doubt>;
+    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt>;
 
     /// The pods or nodes that a command on this host prints.
     async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Doubt>;

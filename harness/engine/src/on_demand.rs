@@ -53,7 +53,7 @@ impl Engine<'_> {
                 .find(|it| (it.last_change() > last_change).then_some(()));
             let (judgement, found) = tokio::select! {
                 biased;
-                tested = self.world.test(check, history, cancel) => tested,
+                tested = self.backend.test(check, history, cancel) => tested,
                 () = outdated, if check.spec().is_outdated_by_faults => continue,
             };
             for part in found["untried"]
