@@ -1,4 +1,4 @@
-//! Cases in which the diagnosis must say something, or nothing. The sick clusters in `bugs/sick` have more.
+//! Cases in which the diagnosis must say something, or nothing. The misconfigured clusters in `bugs/misconfigured` have more.
 
 use quorate_model::event::Event;
 use quorate_model::history::History;

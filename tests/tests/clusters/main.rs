@@ -29,7 +29,7 @@ mod patroni;
 mod reasons;
 mod sandbox;
 mod secrets;
-mod sick;
+mod misconfigured;
 mod workload;
 
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
@@ -61,7 +61,7 @@ fn main() {
         sandbox::cases(),
         secrets::cases(),
         batch::cases(),
-        sick::cases(),
+        misconfigured::cases(),
         workload::cases(),
     ];
     let mut trials = Vec::from_iter(modules.into_iter().flatten());

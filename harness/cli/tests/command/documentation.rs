@@ -42,12 +42,12 @@ fn the_guide_to_scenarios_lists_every_shipped_scenario() {
 
 /// This replays the evidence of real runs, so it also notices if a diagnosis changes.
 #[test]
-fn the_table_of_sick_clusters_follows_from_their_evidence() {
-    let table = duct::cmd!(root().join("bugs/sick/run"), "--table")
+fn the_table_of_misconfigured_clusters_follows_from_their_evidence() {
+    let table = duct::cmd!(root().join("bugs/misconfigured/run"), "--table")
         .env("QUORATE_BIN", env!("CARGO_BIN_EXE_quorate"))
         .read()
         .unwrap();
-    let page = fs::read_to_string(root().join("docs/explanation/sick-clusters.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/explanation/misconfigured-clusters.md")).unwrap();
     let rows = page.lines().filter(|it| it.starts_with('|'));
     assert_eq!(Vec::from_iter(rows), Vec::from_iter(table.lines()));
 }

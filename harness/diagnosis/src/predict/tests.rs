@@ -317,7 +317,7 @@ fn downtime_follows_the_clusters_timers() {
     assert_findings(&snapshot, &["Warning SingleInstance Fails worker1 40"]);
 }
 
-/// The ranges cover all power cuts in `bugs/sick/evidence`, which ran with the default timers.
+/// The ranges cover all power cuts in `bugs/misconfigured/evidence`, which ran with the default timers.
 #[test]
 fn time_until_not_ready_is_within_a_quarter_of_recorded_runs() {
     let snapshot = healthy();

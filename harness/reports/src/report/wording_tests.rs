@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{Summary, testing};
 use crate::compare::figure;
 
-const RECORDINGS: [&str; 2] = ["src/report/recorded", "../../bugs/sick/evidence"];
+const RECORDINGS: [&str; 2] = ["src/report/recorded", "../../bugs/misconfigured/evidence"];
 
 /// The event fields that hold text for people.
 const TEXT_FIELDS: [&str; 10] = [

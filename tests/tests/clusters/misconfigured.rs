@@ -1,4 +1,4 @@
-//! One of the mistakes in `bugs/sick`, on a real cluster. The others are replayed from their evidence.
+//! One of the mistakes in `bugs/misconfigured`, on a real cluster. The others are replayed from their evidence.
 
 use quorate_model::event::Verdict;
 use quorate_scenarios::{Bench, fixture};
