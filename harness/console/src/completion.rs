@@ -35,7 +35,7 @@ impl Completer {
             clients[key] = json!({ "anyOf": below(&checks, key) });
         }
         let machines = cluster.machines.keys().map(|it| it.as_str());
-        let selections = SelectorRule::WORDS
+        let selections = SelectorRule::KEYWORDS
             .iter()
             .filter(|(_, it)| *it != SelectorRule::Except)
             .map(|(word, _)| *word);

@@ -52,7 +52,7 @@ impl Frontend for Terminal {
         self.shared.change().prompt = Prompt::new(cluster);
         enable_raw_mode()?;
         let shared = Arc::clone(&self.shared);
-        output::divert_stderr(Some(Box::new(move |text| shared.change().print(text))));
+        output::redirect_stderr(Some(Box::new(move |text| shared.change().print(text))));
         let (running, ended) = mpsc::channel();
         self.thread.replace(Some(ended));
         let restorer = Restorer {
@@ -71,7 +71,7 @@ impl Frontend for Terminal {
         };
         // Otherwise, output stays diverted, because writing to this terminal would hang too.
         if ended.recv_timeout(CLOSE_TIMEOUT) == Err(mpsc::RecvTimeoutError::Disconnected) {
-            output::divert_stderr(None);
+            output::redirect_stderr(None);
             let transcript = self.shared.screen().transcript();
             let _ = write!(output::stderr(), "{transcript}");
         }

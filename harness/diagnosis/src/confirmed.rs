@@ -145,7 +145,7 @@ fn broken(case: &Case<'_>, prediction: &Prediction, machines: &[&str]) -> Option
         }
         Component::ControllerManager => {
             case.reports(&[LossUnnoticed, ControllersStalled])
-                || platform::unnoticed_nodes(case).next().is_some()
+                || platform::undetected_node_failures(case).next().is_some()
         }
         Component::Scheduler => case.reports(&[NotScheduled]),
         Component::KubeProxy | Component::PodNetwork | Component::Dns | Component::Webhook => {

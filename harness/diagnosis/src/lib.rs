@@ -35,7 +35,7 @@ pub use self::stops::{Recovery, Stop, stops};
 pub use self::weaknesses::weaknesses;
 
 /// The most findings in a diagnosis, and the most clues of one kind.
-const MOST_FINDINGS: usize = 3;
+const MAX_FINDINGS: usize = 3;
 
 /// A finding about the platform, with the component that it breaks.
 type Cause = (Component, Finding);
@@ -83,9 +83,9 @@ pub fn diagnose(history: &History, symptom: Option<&Symptom>, at: Moment) -> Dia
         findings: causes(&case),
         ..Diagnosis::default()
     };
-    diagnosis.findings.truncate(MOST_FINDINGS);
+    diagnosis.findings.truncate(MAX_FINDINGS);
     if !diagnosis.has_remedy() {
-        let differences = case.before.differences.iter().take(MOST_FINDINGS);
+        let differences = case.before.differences.iter().take(MAX_FINDINGS);
         diagnosis.clues = differences
             .map(describe)
             .chain(logs::unusual(&case))

@@ -11,13 +11,13 @@ use crate::case::Case;
 use crate::finding::list;
 
 /// An error still repeats if it was logged within this time. Kubernetes waits up to a minute between attempts.
-const STILL: Duration = Duration::from_secs(60);
+const REPEAT_WINDOW: Duration = Duration::from_secs(60);
 /// How many kinds of errors are kept for each program.
-const MOST_PER_PROGRAM: usize = 4;
+const MAX_PER_PROCESS: usize = 4;
 /// How many a diagnosis shows.
-const MOST_SHOWN: usize = 3;
+const MAX_SHOWN: usize = 3;
 /// How many characters are kept from each end of a long message.
-const KEPT: usize = 120;
+const EXCERPT_LENGTH: usize = 120;
 
 /// What a healthy cluster logs while it lacks a machine: the program, and a part of the message.
 const ROUTINE: &[(&str, &str)] = &[
@@ -87,7 +87,7 @@ pub fn new_errors<'a>(
     for ((program, _), mut lines) in groups {
         lines.sort_by_key(|(age, _)| *age);
         if let [(newest, line), .., (oldest, _)] = lines[..]
-            && newest <= STILL
+            && newest <= REPEAT_WINDOW
             && oldest <= age_of_fault
             && !ROUTINE
                 .iter()
@@ -95,7 +95,7 @@ pub fn new_errors<'a>(
         {
             errors.push(LoggedError {
                 program: program.to_owned(),
-                message: essence(line),
+                message: strip_metadata(line),
                 count: lines.len(),
             });
         }
@@ -107,7 +107,7 @@ pub fn new_errors<'a>(
             .entry(it.program.clone())
             .and_modify(|it| *it += 1)
             .or_default()
-            < MOST_PER_PROGRAM
+            < MAX_PER_PROCESS
     });
     errors
 }
@@ -123,7 +123,7 @@ fn pattern(line: &str) -> Vec<&str> {
 }
 
 /// The message of a line, without its time and its place in the code.
-fn essence(line: &str) -> String {
+fn strip_metadata(line: &str) -> String {
     // Masked first, because a part of a secret would not be recognized.
     let line = quorate_model::secret::mask(line).replace("\\\"", "");
     let message = after_header(&line)
@@ -144,13 +144,13 @@ fn after_header(line: &str) -> Option<&str> {
 /// Keeps the beginning and the end of a long message.
 fn shortened(message: &str) -> String {
     let letters = Vec::from_iter(message.chars());
-    if letters.len() <= 2 * KEPT {
+    if letters.len() <= 2 * EXCERPT_LENGTH {
         return message.to_owned();
     }
-    letters[..KEPT]
+    letters[..EXCERPT_LENGTH]
         .iter()
         .chain(&['…'])
-        .chain(&letters[letters.len() - KEPT..])
+        .chain(&letters[letters.len() - EXCERPT_LENGTH..])
         .collect()
 }
 
@@ -193,7 +193,7 @@ pub(crate) fn unusual(case: &Case<'_>) -> Vec<String> {
             Reverse(error.count),
         )
     });
-    let shown = errors.into_iter().take(MOST_SHOWN);
+    let shown = errors.into_iter().take(MAX_SHOWN);
     shown
         .map(|(error, machines)| {
             format!("{} on {}: {}", error.program, list(machines), error.message)

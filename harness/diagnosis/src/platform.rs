@@ -12,11 +12,11 @@ use quorate_model::snapshot::{MachineSnapshot, host_and_port};
 use crate::case::{Case, lost};
 use crate::finding::{REMOVE_CAUSE, describe, list};
 use crate::predict::{Component, component};
-use crate::{Cause, Finding, FindingKind, MOST_FINDINGS, stalls};
+use crate::{Cause, Finding, FindingKind, MAX_FINDINGS, stalls};
 
 /// By default, Kubernetes notices a lost node within this time, even if it led the controller manager.
-const USUALLY_NOTICED: Duration = Duration::from_secs(80);
-pub(crate) const NOTICE_SOONER: &str =
+const DEFAULT_DETECTION_TIME: Duration = Duration::from_secs(80);
+pub(crate) const FASTER_DETECTION_FIX: &str =
     "lower `node-monitor-grace-period` of the controller manager. Its default is 40s or 50s";
 /// The ports of etcd and of the API servers.
 const PORTS: [u16; 3] = [2379, 2380, 6443];
@@ -43,11 +43,11 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
         etcd_alarm(case).or_else(|| etcd_quorum(case)),
     );
     add(Component::LoadBalancer, stalls::behind_violation(case));
-    for node in unnoticed_nodes(case) {
+    for node in undetected_node_failures(case) {
         let because = format!("Kubernetes has not noticed yet that {node} is gone");
         add(
             Component::ControllerManager,
-            Some(Finding::new(FindingKind::LossUnnoticed, because).change(NOTICE_SOONER)),
+            Some(Finding::new(FindingKind::LossUnnoticed, because).change(FASTER_DETECTION_FIX)),
         );
     }
     causes
@@ -86,7 +86,7 @@ fn stopped_unit(
         "the unit was active before the first fault, and is {} now",
         machine.units[unit].state
     )])
-    .seen(edits.chain(only_here.map(describe)).take(MOST_FINDINGS))
+    .seen(edits.chain(only_here.map(describe)).take(MAX_FINDINGS))
     .seen(error.map(|error| format!("it logs `{}`", error.message)));
     Some(Finding {
         change: error.map(|_| REMOVE_CAUSE.to_owned()),
@@ -166,7 +166,7 @@ fn failed_backend(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Opt
 }
 
 /// The lost nodes that are still Ready, if that matters to the failure.
-pub(crate) fn unnoticed_nodes<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a String> {
+pub(crate) fn undetected_node_failures<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a String> {
     case.history.nodes.keys().filter(move |node| {
         let is_here = |address: &String| {
             case.before
@@ -187,7 +187,7 @@ pub(crate) fn unnoticed_nodes<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'
             .find(|outage| outage.contains(&case.at));
         case.is_ready(node)
             && outage.is_some_and(|outage| {
-                matters || !case.has_symptom() && case.at - outage.start > USUALLY_NOTICED
+                matters || !case.has_symptom() && case.at - outage.start > DEFAULT_DETECTION_TIME
             })
     })
 }

@@ -7,7 +7,7 @@ use quorate_model::text::whole_seconds;
 use quorate_model::{App, Moment};
 
 use crate::case::{Case, lost};
-use crate::requests::{WINDOW, is_in_trouble};
+use crate::requests::{WINDOW, is_degraded};
 use crate::{Finding, FindingKind};
 
 /// Explains a violated threshold if a reused connection was the worst client.
@@ -62,7 +62,7 @@ fn was_avoidable(history: &History, master: &str, stall: &Outage) -> bool {
         .faults_of(master)
         .any(|fault| fault.begun <= stall.end && stall.start <= fault.period().end);
     let is_detected = lost(history, master).overlaps(stall.start, stall.end)
-        || is_in_trouble(&history.requests, late) == Some(false);
+        || is_degraded(&history.requests, late) == Some(false);
     let others_answer = between(&history.requests, late - WINDOW, late).any(|request| request.ok);
     has_fault && is_detected && others_answer
 }

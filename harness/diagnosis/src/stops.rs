@@ -75,7 +75,7 @@ pub fn stops(events: &[Event], history: &History, time: Range<Moment>) -> Vec<St
     let mut by_owner: BTreeMap<&str, PodReports<'_>> = BTreeMap::new();
     for event in events {
         if let EventKind::Pod(pod) = &event.what
-            && !pod.is_meant_to_end()
+            && !pod.is_expected_to_exit()
             && !pod.owner.starts_with(STATIC_POD)
             && !pod.owner.contains("/quorate-")
         {

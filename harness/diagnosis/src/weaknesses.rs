@@ -10,15 +10,15 @@ use quorate_model::text::whole_seconds;
 
 use crate::case::Case;
 use crate::predict::Component;
-use crate::requests::{WINDOW, is_in_trouble, loses_requests};
+use crate::requests::{WINDOW, is_degraded, loses_requests};
 use crate::{Finding, FindingKind, Stop, confirmed, platform, stalls, workloads};
 
 /// A good balancer avoids a broken master within this time.
-const TO_AVOID: Duration = Duration::from_secs(15);
+const BACKEND_REMOVAL_TIME: Duration = Duration::from_secs(15);
 /// A load balancer that closes the connections to a broken master ends a stall within this time.
-const TO_CLOSE: Duration = Duration::from_secs(20);
+const CONNECTION_CLOSE_TIME: Duration = Duration::from_secs(20);
 /// It takes Kubernetes at least this long to notice a lost node, unless somebody has tuned it.
-const TO_NOTICE: Duration = Duration::from_secs(35);
+const MIN_DETECTION_TIME: Duration = Duration::from_secs(35);
 
 /// The causes of what clients and applications have felt of each fault. `history` is that of all
 /// `events`, and the steps have `ended` at this time.
@@ -32,16 +32,16 @@ pub fn weaknesses(
     for fault in history.injected().filter(|fault| is_alone(fault, history)) {
         let time = fault.begun..fault.over.map_or(ended, |over| over.min(ended));
         findings.extend(stranded_by(fault, stops, history));
-        if time.end - time.start >= TO_AVOID && loses_requests(&fault.machine, history, time.end) {
+        if time.end - time.start >= BACKEND_REMOVAL_TIME && loses_requests(&fault.machine, history, time.end) {
             let at = time.end.just_before();
             let until_then = History::of(events.iter().take_while(|event| event.at <= at));
             let mut causes = confirmed::causes(&Case::new(&until_then, None, at));
             causes.retain(|(component, _)| *component == Component::LoadBalancer);
             findings.extend(causes.into_iter().map(|(_, finding)| finding));
         }
-        findings.extend(slow_to_notice(&fault.machine, &time, history));
+        findings.extend(slow_detection(&fault.machine, &time, history));
     }
-    findings.extend(stalls::longest(history, ended, TO_CLOSE));
+    findings.extend(stalls::longest(history, ended, CONNECTION_CLOSE_TIME));
     if !history.booted.is_empty() {
         findings.extend(confirmed::after_reboots(&Case::new(history, None, ended)));
     }
@@ -84,7 +84,7 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
 }
 
 /// The requests to an application have failed until a node with a fault became NotReady.
-fn slow_to_notice(node: &str, time: &Range<Moment>, history: &History) -> Option<Finding> {
+fn slow_detection(node: &str, time: &Range<Moment>, history: &History) -> Option<Finding> {
     let mut turns = history.nodes.get(node)?.turns.iter();
     let (noticed, _) = turns.find(|(at, ready)| time.contains(at) && *ready != Ready::True)?;
     // Otherwise, the revert may have helped.
@@ -92,16 +92,16 @@ fn slow_to_notice(node: &str, time: &Range<Moment>, history: &History) -> Option
     // Requests to the API do not depend on the state of a node.
     let mut applications = history.apps.iter().filter(|(client, _)| !client.is_api());
     let (application, _) = applications.find(|(_, requests)| {
-        is_in_trouble(requests, *noticed) == Some(true)
-            && is_in_trouble(requests, later) == Some(false)
+        is_degraded(requests, *noticed) == Some(true)
+            && is_degraded(requests, later) == Some(false)
     })?;
     let took = *noticed - time.start;
-    (took >= TO_NOTICE).then(|| {
+    (took >= MIN_DETECTION_TIME).then(|| {
         Finding::new(
             FindingKind::LossUnnoticed,
             format!("requests to {application} failed until Kubernetes noticed the loss of {node}"),
         )
         .seen([format!("that took {}", whole_seconds(took))])
-        .change(platform::NOTICE_SOONER)
+        .change(platform::FASTER_DETECTION_FIX)
     })
 }

@@ -25,7 +25,7 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
     let each = owners.into_iter().filter_map(|owner| {
         if case.reports(&[EvictionRefused]) {
             refused_eviction(case, owner)
-        } else if !is_concerned(case, owner) {
+        } else if !is_affected(case, owner) {
             None
         } else if case.is_about_availability() {
             out_of_memory(case, owner).or_else(|| without_pods(case, owner))
@@ -44,7 +44,7 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Finding> {
 }
 
 /// Whether the symptom is about a workload, one of its pods, or a Service in front of it.
-fn is_concerned(case: &Case<'_>, owner: &str) -> bool {
+fn is_affected(case: &Case<'_>, owner: &str) -> bool {
     let is_needed = |service: &String| {
         case.is_about(service)
             || case.reports(&[NotAdmitted])

@@ -127,7 +127,7 @@ impl Engine<'_> {
             // An application that may start later counts at once if it works already.
             self.wait(TOLERANCE * slowness(), |history| {
                 let mut all = self.invariants.iter();
-                all.all(|it| match self.has_worked(it, history) {
+                all.all(|it| match self.all_clients_succeeded(it, history) {
                     Judgement::True => true,
                     Judgement::False(_) => it.always.starts_up(),
                     Judgement::Unknown(_) => false,
@@ -158,7 +158,7 @@ impl Engine<'_> {
         self.wait(limit, |history| {
             let mut meant = self.invariants.iter().filter(|it| is_meant(it.always));
             lack = meant.find_map(|watched| {
-                let worked = self.has_worked(watched, history);
+                let worked = self.all_clients_succeeded(watched, history);
                 Some(format!(
                     "cannot watch `{}`: {}",
                     watched.always,
@@ -171,11 +171,11 @@ impl Engine<'_> {
         lack.map_or(Ok(()), |lack| Err(Failure::Broken(lack)))
     }
 
-    fn has_worked(&self, watched: &WatchedInvariant<'_>, history: &History) -> Judgement {
+    fn all_clients_succeeded(&self, watched: &WatchedInvariant<'_>, history: &History) -> Judgement {
         let Some(check) = watched.always.invariant.check() else {
             return self
                 .limit(watched, history, self.window_so_far(history))
-                .has_worked();
+                .all_clients_succeeded();
         };
         let trackers = watched.trackers.borrow();
         let tracker = trackers[0].borrow();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_model::event::{
-    EventKind, InvariantOutcome, InvariantResult, LeftOut, Phase, Stage, Verdict, Window,
+    EventKind, InvariantOutcome, InvariantResult, Exclusion, Phase, Stage, Verdict, Window,
 };
 use quorate_model::history::{History, between};
 use quorate_model::record::{Span, SpanOf};
@@ -172,7 +172,7 @@ impl Engine<'_> {
         let Some(tracker) = trackers.last().map(|it| it.borrow()) else {
             return self
                 .limit(watched, history, window)
-                .has_last_evidence()
+                .require_final_observation()
                 .err();
         };
         match &tracker.latest {
@@ -322,7 +322,7 @@ impl Engine<'_> {
         let mut result = match &closing.trackers[index] {
             Some(tracker) => coverage_of_check(watched, tracker, closing.window),
             None => InvariantResult {
-                left_out: limit.left_out(),
+                excluded: limit.excluded(),
                 unseen: limit.longest_silence(),
                 ..InvariantResult::default()
             },
@@ -384,7 +384,7 @@ fn coverage_of_check(
         .first()
         .filter(|_| !duration.is_zero());
     InvariantResult {
-        left_out: Vec::from_iter(start_up.map(|it| LeftOut {
+        excluded: Vec::from_iter(start_up.map(|it| Exclusion {
             machine: None,
             why: it.why(),
             duration,

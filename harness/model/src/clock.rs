@@ -19,7 +19,7 @@ pub struct Moment(f64);
 
 impl Moment {
     /// Earlier than all other moments.
-    pub const LONG_AGO: Self = Self(f64::NEG_INFINITY);
+    pub const DISTANT_PAST: Self = Self(f64::NEG_INFINITY);
     /// When the run started. This is the default.
     pub const START: Self = Self(0.0);
     /// Later than all other moments.
@@ -195,7 +195,7 @@ mod tests {
         assert_eq!(late - early, Duration::from_millis(100));
         assert_eq!(early - late, Duration::ZERO);
         assert_eq!(early.offset_from(late), -0.1);
-        assert_eq!(late - Moment::LONG_AGO, Duration::MAX);
+        assert_eq!(late - Moment::DISTANT_PAST, Duration::MAX);
         assert_eq!(Moment::NEVER - Moment::NEVER, Duration::ZERO);
     }
 }

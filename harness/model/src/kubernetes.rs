@@ -25,7 +25,7 @@ pub struct Release {
 pub static RELEASES: [Release; 8] = [V31, V32, V33, V34, V35, V36, V37, V38];
 
 /// The newest release that was tested successfully: see docs/reference/support.md.
-pub(crate) const PROVEN: u64 = 37;
+pub(crate) const LATEST_TESTED: u64 = 37;
 
 const V31: Release = Release {
     minor: 31,
@@ -75,7 +75,7 @@ impl Release {
         let mut proven = RELEASES
             .iter()
             .rev()
-            .filter(|release| release.minor <= PROVEN);
+            .filter(|release| release.minor <= LATEST_TESTED);
         proven
             .find(|release| condition(release))
             .unwrap_or(&RELEASES[0])

@@ -1,7 +1,7 @@
 //! Enums whose variants have a name in files.
 
 /// Defines such an enum. The name of each variant is written once, and used by serde, `as_str`,
-/// `Display` and `WORDS`.
+/// `Display` and `KEYWORDS`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! named {
@@ -13,7 +13,7 @@ macro_rules! named {
         impl $type {
             /// All variants with their names.
             #[allow(dead_code, reason = "only some of these enums are read from files")]
-            $visibility const WORDS: &[(&str, Self)] = &[$(($name, Self::$variant)),*];
+            $visibility const KEYWORDS: &[(&str, Self)] = &[$(($name, Self::$variant)),*];
 
             /// Its name in files.
             $visibility fn as_str(self) -> &'static str {

@@ -11,9 +11,9 @@ use std::sync::{Mutex, PoisonError};
 use crate::secret;
 
 /// Gets the text for standard error instead.
-pub type Diversion = Box<dyn Fn(&str) + Send>;
+pub type StderrRedirect = Box<dyn Fn(&str) + Send>;
 
-static DIVERSION: Mutex<Option<Diversion>> = Mutex::new(None);
+static STDERR_REDIRECT: Mutex<Option<StderrRedirect>> = Mutex::new(None);
 
 /// Standard error, unless it is diverted.
 pub struct Stderr(anstream::Stderr);
@@ -34,13 +34,13 @@ pub fn stderr() -> SanitizingWriter<Stderr> {
 }
 
 /// Diverts standard error while the console has the screen. `None` ends that.
-pub fn divert_stderr(to: Option<Diversion>) {
-    *DIVERSION.lock().unwrap_or_else(PoisonError::into_inner) = to;
+pub fn redirect_stderr(to: Option<StderrRedirect>) {
+    *STDERR_REDIRECT.lock().unwrap_or_else(PoisonError::into_inner) = to;
 }
 
 impl Write for Stderr {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
-        match &*DIVERSION.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &*STDERR_REDIRECT.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(diversion) => diversion(&String::from_utf8_lossy(bytes)),
             None => self.0.write_all(bytes)?,
         }

@@ -47,7 +47,7 @@ pub enum Supervisor {
 impl Service {
     /// All services.
     pub fn all() -> Vec<Self> {
-        Self::WORDS.iter().map(|(_, service)| *service).collect()
+        Self::KEYWORDS.iter().map(|(_, service)| *service).collect()
     }
 
     /// Whether it passes connections on to the API servers.

@@ -192,7 +192,7 @@ impl SelectorRule {
 
     /// The choice with this name.
     pub fn of(name: &str) -> Option<Self> {
-        Self::WORDS
+        Self::KEYWORDS
             .iter()
             .find(|(known, _)| *known == name)
             .map(|(_, rule)| *rule)

@@ -21,11 +21,11 @@ use serde_json::{Value as Json, json};
 use crate::check::clients::decode_from;
 use crate::constructors;
 
-const MOST_APPLICATIONS: usize = 10;
+const MAX_APPLICATIONS: usize = 10;
 /// The longest name that fits into the name of a table, with the id of the run.
-const LONGEST_NAME: usize = 30;
+const MAX_NAME_LENGTH: usize = 30;
 const SENTINEL_PORT: u16 = 26379;
-const MOST_WRITES: u32 = 1000;
+const MAX_WRITES: u32 = 1000;
 const DEFAULT_WRITES: u32 = 4;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -53,7 +53,7 @@ const COMMON: [Field; 5] = [
     Field::optional(
         "rate: 200",
         "The most writes that each client sends in a second. Default: 4",
-        || number_schema(1, MOST_WRITES),
+        || number_schema(1, MAX_WRITES),
     ),
     Field::optional(
         "timeout: 30s",
@@ -127,11 +127,11 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         node.expected("a mapping", problems).fix(fix);
         return None;
     };
-    at_most(node, MOST_APPLICATIONS, "applications", problems)?;
+    at_most(node, MAX_APPLICATIONS, "applications", problems)?;
     let mut specs = Vec::new();
     for entry in entries {
-        if entry.key.len() > LONGEST_NAME {
-            let fix = format!("use at most {LONGEST_NAME} characters");
+        if entry.key.len() > MAX_NAME_LENGTH {
+            let fix = format!("use at most {MAX_NAME_LENGTH} characters");
             problems
                 .error(&entry.place, "this name is too long")
                 .fix(fix);
@@ -162,7 +162,7 @@ fn decode_one(
     let (key, fields) = CLIENTS.open(node, problems)?;
     let from = fields.read("from", problems, |n, p| decode_from(n, scope, p));
     let password = fields.read("password", problems, decode_password);
-    let rate = fields.read("rate", problems, |n, p| number(n, 1, MOST_WRITES, p));
+    let rate = fields.read("rate", problems, |n, p| number(n, 1, MAX_WRITES, p));
     let timeout = fields.read("timeout", problems, duration::decode);
     let (kind, address) = decode_kind(key, &fields, problems)?;
     let spec = ClientSpec {

@@ -8,7 +8,7 @@ use quorate_model::{KubernetesVersion, Target};
 use quorate_syntax::command::{CommandLocation, HOST};
 use quorate_syntax::table::Fields;
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, Words, boolean, boolean_schema, command, duration, target,
+    Field, Node, Problems, Scope, Table, Keywords, boolean, boolean_schema, command, duration, target,
     text, text_schema,
 };
 use serde_json::json;
@@ -61,9 +61,9 @@ pub enum Snapshot {
     Restored,
 }
 
-static SNAPSHOTS: Words<Snapshot> = Words {
+static SNAPSHOTS: Keywords<Snapshot> = Keywords {
     what: "`saved` or `restored`",
-    words: &[("saved", Snapshot::Saved), ("restored", Snapshot::Restored)],
+    keywords: &[("saved", Snapshot::Saved), ("restored", Snapshot::Restored)],
 };
 
 impl Procedure {

@@ -41,7 +41,7 @@ pub use diagnostic::{Diagnostic, Problems, Rendering, did_you_mean, finish, list
 pub use resolver::Resolver;
 pub use scope::Scope;
 pub use table::{
-    Field, Table, TableUnion, Words, at_most, boolean, boolean_schema, list, number, number_schema,
+    Field, Table, TableUnion, Keywords, at_most, boolean, boolean_schema, list, number, number_schema,
     text, text_schema,
 };
 pub use yaml::{MapEntry, Node, Value};

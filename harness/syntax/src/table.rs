@@ -282,17 +282,17 @@ impl TableUnion {
 }
 
 /// The allowed values of a key.
-pub struct Words<T: 'static> {
+pub struct Keywords<T: 'static> {
     /// What they are, in messages: `a role`.
     pub what: &'static str,
     /// Each word with its meaning.
-    pub words: &'static [(&'static str, T)],
+    pub keywords: &'static [(&'static str, T)],
 }
 
-impl<T: Clone> Words<T> {
+impl<T: Clone> Keywords<T> {
     /// The meaning of a word.
     pub fn get(&self, word: &str) -> Option<T> {
-        self.words
+        self.keywords
             .iter()
             .find(|(known, _)| *known == word)
             .map(|(_, value)| value.clone())
@@ -302,14 +302,14 @@ impl<T: Clone> Words<T> {
     pub fn decode(&self, node: &Node, problems: &mut Problems) -> Option<T> {
         let fix = suggest(
             node.scalar().unwrap_or_default(),
-            self.words.iter().map(|(word, _)| *word),
+            self.keywords.iter().map(|(word, _)| *word),
         );
         node.parse(self.what, &fix, problems, |word| self.get(word))
     }
 
     /// The schema that allows just these words.
     pub fn schema(&self) -> Json {
-        json!({ "enum": self.words.iter().map(|(word, _)| *word).collect::<Vec<_>>() })
+        json!({ "enum": self.keywords.iter().map(|(word, _)| *word).collect::<Vec<_>>() })
     }
 }
 
@@ -363,9 +363,9 @@ pub fn at_most(node: &Node, most: usize, what: &str, problems: &mut Problems) ->
 
 /// Reads `true` or `false`.
 pub fn boolean(node: &Node, problems: &mut Problems) -> Option<bool> {
-    Words {
+    Keywords {
         what: "`true` or `false`",
-        words: &[("true", true), ("false", false)],
+        keywords: &[("true", true), ("false", false)],
     }
     .decode(node, problems)
 }

@@ -400,7 +400,7 @@ pub fn decode_peers(node: &Node, scope: &Scope, problems: &mut Problems) -> Opti
 }
 
 fn part_names() -> Vec<&'static str> {
-    SelectorRule::WORDS
+    SelectorRule::KEYWORDS
         .iter()
         .map(|(_, rule)| example(*rule))
         .collect()

@@ -43,7 +43,7 @@ struct Traffic {
     requests: Vec<Request>,
     excepted: Periods,
     /// That, and the time in which its machine is off.
-    left_out: Periods,
+    excluded: Periods,
 }
 
 impl Limit<'_> {
@@ -107,7 +107,7 @@ impl Limit<'_> {
             evidence = evidence.max(self.evidence(client, &traffic, &helpful.requests, &clients));
             if is_statistic && helping.len() < MIN_REQUESTS {
                 // No more will come from a client that is left out to the end.
-                let is_over = traffic.left_out.contain(FOREVER / 2.0);
+                let is_over = traffic.excluded.contain(FOREVER / 2.0);
                 evidence = evidence.max(if is_over {
                     Evidence::Missing
                 } else {
@@ -122,7 +122,7 @@ impl Limit<'_> {
                     self.latencies(&helping).len(),
                 )),
                 "outage-below" if self.subject == "watch" => {
-                    Some(self.longest(&self.gaps(&traffic)?, &traffic.left_out))
+                    Some(self.longest(&self.gaps(&traffic)?, &traffic.excluded))
                 }
                 "outage-below" => {
                     let outages = self.outages(&traffic.requests, &self.bridges(client)?);
@@ -181,11 +181,11 @@ impl Limit<'_> {
         for success in requests.iter_mut().filter(|it| blind.touch(it.time)) {
             success.time.start = success.time.end;
         }
-        let left_out = excepted.and(&off);
+        let excluded = excepted.and(&off);
         Some(Traffic {
             requests,
             excepted,
-            left_out,
+            excluded,
         })
     }
 
@@ -214,7 +214,7 @@ impl Limit<'_> {
             requests.retain(|it| {
                 window.contains(it.time.start)
                     && window.contains(it.time.end)
-                    && !traffic.left_out.touch(it.time)
+                    && !traffic.excluded.touch(it.time)
             });
         } else {
             // Of a success during a stall, only the answer counts.
@@ -239,18 +239,18 @@ impl Limit<'_> {
 
     /// The time that is subtracted from an outage. A pause goes on while all clients are off.
     fn subtracted(&self, traffic: &Traffic, all: &[Client]) -> Periods {
-        let mut counted = traffic.left_out.gaps();
+        let mut counted = traffic.excluded.gaps();
         if self.is_about_outages_of("writes") && !self.is_lenient {
             counted = counted.and(&self.all_off(all));
         }
         counted.gaps().and(&traffic.excepted)
     }
 
-    fn longest(&self, periods: &[Period], left_out: &Periods) -> f64 {
+    fn longest(&self, periods: &[Period], excluded: &Periods) -> f64 {
         let window = self.window();
         periods
             .iter()
-            .map(|it| left_out.subtract_from(it.within(window)))
+            .map(|it| excluded.subtract_from(it.within(window)))
             .fold(0.0, f64::max)
     }
 
@@ -272,7 +272,7 @@ impl Limit<'_> {
         Some(if may_all_be_off {
             traffic.excepted
         } else {
-            traffic.left_out
+            traffic.excluded
         })
     }
 
@@ -350,7 +350,7 @@ impl Limit<'_> {
             it["reader"] == reader.name
                 && window.contains(time.start)
                 && window.contains(time.end)
-                && !traffic.left_out.touch(time)
+                && !traffic.excluded.touch(time)
         });
         reads
             .map(|it| float(&it["began"]) - float(&it["acknowledged"]))
@@ -558,12 +558,12 @@ impl Limit<'_> {
         } else {
             self.log.measured().start
         };
-        let has_worked = traffic
+        let all_clients_succeeded = traffic
             .requests
             .iter()
             .any(|it| it.ok && it.time.end <= due + self.favor().max(0.0));
         let is_ignored = self.is_lenient && traffic.excepted.subtract_from(window) <= 0.0;
-        if !has_worked && !is_ignored || self.was_silent(client, traffic, all) {
+        if !all_clients_succeeded && !is_ignored || self.was_silent(client, traffic, all) {
             return Evidence::Missing;
         }
         let end = Period::new(
@@ -585,11 +585,11 @@ impl Limit<'_> {
         };
         let are_all_off = self.all_off(all).contain(FOREVER / 2.0);
         let is_left_out = match self.key {
-            _ if self.is_lenient => traffic.left_out.contain(window.end),
+            _ if self.is_lenient => traffic.excluded.contain(window.end),
             "outage-below" if self.subject == "writes" && are_all_off => {
                 traffic.excepted.contain(FOREVER / 2.0)
             }
-            _ => traffic.left_out.contain(FOREVER / 2.0),
+            _ => traffic.excluded.contain(FOREVER / 2.0),
         };
         if is_complete || is_left_out {
             Evidence::Complete
@@ -630,7 +630,7 @@ impl Limit<'_> {
         let busy: Periods = sent.iter().map(|it| it.time).collect();
         busy.gaps().0.into_iter().any(|gap| {
             let gap = gap.within(window);
-            let seconds = traffic.left_out.subtract_from(gap);
+            let seconds = traffic.excluded.subtract_from(gap);
             let idle = if self.is_lenient {
                 seconds
             } else {
@@ -650,7 +650,7 @@ impl Limit<'_> {
             }
             let mut hidden = Periods::from_iter(hidden).0;
             hidden.retain(|it| it.touches(gap));
-            let unseen = self.longest(&hidden, &traffic.left_out);
+            let unseen = self.longest(&hidden, &traffic.excluded);
             seconds >= MAX_SILENCE + self.favor()
                 || self.is_about_outages() && unseen >= self.threshold() + self.favor()
         })

@@ -9,7 +9,7 @@ use quorate_model::source::Source;
 use quorate_model::text::quoted;
 use quorate_model::{Cluster, Role, Service};
 use quorate_syntax::{
-    Field, Node, Problems, Scope, Table, Value, Words, at_most, boolean, duration, file, number,
+    Field, Node, Problems, Scope, Table, Value, Keywords, at_most, boolean, duration, file, number,
     number_schema, overrides, text, text_schema,
 };
 use serde_json::{Value as Json, json};
@@ -21,20 +21,20 @@ use crate::recipe::{KeepalivedFile, LoadBalancer};
 /// The most files of keepalived.
 const MOST_FILES: usize = 16;
 
-static ON: Words<()> = Words {
+static ON: Keywords<()> = Keywords {
     what: "`workers`",
-    words: &[("workers", ())],
+    keywords: &[("workers", ())],
 };
 
-static CHECK: Words<&str> = Words {
+static CHECK: Keywords<&str> = Keywords {
     what: "a health check",
-    words: &[("tcp", "tcp"), ("readyz", "readyz")],
+    keywords: &[("tcp", "tcp"), ("readyz", "readyz")],
 };
 
 /// HAProxy's algorithms that make sense for API servers.
-static BALANCE: Words<&str> = Words {
+static BALANCE: Keywords<&str> = Keywords {
     what: "a balancing algorithm",
-    words: &[
+    keywords: &[
         ("roundrobin", "roundrobin"),
         ("leastconn", "leastconn"),
         ("source", "source"),

@@ -31,7 +31,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         // A lone instance has nothing to fail over to.
         for instance in instances.iter().filter(|_| instances.len() > 1) {
             for (flag, value) in &instance.flags {
-                if let Some((rule, trigger, summary, fix)) = harm(flag, value) {
+                if let Some((rule, trigger, summary, fix)) = harmful_flag(flag, value) {
                     let setting = format!("{program} runs with {flag}={value}");
                     forecast.add(
                         Prediction::new(
@@ -73,7 +73,7 @@ fn single_instances(snapshot: &Snapshot, forecast: &mut Forecast) {
 }
 
 /// Returns the rule, trigger, summary and fix for a harmful flag.
-fn harm(flag: &str, value: &str) -> Option<(Rule, Trigger, &'static str, &'static str)> {
+fn harmful_flag(flag: &str, value: &str) -> Option<(Rule, Trigger, &'static str, &'static str)> {
     let disables_lifecycle =
         |name: &str| ["-nodelifecycle", "-node-lifecycle-controller"].contains(&name);
     match flag {

@@ -53,7 +53,7 @@ pub(super) fn predict(snapshot: &Snapshot, forecast: &mut Forecast) {
         let rival = others
             .filter_map(|(_, (machine, _))| number(machine, "priority"))
             .max();
-        if let Some((setting, fix)) = reason_to_stay(machine, rival) {
+        if let Some((setting, fix)) = failover_blocker(machine, rival) {
             let summary = format!("keepalived keeps the virtual IP although {service} is down");
             let service = (*service).to_owned();
             forecast.add(
@@ -73,7 +73,7 @@ fn no_failover(summary: String) -> Prediction {
 
 /// The setting that keeps the virtual IP on a machine whose service has stopped, and its fix. `rival`
 /// is the highest priority of the other machines.
-fn reason_to_stay(machine: &MachineSnapshot, rival: Option<i32>) -> Option<(String, &'static str)> {
+fn failover_blocker(machine: &MachineSnapshot, rival: Option<i32>) -> Option<(String, &'static str)> {
     const REMOVE_WEIGHT: &str = "remove `weight`, so that a failed check releases the virtual IP";
 
     if !has_setting(machine, "track_") {

@@ -10,7 +10,7 @@ use quorate_model::{Cluster, Requirements};
 use quorate_steps::check::{Invariant, invariant};
 use quorate_steps::procedure::Procedure;
 use quorate_steps::{clients, load};
-use quorate_syntax::table::Words;
+use quorate_syntax::table::Keywords;
 use quorate_syntax::{
     Field, Node, Problems, Resolver, Scope, Table, at_most, cluster_file, finish, name, target,
     text, text_schema, workload, yaml,
@@ -91,9 +91,9 @@ pub fn schema(topology: Json) -> Json {
     schema
 }
 
-static PER_MASTER: Words<()> = Words {
+static PER_MASTER: Keywords<()> = Keywords {
     what: "`per-master`",
-    words: &[("per-master", ())],
+    keywords: &[("per-master", ())],
 };
 
 /// A scenario with the warnings about it.

@@ -341,7 +341,7 @@ fn the_reference_of_scenario_files_is_current() {
         assert_current(&format!("reference/{page}.md"), "<!-- keys: ", keys);
         assert_current(&format!("reference/{page}.md"), "<!-- sections: ", sections);
     }
-    assert_current("reference/words.md", "<!-- examples: ", examples);
+    assert_current("reference/syntax.md", "<!-- examples: ", examples);
 }
 
 #[test]

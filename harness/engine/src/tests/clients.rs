@@ -44,9 +44,9 @@ fn the_pause_of_a_client_that_is_cut_off_counts_unless_the_scenario_leaves_it_ou
         "{ on: worker1 }",
     ] {
         let summary = assert_verdict(&pauses(except, CUT), &[], Passed, "");
-        let left_out = &summary.always[0].result.left_out[0];
-        assert_eq!(left_out.machine.as_deref(), Some("worker1"));
-        assert!(left_out.duration.as_secs() >= 60);
+        let excluded = &summary.always[0].result.excluded[0];
+        assert_eq!(excluded.machine.as_deref(), Some("worker1"));
+        assert!(excluded.duration.as_secs() >= 60);
         let down = [(10.0..40.0, AppDown)];
         assert_verdict(
             &pauses(except, CUT),
@@ -87,8 +87,8 @@ fn the_side_with_the_quorum_is_not_cut_off_however_the_partition_is_written() {
         let steps = format!("{{ partition: {{ {sides} }} }}, {{ hold: 5s }}");
         let text = pauses("{ during: cut-off }", &steps).replace("workers", "masters");
         let summary = assert_verdict(&text, &[(1.0..EVER, AppDown)], Failed, "on master2");
-        let left_out = summary.always[0].result.left_out.iter();
-        let machines: Vec<_> = left_out.filter_map(|it| it.machine.as_deref()).collect();
+        let excluded = summary.always[0].result.excluded.iter();
+        let machines: Vec<_> = excluded.filter_map(|it| it.machine.as_deref()).collect();
         assert_eq!(machines, ["master1"]);
     }
 }

@@ -24,7 +24,7 @@ use quorate_model::{
     PodSelector, Service, State, SymptomKind,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
-use quorate_steps::check::{Check, Tested};
+use quorate_steps::check::{Check, TestOutcome};
 use quorate_steps::fault::active::ActiveFaults;
 use quorate_steps::fault::{RevertedFaults, inverse};
 use quorate_steps::procedure::Procedure;
@@ -1069,7 +1069,7 @@ impl ClusterBackend for FakeCluster<'_> {
         }
     }
 
-    async fn test(&self, _: &Check, _: History, _: &CancellationToken) -> Tested {
+    async fn test(&self, _: &Check, _: History, _: &CancellationToken) -> TestOutcome {
         sleep(Duration::from_millis(100)).await;
         self.unless_silent().await;
         let judgement = match () {

@@ -24,7 +24,7 @@ const CONCURRENCY: usize = 8;
 /// The time limit for all dry runs together.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 /// Shorter values, such as `true`, are too common to be removed from messages.
-const SHORTEST_SECRET: usize = 8;
+const MIN_SECRET_LENGTH: usize = 8;
 
 /// Adds the obstacles that keep the API or kubelet from recreating pods.
 pub(crate) async fn recreate_pods(api: &ApiServers, objects: &Objects, snapshot: &mut Snapshot) {
@@ -200,7 +200,7 @@ pub(super) fn without_values(mut message: String, pod: &Value) -> String {
         _ => {}
     });
     for value in values.into_iter().filter_map(Value::as_str) {
-        if value.len() >= SHORTEST_SECRET {
+        if value.len() >= MIN_SECRET_LENGTH {
             message = message.replace(value, secret::MASK);
         }
     }

@@ -17,7 +17,7 @@ use super::pods::{claims, mounted_claim, toleration};
 use super::{Objects, condition, items, text};
 
 /// By default, a node lists at most this many of its images.
-const MOST_LISTED_IMAGES: usize = 50;
+const MAX_LISTED_IMAGES: usize = 50;
 
 /// `snapshots` has one entry for each pod of `objects`, in the same order.
 pub(super) fn by_owner(
@@ -79,7 +79,7 @@ fn may_have(node: &Value, image: &str) -> bool {
     // A node adds the default registry and tag to the name in the pod.
     let endings = [format!("/{image}"), format!("/{image}:latest")];
     let mut names = listed.iter().flat_map(|entry| items(&entry["names"]));
-    !(1..MOST_LISTED_IMAGES).contains(&listed.len())
+    !(1..MAX_LISTED_IMAGES).contains(&listed.len())
         || names.any(|name| {
             let name = format!("/{}", text(name));
             endings.iter().any(|ending| name.ends_with(ending))

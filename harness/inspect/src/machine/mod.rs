@@ -137,7 +137,7 @@ async fn observe(
     machines: &Machines<'_>,
     ssh: &Ssh,
     activity: &Activity<'_>,
-) -> (Printed, Printed) {
+) -> (ScriptOutput, ScriptOutput) {
     let seconds = (activity.age_of_fault + BEFORE_FAULT)
         .as_secs_f64()
         .ceil()
@@ -153,12 +153,12 @@ async fn observe(
 }
 
 /// The output of a script until its deadline.
-struct Printed {
+struct ScriptOutput {
     lines: Vec<String>,
     is_complete: bool,
 }
 
-async fn run(machines: &Machines<'_>, ssh: &Ssh, script: &str, args: &[&str]) -> Printed {
+async fn run(machines: &Machines<'_>, ssh: &Ssh, script: &str, args: &[&str]) -> ScriptOutput {
     let deadline = machines.deadline;
     let (sender, lines) = mpsc::channel();
     let script = ssh
@@ -168,7 +168,7 @@ async fn run(machines: &Machines<'_>, ssh: &Ssh, script: &str, args: &[&str]) ->
         .on_line(move |line| _ = sender.send(line.to_owned()));
     let ended = timeout_at(deadline, script.run_async(machines.cancel)).await;
     // An error is not logged, because it quotes the output, which may have secrets.
-    Printed {
+    ScriptOutput {
         lines: lines.try_iter().collect(),
         is_complete: matches!(ended, Ok(Ok(_))),
     }

@@ -11,7 +11,7 @@ use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
-pub use result::{InvariantOutcome, InvariantResult, LeftOut, Measurement, Unit, Window};
+pub use result::{InvariantOutcome, InvariantResult, Exclusion, Measurement, Unit, Window};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -249,7 +249,7 @@ pub struct Pod {
 impl Pod {
     /// Whether it runs only until its work is done, as the pod of a Job does. Some operators do not
     /// let kubelet restart their servers either, but those report their readiness.
-    pub fn is_meant_to_end(&self) -> bool {
+    pub fn is_expected_to_exit(&self) -> bool {
         let has_operator = !["job/", "pod/"].iter().any(|it| self.owner.starts_with(it));
         self.restart_policy != RestartPolicy::Always && !(has_operator && self.reports_readiness)
     }

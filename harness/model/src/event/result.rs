@@ -53,7 +53,7 @@ pub struct InvariantResult {
     pub since: Option<Moment>,
     /// The times that did not count.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub left_out: Vec<LeftOut>,
+    pub excluded: Vec<Exclusion>,
     /// The longest time without evidence, in seconds.
     #[serde(with = "crate::seconds")]
     #[schemars(with = "f64")]
@@ -62,7 +62,7 @@ pub struct InvariantResult {
 
 /// Time that an invariant has left out.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct LeftOut {
+pub struct Exclusion {
     /// The machine of the client or the containers, unless the client runs on the host.
     pub machine: Option<String>,
     /// Why it was left out.

@@ -13,7 +13,7 @@ use crate::slowness::slowness;
 
 /// Clients send four requests a second. A shorter time without an answer is one failed or slow
 /// request, not an outage.
-pub const SHORTEST_OUTAGE: Duration = Duration::from_millis(500);
+pub const MIN_OUTAGE: Duration = Duration::from_millis(500);
 
 /// If no request of a client is under way for longer than this, no `rate` explains that. An
 /// outage ends there, and reports show the gap.
@@ -187,7 +187,7 @@ impl Outage {
         for outage in &mut outages {
             outage.off = off.duration_within(outage.start..outage.end);
         }
-        outages.retain(|outage| outage.duration() >= SHORTEST_OUTAGE);
+        outages.retain(|outage| outage.duration() >= MIN_OUTAGE);
         outages
     }
 }
@@ -202,7 +202,7 @@ pub fn idle(requests: &[Request], from: Moment, to: Moment) -> Vec<Range<Moment>
         start = start.max(request.done);
     }
     idle.push(start..to);
-    idle.retain(|it| it.end - it.start > SHORTEST_OUTAGE);
+    idle.retain(|it| it.end - it.start > MIN_OUTAGE);
     idle
 }
 

@@ -43,7 +43,7 @@ pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
     let mut events: Vec<Event> = Vec::new();
     let mut line = Vec::new();
     while log.read_until(b'\n', &mut line).map_err(unreadable(path))? > 0 {
-        match serde_json::from_slice(&line).and_then(plausible) {
+        match serde_json::from_slice(&line).and_then(validate_event) {
             Ok(event) => {
                 if events.is_empty() {
                     check_start(&event, path)?;
@@ -71,7 +71,7 @@ pub fn parse(mut log: impl BufRead, path: &Path) -> Result<Log, String> {
 
 /// Rejects an event with an impossible time or step: reports could not show it, and calculations
 /// could overflow.
-fn plausible(event: Event) -> Result<Event, serde_json::Error> {
+fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
     /// A hundred years, in seconds.
     const LONGEST: f64 = 100.0 * 366.0 * 86400.0;
     const STEPS: usize = 1 << 20;

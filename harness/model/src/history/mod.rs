@@ -16,7 +16,7 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use api::{Outage, Request, SHORTEST_OUTAGE, between, idle, longest_break, percentile};
+pub use api::{Outage, Request, MIN_OUTAGE, between, idle, longest_break, percentile};
 pub use faults::{FaultRecord, Injection};
 use jiff::{SignedDuration, Timestamp};
 pub use log::Log;
@@ -419,7 +419,7 @@ impl History {
                 .filter_map(|it| it.ok.then_some(it.done));
             let starts = [outage.start].into_iter().chain(written.clone());
             let parts = starts.zip(written.chain([outage.end]));
-            all.extend(parts.filter(|(start, end)| *end - *start >= SHORTEST_OUTAGE));
+            all.extend(parts.filter(|(start, end)| *end - *start >= MIN_OUTAGE));
         }
         all.into_iter()
             .map(|(start, end)| start.max(from)..end.min(to))

@@ -12,7 +12,7 @@ pub struct Periods(Vec<Range<Moment>>);
 impl Periods {
     /// All times.
     pub fn always() -> Self {
-        (Moment::LONG_AGO..Moment::NEVER).into()
+        (Moment::DISTANT_PAST..Moment::NEVER).into()
     }
 
     /// The periods, in order.

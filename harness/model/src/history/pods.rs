@@ -141,7 +141,7 @@ impl History {
     /// The pods that were deleted, except those that were meant to end.
     pub fn deleted_pods(&self) -> impl Iterator<Item = &Pod> {
         let pods = self.deletions.iter().map(|it| &it.pod);
-        pods.filter(|it| !it.is_meant_to_end())
+        pods.filter(|it| !it.is_expected_to_exit())
     }
 
     pub(super) fn pod(&mut self, at: Moment, pod: &Pod) {
@@ -151,7 +151,7 @@ impl History {
             self.pods.remove(&pod.pod);
             let pod = pod.clone();
             self.deletions.push(PodDeletion { at, pod });
-        } else if !pod.is_meant_to_end() {
+        } else if !pod.is_expected_to_exit() {
             self.pods.insert(pod.pod.clone(), pod.clone());
         }
     }

@@ -41,7 +41,7 @@ struct Term<'a> {
 
 impl History {
     /// How many primaries of an application have acknowledged a write between two times.
-    pub fn primaries_met(&self, application: &str, from: Moment, to: Moment) -> usize {
+    pub fn count_primaries(&self, application: &str, from: Moment, to: Moment) -> usize {
         let servers = self
             .all_writes(application, from, to)
             .filter_map(|it| it.server.as_ref());

@@ -45,11 +45,11 @@ impl SeenContainers {
 
             let mut last = seen.remove(name);
             let forgotten = last.take_if(|it| is_forgotten(it, container));
-            let is_meant_to_end = is_init_container(pod, container);
+            let is_expected_to_exit = is_init_container(pod, container);
             // In place of a lost container, kubelet may report the one before it.
             let known = last.into_iter().chain(container.state.clone());
             if let Some(latest) = known.filter(|it| start(it).is_some()).max_by_key(start)
-                && !is_meant_to_end
+                && !is_expected_to_exit
                 && reported.iter().all(|it| start(it) != start(&latest))
             {
                 seen.insert(name.clone(), latest);
@@ -57,7 +57,7 @@ impl SeenContainers {
 
             for state in forgotten.iter().filter(|_| is_live(pod)).chain(reported) {
                 let code = state.terminated.as_ref().map_or(LOST, |it| it.exit_code);
-                if is_meant_to_end && code == 0 {
+                if is_expected_to_exit && code == 0 {
                     continue;
                 }
                 let next_start = starts(container).find(|it| Some(*it) > start(state));

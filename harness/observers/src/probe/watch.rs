@@ -384,7 +384,7 @@ pub fn starts(pod: &Pod) -> impl Iterator<Item = jiff::Timestamp> {
 /// The application of a pod, unless the pod is meant to end or is a static pod.
 pub fn application(pod: &Pod) -> Option<String> {
     let pod = pod_event(pod, false)?;
-    (!pod.is_meant_to_end() && !pod.owner.starts_with(STATIC_POD)).then_some(pod.owner)
+    (!pod.is_expected_to_exit() && !pod.owner.starts_with(STATIC_POD)).then_some(pod.owner)
 }
 
 fn reports_readiness(pod: &Pod) -> bool {

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::span::{Outcome, title};
 use super::summary::Summary;
-use super::words::label;
+use super::formatting::label;
 
 /// How many events before a failure are highlights.
 const LAST: usize = 8;

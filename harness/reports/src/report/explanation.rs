@@ -13,7 +13,7 @@ use quorate_model::paths;
 use super::rows::restarts;
 use super::summary::{Failure, Run, Summary};
 use super::table::aligned;
-use super::words::command;
+use super::formatting::command;
 use super::{clients, regression};
 
 /// The maximum number of clues under a failure without a known cause.

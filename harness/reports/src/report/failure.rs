@@ -13,7 +13,7 @@ use super::cause::{Cause, Context};
 use super::describe::shorten;
 use super::span::{Outcome, Span, Step};
 use super::summary::{Always, Failure, Summary, Violation};
-use super::words::{first_line, label};
+use super::formatting::{first_line, label};
 
 /// How many problems that Kubernetes reported are shown.
 const WARNINGS: usize = 5;

@@ -1,6 +1,6 @@
 //! The result of each invariant, in words. All numbers are the engine's.
 
-use quorate_model::event::{InvariantOutcome, LeftOut};
+use quorate_model::event::{InvariantOutcome, Exclusion};
 use quorate_model::text::time;
 
 use super::summary::{Always, Summary};
@@ -22,8 +22,8 @@ impl Always {
         if parts.is_empty() || result.outcome == InvariantOutcome::NotJudged {
             parts.extend(result.reason.clone());
         }
-        if !result.left_out.is_empty() {
-            parts.push(format!("left out {}", left_out(&result.left_out)));
+        if !result.excluded.is_empty() {
+            parts.push(format!("left out {}", excluded(&result.excluded)));
         }
         if !result.unseen.is_zero() {
             parts.push(format!("no evidence for up to {}", time(result.unseen)));
@@ -36,13 +36,13 @@ impl Always {
 }
 
 /// Names machines together if the same was left out on each.
-fn left_out(all: &[LeftOut]) -> String {
+fn excluded(all: &[Exclusion]) -> String {
     let mut all = all.to_vec();
     all.sort_by(|one, other| one.why.cmp(&other.why));
     let groups = all
         .chunk_by(|one, other| one.why == other.why && time(one.duration) == time(other.duration));
     let parts = groups.map(|group| {
-        let LeftOut { why, duration, .. } = &group[0];
+        let Exclusion { why, duration, .. } = &group[0];
         let machines: Vec<&str> = group
             .iter()
             .filter_map(|it| it.machine.as_deref())
@@ -94,7 +94,7 @@ mod tests {
                 limit: 8.0,
                 is_cut_short: false,
             }),
-            left_out: vec![LeftOut {
+            excluded: vec![Exclusion {
                 machine: Some("worker1".to_owned()),
                 why: "while cut off".to_owned(),
                 duration: Duration::from_secs(20),

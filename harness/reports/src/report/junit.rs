@@ -9,7 +9,7 @@ use quorate_model::event::Verdict;
 
 use super::span::{Outcome, Step};
 use super::text::verdict;
-use super::words::label;
+use super::formatting::label;
 use super::{Summary, regression};
 
 /// Writes runs. Each comes with its folder.

@@ -31,7 +31,7 @@ pub mod table;
 pub mod terminal;
 pub mod text;
 pub mod versions;
-mod words;
+mod formatting;
 
 #[cfg(test)]
 pub(crate) mod testing;

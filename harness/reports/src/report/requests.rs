@@ -9,7 +9,7 @@ use quorate_model::{App, Moment};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::words::outage;
+use super::formatting::outage;
 
 /// Requests during the steps of the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

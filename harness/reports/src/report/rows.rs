@@ -7,7 +7,7 @@ use super::numbers::Number;
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
 use super::summary::Summary;
-use super::words::{label, outage};
+use super::formatting::{label, outage};
 
 /// The run itself: a name and a value in each row.
 pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {

@@ -17,7 +17,7 @@ use super::numbers::Number;
 use super::observed::Observations;
 use super::requests::{ClientRequests, Requests};
 use super::span::{FaultSummary, Span, Step};
-use super::words::first_line;
+use super::formatting::first_line;
 
 /// A run in numbers and messages. All times are seconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]

@@ -14,7 +14,7 @@ use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, PodSelector}
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
 use quorate_remote::capability::Capability;
-use quorate_steps::check::{Check, TestContext, Tested};
+use quorate_steps::check::{Check, TestContext, TestOutcome};
 use quorate_steps::fault::{FaultError, RevertedFaults};
 use quorate_steps::procedure::{Procedure, Snapshot};
 use tokio_util::sync::CancellationToken;
@@ -167,7 +167,7 @@ impl ClusterBackend for RealBackend<'_> {
         Ok(())
     }
 
-    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> Tested {
+    async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> TestOutcome {
         let Testbed {
             scenario,
             fleet,

@@ -184,7 +184,7 @@ fn static_pods(cluster: &Cluster, machine: &Machine) -> Vec<&'static str> {
         cluster.layout.supervisor(*service) == Supervisor::StaticPod
             && service.roles(cluster.roles()).contains(&machine.role)
     };
-    Service::WORDS
+    Service::KEYWORDS
         .iter()
         .filter(here)
         .map(|(name, _)| *name)

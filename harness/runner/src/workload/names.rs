@@ -68,7 +68,7 @@ impl Names {
 
 fn owner(object: &Object) -> String {
     let name = object.qualified_name();
-    match Replicated::WORDS
+    match Replicated::KEYWORDS
         .iter()
         .find(|(word, _)| *word == object.kind)
     {

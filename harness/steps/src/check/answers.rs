@@ -11,7 +11,7 @@ use super::clients::{IS_REACHABLE, Shape};
 use super::definition::{CheckSpec, Definition, targeted};
 use super::key::{CheckYaml, Key, NODES};
 use super::statement::Check;
-use super::{app, clients, evidence};
+use super::{app, clients, observations};
 
 /// A server counts as unreachable after this many failed requests in a row, all sent since the step
 /// began.
@@ -120,7 +120,7 @@ impl Definition for Answers {
                 .is_none_or(|it| nodes.contains(&it.as_str()))
         };
         let each = self.clients.iter().filter(is_meant).filter_map(|client| {
-            let since = evidence::running_since(client, history, since)?;
+            let since = observations::running_since(client, history, since)?;
             Some(
                 self.judge_one(client, history, since)
                     .unwrap_or_else(Judgement::Unknown)
@@ -139,7 +139,7 @@ impl Definition for Answers {
 impl Answers {
     fn judge_one(&self, app: &App, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         let what = format!("attempt to use {app}");
-        let (last, sent) = evidence::requests(&what, history.app(app), history, since)
+        let (last, sent) = observations::requests(&what, history.app(app), history, since)
             .map_err(|doubt| explain(app, doubt, history, since))?;
         Ok(match self.is_reachable {
             true => Judgement::unless(

@@ -8,14 +8,14 @@ use quorate_model::{
     App, Cluster, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Subject,
     SymptomKind, Target,
 };
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::{Problems, Scope};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, IN_A_STEP, Requirement, targeted};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
-use super::{answers, app, clients, evidence, key};
+use super::{answers, app, clients, observations, key};
 use crate::constructors;
 
 /// After this many answers per master, one without any answer counts as left out. Other clients
@@ -31,9 +31,9 @@ const BALANCER: &str = "the balancer";
 const REQUEST: &str = "request to the API";
 
 /// The states, given the masters to ask.
-static STATES: Words<fn(Option<Target>, &Scope) -> ApiIs> = Words {
+static STATES: Keywords<fn(Option<Target>, &Scope) -> ApiIs> = Keywords {
     what: "an API state",
-    words: &[
+    keywords: &[
         ("reachable", |on, _| {
             on.map_or(ApiIs::Reachable, |on| ApiIs::Ready { on, ready: true })
         }),
@@ -195,7 +195,7 @@ fn from_workers(
     let workers = cluster.balancers().map(|worker| &worker.name);
     workers.filter_map(move |name| {
         let client = App::ApiFromWorker(name.clone());
-        let since = evidence::running_since(&client, history, since)?;
+        let since = observations::running_since(&client, history, since)?;
         let judged = judge(
             &format!("{BALANCER} on {name}"),
             history.app(&client),
@@ -213,7 +213,7 @@ fn reachable(
     history: &History,
     since: Moment,
 ) -> Result<Judgement, Doubt> {
-    let (last, _) = evidence::requests(REQUEST, requests, history, since)?;
+    let (last, _) = observations::requests(REQUEST, requests, history, since)?;
     Ok(Judgement::unless((!last.ok).then(|| {
         format!("the API does not answer through {balancer}: {}", last.why())
     })))
@@ -226,7 +226,7 @@ fn unreachable(
     history: &History,
     since: Moment,
 ) -> Result<Judgement, Doubt> {
-    let (_, sent) = evidence::requests(REQUEST, requests, history, since)?;
+    let (_, sent) = observations::requests(REQUEST, requests, history, since)?;
     Ok(answers::unreachable(
         "the API",
         &format!(" through {balancer}"),
@@ -264,7 +264,7 @@ fn balanced(
     history: &History,
     since: Moment,
 ) -> Result<Judgement, Doubt> {
-    let (_, mut sent) = evidence::requests(REQUEST, &history.requests, history, since)?;
+    let (_, mut sent) = observations::requests(REQUEST, &history.requests, history, since)?;
     let answers = by_server(sent_since(history, since), true);
     let silent = names
         .iter()
@@ -309,10 +309,10 @@ fn is_recognizable(name: &str, history: &History) -> bool {
 /// Whether the API server of a master reports that it is ready, or that it is not.
 fn server(name: &str, ready: bool, history: &History, since: Moment) -> Result<Judgement, Doubt> {
     let what = format!("the API server on {name}");
-    let server = evidence::latest(
+    let server = observations::latest(
         &what,
         history.servers.get(name),
-        evidence::ANSWER,
+        observations::ANSWER,
         history,
         since,
     )?;

@@ -11,9 +11,9 @@ use quorate_syntax::diagnostic::listed;
 use quorate_syntax::table::{Field, Fields, Table, at_most, number, text};
 use quorate_syntax::{Node, Problems, Scope};
 
-use super::clients::{IS_REUSED, MOST_REQUESTS};
+use super::clients::{IS_REUSED, MAX_REQUESTS};
 
-const MOST_HEADERS: usize = 10;
+const MAX_HEADERS: usize = 10;
 /// The default range of node ports in Kubernetes.
 const NODE_PORTS: RangeInclusive<u16> = 30000..=32767;
 
@@ -28,7 +28,7 @@ pub(super) fn decode(
         Some(subject) => decode_address(subject, fields, scope, problems)?,
         None => Destination::Api,
     });
-    probe.rate = fields.read("rate", problems, |n, p| number(n, 1, MOST_REQUESTS, p));
+    probe.rate = fields.read("rate", problems, |n, p| number(n, 1, MAX_REQUESTS, p));
     if table.has("connection") {
         probe.is_reused = fields
             .read("connection", problems, |n, p| IS_REUSED.decode(n, p))
@@ -57,7 +57,7 @@ pub(super) fn decode(
 
 fn decode_headers(node: &Node, problems: &mut Problems) -> Option<BTreeMap<String, String>> {
     const FIX: &str = "for example, write `headers: { Host: shop.example.com }`";
-    at_most(node, MOST_HEADERS, "headers", problems)?;
+    at_most(node, MAX_HEADERS, "headers", problems)?;
     let Some(entries) = node.entries() else {
         node.expected("a mapping", problems).fix(FIX);
         return None;

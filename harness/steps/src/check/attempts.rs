@@ -7,7 +7,7 @@ use quorate_model::{Doubt, Effect, Judgement, Moment, Obstacle};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::definition::{CheckSpec, Tested, latest_test};
+use super::definition::{CheckSpec, TestOutcome, latest_test};
 
 /// Requests from one pod.
 #[derive(Debug, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ impl Attempt {
 }
 
 /// What a test on these machines records. Attempts that have succeeded are left out.
-pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> Tested {
+pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> TestOutcome {
     attempts.retain(|it| it.judgement != Judgement::True);
     let judgement = Judgement::all(attempts.iter().map(|it| it.judgement.clone()));
     (
@@ -75,11 +75,11 @@ mod tests {
     use quorate_model::event::{EventKind, Test};
 
     use super::*;
-    use crate::check::tests::story::Story;
+    use crate::check::tests::history_builder::HistoryBuilder;
     use crate::fault::testing::action;
 
     /// master1 has not reached master2, in a test from 20 s to 24 s.
-    fn has_failed(story: Story) -> bool {
+    fn has_failed(story: HistoryBuilder) -> bool {
         let attempt = Attempt {
             machines: vec!["master1".to_owned(), "master2".to_owned()],
             pods: Vec::new(),
@@ -116,9 +116,9 @@ mod tests {
                 pods_on: Vec::new(),
                 halts: verb.halts(),
             };
-            assert_eq!(has_failed(Story::healthy().add(21.0, began)), counts);
+            assert_eq!(has_failed(HistoryBuilder::healthy().add(21.0, began)), counts);
             assert_eq!(
-                has_failed(Story::healthy().fault(21.0, 22.0, verb, machine)),
+                has_failed(HistoryBuilder::healthy().fault(21.0, 22.0, verb, machine)),
                 counts
             );
         }

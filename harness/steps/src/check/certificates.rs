@@ -10,17 +10,17 @@ use quorate_model::event::Silence;
 use quorate_model::{Doubt, Judgement, Machine, Obstacle, Service, SymptomKind};
 use quorate_observers::probe::{Route, chain};
 use quorate_syntax::duration;
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
-use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, TestContext, TestOutcome};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
 
-static VALID: Words<()> = Words {
+static VALID: Keywords<()> = Keywords {
     what: "`valid`",
-    words: &[("valid", ())],
+    keywords: &[("valid", ())],
 };
 
 pub(super) static KEY: Key = Key {
@@ -75,7 +75,7 @@ impl Definition for CertificatesValid {
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let api_servers = context
             .cluster
             .masters()

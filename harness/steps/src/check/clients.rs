@@ -3,7 +3,7 @@
 
 use quorate_model::text::quoted;
 use quorate_model::{App, MachineName, Role, Target};
-use quorate_syntax::table::{Field, Table, Words, number_schema, text_schema};
+use quorate_syntax::table::{Field, Table, Keywords, number_schema, text_schema};
 use quorate_syntax::{
     Node, Problems, Scope, did_you_mean, duration, flow, name, percentage, target, text,
 };
@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 use super::key::CheckYaml;
 
 /// The most requests that a client sends in a second.
-pub(super) const MOST_REQUESTS: u32 = 20;
+pub(super) const MAX_REQUESTS: u32 = 20;
 
 pub(super) const OUTAGE: Field = Field::optional(
     "outage-below: 15s",
@@ -63,7 +63,7 @@ const FROM: Field = Field::optional(
 const RATE: Field = Field::optional(
     "rate: 10",
     "Requests that each client sends in a second. Default: 4, or 1 over a reused connection",
-    || number_schema(1, MOST_REQUESTS),
+    || number_schema(1, MAX_REQUESTS),
 );
 const CONNECTION: Field = Field::optional(
     "connection: reused",
@@ -82,13 +82,13 @@ const IS: Field = Field::optional(
 );
 
 /// Whether requests reuse a connection.
-pub(super) static IS_REUSED: Words<bool> = Words {
+pub(super) static IS_REUSED: Keywords<bool> = Keywords {
     what: "a kind of connection",
-    words: &[("new", false), ("reused", true)],
+    keywords: &[("new", false), ("reused", true)],
 };
-pub(super) static IS_REACHABLE: Words<bool> = Words {
+pub(super) static IS_REACHABLE: Keywords<bool> = Keywords {
     what: "`reachable` or `unreachable`",
-    words: &[("reachable", true), ("unreachable", false)],
+    keywords: &[("reachable", true), ("unreachable", false)],
 };
 
 pub(super) fn true_schema() -> Json {

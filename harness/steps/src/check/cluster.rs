@@ -3,7 +3,7 @@
 
 mod applications;
 mod canary;
-mod trial;
+mod smoke_test;
 
 use std::time::Duration;
 
@@ -17,12 +17,12 @@ use quorate_model::{
     Cluster, Doubt, Judgement, Machine, Moment, Obstacle, Role, Subject, SymptomKind,
 };
 use quorate_observers::probe::ANSWER_TIMEOUT;
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
-use self::trial::Trial;
+use self::smoke_test::SmokeTest;
 use super::api;
-use super::definition::{CheckSpec, Definition, TestContext, Tested, latest_test};
+use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, latest_test};
 use super::key::Key;
 use super::nodes::{NodeState, has_state};
 use super::statement::Check;
@@ -31,9 +31,9 @@ use crate::constructors;
 /// A report of a kubelet that is dated this long after a fault was certainly sent after it.
 const LATE_REPORT: Duration = Duration::from_secs(20);
 
-static WORKING: Words<ClusterWorking> = Words {
+static WORKING: Keywords<ClusterWorking> = Keywords {
     what: "`working`",
-    words: &[("working", ClusterWorking)],
+    keywords: &[("working", ClusterWorking)],
 };
 
 pub(super) static KEY: Key = Key {
@@ -103,7 +103,7 @@ impl Definition for ClusterWorking {
         Ok(first_false([machines_work(cluster, history), applications]))
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let TestContext {
             cluster, history, ..
         } = context;
@@ -114,7 +114,7 @@ impl Definition for ClusterWorking {
             return (machines, json!({}));
         }
         let lost = cluster.nodes().filter(|it| is_lost(it, cluster, history));
-        Trial::new(context, survivors, lost.collect()).run().await
+        SmokeTest::new(context, survivors, lost.collect()).run().await
     }
 }
 
@@ -252,13 +252,13 @@ mod tests {
     use quorate_model::{FaultAction, Peers};
 
     use super::*;
-    use crate::check::tests::story::{Story, cluster, name};
+    use crate::check::tests::history_builder::{HistoryBuilder, cluster, name};
     use crate::constructors::tests::assert_documented;
     use crate::fault::testing::action;
 
     /// master1 was killed at 20 s, and the cluster noticed that at 60 s.
-    fn survived() -> Story {
-        let story = Story::healthy().fault(20.0, 21.0, action("kill"), "master1");
+    fn survived() -> HistoryBuilder {
+        let story = HistoryBuilder::healthy().fault(20.0, 21.0, action("kill"), "master1");
         let story = story.node(60.0, "master1", Ready::Unknown).listed(70.0);
         let story = story
             .lease(70.0, "master2", 70.0)
@@ -266,7 +266,7 @@ mod tests {
         tried(story, 70.0, Judgement::True)
     }
 
-    fn tried(story: Story, began: f64, judgement: Judgement) -> Story {
+    fn tried(story: HistoryBuilder, began: f64, judgement: Judgement) -> HistoryBuilder {
         let test = Test {
             id: "cluster".to_owned(),
             check: String::new(),
@@ -347,7 +347,7 @@ mod tests {
             })
         };
         let story =
-            Story::healthy()
+            HistoryBuilder::healthy()
                 .add(10.0, report(true))
                 .fault(20.0, 21.0, action("pause"), "master1");
         let story = story.fault(30.0, 31.0, action("restore"), "master1");
@@ -365,7 +365,7 @@ mod tests {
     #[test]
     fn a_machine_has_a_fault_from_the_start_of_its_injection() {
         let machines = vec!["master1".to_owned()];
-        let story = Story::healthy().add(
+        let story = HistoryBuilder::healthy().add(
             20.0,
             EventKind::InjectionBegan {
                 machines,
@@ -387,7 +387,7 @@ mod tests {
             ("balancer", &["master1"], false),
         ] {
             let from = Peers::Machines(from.iter().map(|it| name(it)).collect());
-            let history = Story::healthy()
+            let history = HistoryBuilder::healthy()
                 .fault(
                     20.0,
                     21.0,
@@ -416,7 +416,7 @@ mod tests {
         let cluster = cluster();
         for (reported, is_gone) in [(22.0, true), (60.0, false)] {
             let partition = action("partition: { from: [balancer, master2, master3] }");
-            let story = Story::healthy().fault(20.0, 21.0, partition, "master1");
+            let story = HistoryBuilder::healthy().fault(20.0, 21.0, partition, "master1");
             let history = story.lease(reported, "master1", reported).0;
             let node = &cluster.machines[&name("master1")];
             assert_eq!(is_lost(node, &cluster, &history), is_gone);

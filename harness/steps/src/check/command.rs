@@ -13,7 +13,7 @@ use quorate_syntax::table::{Field, text_schema};
 use quorate_syntax::{Problems, command, target};
 use serde_json::{Value as Json, json};
 
-use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
+use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, targeted};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
@@ -81,7 +81,7 @@ impl Definition for Succeeds {
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let Some(on) = &self.on else {
             return (self.attempt(None, context).await, Json::Null);
         };

@@ -7,7 +7,7 @@ use quorate_model::history::{ContainerExit, History, Periods, kubelet};
 use quorate_model::{Cluster, DEFAULT_NAMESPACE, Doubt, Moment, Obstacle, Subject, Symptom};
 
 use super::cluster::has_fault;
-use super::evidence;
+use super::observations;
 use super::except::Exception;
 use super::invariant::Violation;
 
@@ -23,9 +23,9 @@ pub(super) fn are_reported(
     history: &History,
     ended: Moment,
 ) -> Result<(), Doubt> {
-    evidence::watched(names::CONTAINERS, history, ended)?;
+    observations::watched(names::CONTAINERS, history, ended)?;
     for node in cluster.nodes().map(|it| it.name.as_str()) {
-        if !left_out(node, except, cluster, history).is_ongoing() {
+        if !excluded(node, except, cluster, history).is_ongoing() {
             kubelet::confirms_node(node, cluster, history).map_err(|silence| {
                 let since = history.clock.show(silence.since);
                 silence.doubt(format!("nobody has heard from {node} since {since}"))
@@ -63,7 +63,7 @@ pub(super) fn has_pods(namespace: Option<&str>, history: &History) -> Result<(),
 
 /// Fails if the scenario may have destroyed the record of a crash before a kubelet could report it:
 /// by deleting a pod without a grace period, or by powering off a node that already had a fault.
-pub(super) fn none_is_hidden(
+pub(super) fn require_visible_crashes(
     namespace: Option<&str>,
     except: &[Exception],
     cluster: &Cluster,
@@ -71,7 +71,7 @@ pub(super) fn none_is_hidden(
     window: Window,
 ) -> Result<(), Doubt> {
     let counts = |node: &str, at: Moment| {
-        at >= window.from && !left_out(node, except, cluster, history).overlaps(at, at)
+        at >= window.from && !excluded(node, except, cluster, history).overlaps(at, at)
     };
     let inconclusive = |cause: String| {
         let reason = format!("{cause}, which can hide a crash; exclude that time with `except`");
@@ -102,7 +102,7 @@ fn was_impaired(name: &str, at: Moment, cluster: &Cluster, history: &History) ->
 }
 
 /// When no crash on a node would count.
-fn left_out(node: &str, except: &[Exception], cluster: &Cluster, history: &History) -> Periods {
+fn excluded(node: &str, except: &[Exception], cluster: &Cluster, history: &History) -> Periods {
     let mut periods = Vec::from_iter(history.off(node).iter());
     for exception in except.iter().filter(|it| it.containers.is_empty()) {
         periods.extend(exception.periods(Some(node), None, cluster, history).iter());
@@ -127,7 +127,7 @@ pub(super) fn crashes(
         .filter(|it| {
             !except
                 .iter()
-                .any(|exception| leaves_out(exception, it, cluster, history))
+                .any(|exception| excludes(exception, it, cluster, history))
         })
         .map(|it| Violation {
             message: it.exit.to_string(),
@@ -160,7 +160,7 @@ fn latest_end(container: &ContainerExit) -> Moment {
         - Duration::from_micros(1)
 }
 
-fn leaves_out(
+fn excludes(
     exception: &Exception,
     container: &ContainerExit,
     cluster: &Cluster,
@@ -185,7 +185,7 @@ mod tests {
 
     use super::*;
     use crate::check::except::During;
-    use crate::check::tests::story::cluster;
+    use crate::check::tests::history_builder::cluster;
     use crate::fault::testing::action;
 
     fn wall(at: i64) -> Timestamp {

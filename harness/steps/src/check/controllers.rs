@@ -10,10 +10,10 @@ use quorate_model::history::History;
 use quorate_model::slowness::slowness;
 use quorate_model::{Judgement, Service, SymptomKind};
 use quorate_observers::probe::{NAMESPACE, NoAnswer, within};
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use serde_json::{Value as Json, json};
 
-use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, TestContext, TestOutcome};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
@@ -27,9 +27,9 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// The time between two requests. A watch would depend on the same watch caches as the controllers.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-static WORKING: Words<ControllersWorking> = Words {
+static WORKING: Keywords<ControllersWorking> = Keywords {
     what: "`working`",
-    words: &[("working", ControllersWorking)],
+    keywords: &[("working", ControllersWorking)],
 };
 
 pub(super) static KEY: Key = Key {
@@ -60,7 +60,7 @@ impl Definition for ControllersWorking {
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         match react(context).await {
             Ok(true) => (Judgement::True, Json::Null),
             Ok(false) => (Judgement::fails(ignored(&context.history)), Json::Null),

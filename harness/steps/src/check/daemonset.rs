@@ -8,7 +8,7 @@ use quorate_model::{
     Cluster, DEFAULT_WORKLOAD, Doubt, Judgement, Moment, Placement, Role, SymptomKind, Workload,
 };
 use quorate_syntax::name;
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition};
@@ -17,9 +17,9 @@ use super::pods;
 use super::statement::Check;
 use crate::constructors;
 
-static PLACEMENTS: Words<Placement> = Words {
+static PLACEMENTS: Keywords<Placement> = Keywords {
     what: "a pod placement",
-    words: Placement::WORDS,
+    keywords: Placement::KEYWORDS,
 };
 
 pub(super) static KEY: Key = Key {

@@ -19,7 +19,7 @@ use quorate_remote::process::Command;
 use serde_json::Value as Json;
 use tokio_util::sync::CancellationToken;
 
-use super::evidence;
+use super::observations;
 
 /// All that is particular to a check.
 #[async_trait(?Send)]
@@ -31,14 +31,14 @@ pub trait Definition: Any + Debug + Send + Sync {
     /// current. Without this, the latest test decides. It is called only when the `watches` in its
     /// spec are current, and `on` selects a machine.
     ///
-    /// Get all observations through [`evidence`]. It fails with a doubt if they do not count.
+    /// Get all observations through [`observations`]. It fails with a doubt if they do not count.
     fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
         latest_test(&self.spec(), history, since)
     }
 
     /// Tests the cluster, if its spec has a `test`. This is repeated as long as a step or an
     /// invariant needs it. An error of the test itself is never [`Judgement::False`].
-    async fn test(&self, _: &TestContext<'_>) -> Tested {
+    async fn test(&self, _: &TestContext<'_>) -> TestOutcome {
         (
             Judgement::unknown(Obstacle::Quorate, "this check has no test"),
             Json::Null,
@@ -47,13 +47,13 @@ pub trait Definition: Any + Debug + Send + Sync {
 }
 
 /// The result of a test, and what it found, for the event log.
-pub type Tested = (Judgement, Json);
+pub type TestOutcome = (Judgement, Json);
 
 /// What is known about a check without a cluster.
 #[derive(Default)]
 pub struct CheckSpec<'a> {
     /// What it says, for example `all nodes Ready`.
-    pub words: String,
+    pub description: String,
     /// The problem that exists if the check is false. `workload` and `apps` need not be repeated here.
     pub(crate) symptom: Symptom,
     /// Its opposite, where `not` before these words would be a double negative.
@@ -102,9 +102,9 @@ pub enum Requirement<'a> {
 
 impl CheckSpec<'_> {
     /// A check with this description, whose failure has this symptom.
-    pub(super) fn new(symptom: impl Into<Symptom>, words: impl Into<String>) -> Self {
+    pub(super) fn new(symptom: impl Into<Symptom>, description: impl Into<String>) -> Self {
         Self {
-            words: words.into(),
+            description: description.into(),
             symptom: symptom.into(),
             ..Self::default()
         }
@@ -146,10 +146,10 @@ pub(super) fn latest_test(
     since: Moment,
 ) -> Result<Judgement, Doubt> {
     let test = check.last_test(history).filter(|test| test.began >= since);
-    evidence::latest(
-        &format!("`{}`", check.words),
+    observations::latest(
+        &format!("`{}`", check.description),
         test,
-        evidence::SURVEY,
+        observations::SLOW_OBSERVATION_AGE,
         history,
         since,
     )

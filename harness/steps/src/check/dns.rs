@@ -9,25 +9,25 @@ use quorate_model::{
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, failures};
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
 use super::attempts::{self, Attempt};
-use super::definition::{CheckSpec, Definition, Requirement, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, Requirement, TestContext, TestOutcome};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
 
-const WORDS: &str = "DNS working on all running nodes";
+const DESCRIPTION: &str = "DNS working on all running nodes";
 /// A Service that every cluster has.
 const SERVICE: &str = "kubernetes.default.svc";
 /// The number of lookups in a test. Each goes to a random server, and a dead one must not go
 /// unnoticed.
 const LOOKUPS: usize = 8;
 
-static RESOLVES: Words<DnsResolves> = Words {
+static RESOLVES: Keywords<DnsResolves> = Keywords {
     what: "`resolves`",
-    words: &[("resolves", DnsResolves)],
+    keywords: &[("resolves", DnsResolves)],
 };
 
 pub(super) static KEY: Key = Key {
@@ -54,7 +54,7 @@ impl Definition for DnsResolves {
         CheckSpec {
             test: Some("dns".to_owned()),
             requires: Some(Requirement::Dns),
-            ..CheckSpec::new(symptom, WORDS)
+            ..CheckSpec::new(symptom, DESCRIPTION)
         }
     }
 
@@ -62,7 +62,7 @@ impl Definition for DnsResolves {
         attempts::judge(&self.spec(), history, since)
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let nodes = context.cluster.nodes().map(|machine| &machine.name);
         let running: Vec<_> = nodes
             .filter(|machine| context.history.halted(machine.as_str()).is_none())

@@ -9,19 +9,19 @@ use quorate_model::{
     Cluster, Doubt, Judgement, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
 };
 use quorate_syntax::Problems;
-use quorate_syntax::table::{Field, Words, number, number_schema};
+use quorate_syntax::table::{Field, Keywords, number, number_schema};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition};
-use super::evidence;
+use super::observations;
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
 
 /// The states, given the expected number of members.
-static STATES: Words<fn(usize) -> EtcdIs> = Words {
+static STATES: Keywords<fn(usize) -> EtcdIs> = Keywords {
     what: "an etcd state",
-    words: &[
+    keywords: &[
         ("healthy", |members| EtcdIs::Healthy { members }),
         ("leaderless", |_| EtcdIs::Leaderless),
         ("alarmed", |_| EtcdIs::Alarmed),
@@ -142,10 +142,10 @@ enum MemberState<'a> {
 
 fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a> {
     let what = format!("the etcd member on {name}");
-    let status = match evidence::latest(
+    let status = match observations::latest(
         &what,
         history.etcd.get(name),
-        evidence::ANSWER,
+        observations::ANSWER,
         history,
         since,
     ) {
@@ -251,10 +251,10 @@ fn undecided(missing: usize, others: &[Judgement]) -> Option<Doubt> {
 
 /// Whether these members have the same data.
 fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Judgement, Doubt> {
-    let hash = evidence::latest(
+    let hash = observations::latest(
         "the data of the etcd members",
         history.hash.as_ref(),
-        evidence::SURVEY,
+        observations::SLOW_OBSERVATION_AGE,
         history,
         since,
     )?;

@@ -7,7 +7,7 @@ use quorate_model::history::{History, Periods};
 use quorate_model::named::named;
 use quorate_model::text::format_duration;
 use quorate_model::{Cluster, MachineName, Moment, Target};
-use quorate_syntax::table::{Field, Table, Words, at_most, list};
+use quorate_syntax::table::{Field, Table, Keywords, at_most, list};
 use quorate_syntax::{Node, Problems, Scope, duration, name, target};
 use serde_json::{Value as Json, json};
 
@@ -16,7 +16,7 @@ use crate::constructors;
 /// The key, which stands beside an invariant.
 pub(super) const KEY: &str = "except";
 /// The most items in its list, and the most containers in one item.
-const MOST_ITEMS: usize = 20;
+const MAX_ITEMS: usize = 20;
 
 /// Something that a limit leaves out: whatever matches all fields.
 #[derive(Debug, Clone, PartialEq)]
@@ -41,9 +41,9 @@ named! {
     }
 }
 
-static DURING: Words<During> = Words {
+static DURING: Keywords<During> = Keywords {
     what: "a time to leave out",
-    words: During::WORDS,
+    keywords: During::KEYWORDS,
 };
 
 static TABLE: Table = Table {
@@ -85,7 +85,7 @@ pub(super) fn decode(
     scope: &Scope,
     problems: &mut Problems,
 ) -> Option<Vec<Exception>> {
-    at_most(node, MOST_ITEMS, "exceptions", problems)?;
+    at_most(node, MAX_ITEMS, "exceptions", problems)?;
     let items = node.items().unwrap_or(slice::from_ref(node));
     items
         .iter()
@@ -134,7 +134,7 @@ fn decode_machines(
 }
 
 fn decode_containers(node: &Node, problems: &mut Problems) -> Option<Vec<String>> {
-    at_most(node, MOST_ITEMS, "containers", problems)?;
+    at_most(node, MAX_ITEMS, "containers", problems)?;
     let names = list(node, problems)?;
     if names.is_empty() {
         problems
@@ -182,7 +182,7 @@ impl Exception {
             Some(During::LocalFault) => history.faulty(machine, cluster),
             Some(During::AnyFault) => history.injected().map(|it| it.period()).collect(),
             Some(During::StartUp) => {
-                (Moment::LONG_AGO..first_success.unwrap_or(Moment::NEVER)).into()
+                (Moment::DISTANT_PAST..first_success.unwrap_or(Moment::NEVER)).into()
             }
         };
         let plus = self.plus;

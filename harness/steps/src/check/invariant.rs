@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_model::history::{History, Request, SHORTEST_OUTAGE};
+use quorate_model::history::{History, Request, MIN_OUTAGE};
 use quorate_model::text::format_duration;
 use quorate_model::{
     App, Destination, MachineName, Moment, Probe, Role, Subject, Symptom, SymptomKind, Target,
@@ -13,7 +13,7 @@ use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::Scope;
 use quorate_syntax::diagnostic::listed;
 use quorate_syntax::percentage::Percentage;
-use quorate_syntax::table::{Field, Fields, Table, Words, list};
+use quorate_syntax::table::{Field, Fields, Table, Keywords, list};
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, beside, duration, known_failure, name, percentage};
 use serde_json::{Value as Json, json};
@@ -131,9 +131,9 @@ const OF_APPLICATIONS: [&str; 4] = [
     "staleness-below",
 ];
 
-static TRUE: Words<()> = Words {
+static TRUE: Keywords<()> = Keywords {
     what: "`true`",
-    words: &[("true", ())],
+    keywords: &[("true", ())],
 };
 
 static WATCH: Table = Table {
@@ -291,7 +291,7 @@ fn decode_entry(entry: &Node, scope: &Scope, problems: &mut Problems) -> Option<
     if let Some(node) = entry.get(except::KEY) {
         let except = except::decode(node, scope, problems)?;
         let invariant = &all.first()?.invariant;
-        if let Some((problem, fix)) = except.iter().find_map(|it| invariant.objection_to(it)) {
+        if let Some((problem, fix)) = except.iter().find_map(|it| invariant.validate_exception(it)) {
             problems.error(&node.place, problem).fix(fix);
         }
         all.iter_mut().for_each(|it| it.except.clone_from(&except));
@@ -668,7 +668,7 @@ impl Invariant {
     }
 
     /// Why an exception makes no sense for it, with the fix.
-    fn objection_to(&self, exception: &Exception) -> Option<(&'static str, &'static str)> {
+    fn validate_exception(&self, exception: &Exception) -> Option<(&'static str, &'static str)> {
         match self {
             Self::NoneCrashed(_) => exception.is_start_up().then_some((
                 "`start-up` does not apply to containers",
@@ -785,15 +785,15 @@ impl Traffic {
     /// watch counts as late after a second.
     fn shortest_outage(&self) -> Duration {
         match self {
-            Self::App(app) => app.probe().map_or(SHORTEST_OUTAGE, |probe| {
-                SHORTEST_OUTAGE.max(2 * probe.interval())
+            Self::App(app) => app.probe().map_or(MIN_OUTAGE, |probe| {
+                MIN_OUTAGE.max(2 * probe.interval())
             }),
             Self::Several(_, all) => all
                 .iter()
                 .map(Self::shortest_outage)
-                .fold(SHORTEST_OUTAGE, Duration::max),
+                .fold(MIN_OUTAGE, Duration::max),
             Self::Watch => Duration::from_secs(1),
-            _ => SHORTEST_OUTAGE,
+            _ => MIN_OUTAGE,
         }
     }
 }

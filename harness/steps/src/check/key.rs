@@ -2,7 +2,7 @@
 
 use quorate_model::text::quoted;
 use quorate_model::{Except, MachineName, Role, Target};
-use quorate_syntax::table::{Field, Fields, Words};
+use quorate_syntax::table::{Field, Fields, Keywords};
 use quorate_syntax::yaml::Node;
 use quorate_syntax::{Problems, Scope, name, target};
 
@@ -51,10 +51,10 @@ impl<'a> CheckYaml<'a> {
     pub(super) fn word<T: Clone + 'static>(
         &self,
         key: &'static str,
-        words: &Words<T>,
+        keywords: &Keywords<T>,
         problems: &mut Problems,
     ) -> Option<T> {
-        self.read(key, problems, |node, problems| words.decode(node, problems))
+        self.read(key, problems, |node, problems| keywords.decode(node, problems))
     }
 
     /// The name of an object in the workload.

@@ -9,7 +9,7 @@ use quorate_model::{
     Cluster, Doubt, Judgement, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
 };
 use quorate_syntax::diagnostic::nearest;
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::{Node, Problems, name};
 use serde_json::{Value as Json, json};
 
@@ -18,16 +18,16 @@ use super::key::{CheckYaml, Key};
 use super::statement::Check;
 use crate::constructors;
 
-static COMPONENTS: Words<Service> = Words {
+static COMPONENTS: Keywords<Service> = Keywords {
     what: "a component with a lease",
-    words: &[
+    keywords: &[
         ("kube-scheduler", Service::KubeScheduler),
         ("kube-controller-manager", Service::KubeControllerManager),
     ],
 };
-static MOVED: Words<()> = Words {
+static MOVED: Keywords<()> = Keywords {
     what: "`moved`",
-    words: &[("moved", ())],
+    keywords: &[("moved", ())],
 };
 
 pub(super) static KEY: Key = Key {
@@ -76,7 +76,7 @@ fn decode_lease(node: &Node, problems: &mut Problems) -> Option<Check> {
     if let Some(component) = COMPONENTS.get(short) {
         return Some(Check::new(LeaseMoved { component }));
     }
-    let components = COMPONENTS.words.iter().map(|(word, _)| *word);
+    let components = COMPONENTS.keywords.iter().map(|(word, _)| *word);
     if let Some(meant) = nearest(written, components).filter(|_| !written.contains('/')) {
         problems
             .error(
@@ -245,12 +245,12 @@ impl constructors::Check {
 #[cfg(test)]
 mod tests {
     use super::{LeaseHolder, Moment, is_same_holder};
-    use crate::check::tests::story::Story;
+    use crate::check::tests::history_builder::HistoryBuilder;
     use crate::constructors::Check;
     use crate::constructors::tests::assert_documented;
 
     /// Whether the holders from 2 s and from 10 s are the same.
-    fn are_same(before: &str, now: &str, story: &Story) -> bool {
+    fn are_same(before: &str, now: &str, story: &HistoryBuilder) -> bool {
         let holder = |identity: &str, since| LeaseHolder {
             identity: identity.to_owned(),
             since: Moment::from_secs(since),
@@ -271,7 +271,7 @@ mod tests {
             ("ops/db-0", 11.0, true),
             ("other/db-0", 5.0, true),
         ] {
-            let story = Story::default().pod(1.0, "ops/db-0", None, 1.0);
+            let story = HistoryBuilder::default().pod(1.0, "ops/db-0", None, 1.0);
             let story = story.pod_as(deleted, pod, None, 1.0, "absent", false, true);
             assert_eq!(are_same("db-0_a", "db-0_b", &story), is_same, "{deleted}");
         }
@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn identities_that_begin_with_the_same_pod_are_one_holder() {
         let pods = ["ops/db", "ops/db-1", "ops/db-10"];
-        let story = pods.iter().fold(Story::default(), |story, pod| {
+        let story = pods.iter().fold(HistoryBuilder::default(), |story, pod| {
             story.pod(1.0, pod, None, 1.0)
         });
         for (one, other, is_same) in [

@@ -5,7 +5,7 @@ use quorate_model::event::names::{LEASES, NODES};
 use quorate_model::history::{History, kubelet};
 use quorate_model::named::named;
 use quorate_model::{Cluster, Doubt, Judgement, Moment, Subject, SymptomKind, Target};
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::target;
 use serde_json::json;
 
@@ -15,13 +15,13 @@ use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
 
-static READY: Words<NodesAre> = Words {
+static READY: Keywords<NodesAre> = Keywords {
     what: "`ready`",
-    words: &[("ready", NodesAre::ALL_READY)],
+    keywords: &[("ready", NodesAre::ALL_READY)],
 };
-static STATES: Words<NodeState> = Words {
+static STATES: Keywords<NodeState> = Keywords {
     what: "a node state",
-    words: NodeState::WORDS,
+    keywords: NodeState::KEYWORDS,
 };
 
 pub(super) static ALL: Key = Key {

@@ -18,10 +18,10 @@ use quorate_syntax::{Problems, name, selector};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use super::definition::{CheckSpec, Definition, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, TestContext, TestOutcome};
 use super::key::{CheckYaml, Key};
 use super::statement::Check;
-use super::wanted::WaitCondition;
+use super::wait_condition::WaitCondition;
 use crate::constructors;
 
 pub(super) static KEY: Key = Key {
@@ -130,7 +130,7 @@ impl Definition for ObjectHas {
         }
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         match self.fetch(context.observers.balancer()).await {
             Ok((kind, objects)) => self.evaluate(
                 &kind.resource.kind,
@@ -199,7 +199,7 @@ impl ObjectHas {
         objects: &[DynamicObject],
         cluster: &Cluster,
         history: &History,
-    ) -> Tested {
+    ) -> TestOutcome {
         let mut results = Vec::new();
         let mut found = Vec::new();
         if objects.is_empty() && self.wanted != WaitCondition::Delete {
@@ -239,7 +239,7 @@ impl ObjectHas {
         let started = probe::watch::starts(pod).max();
         let liveness = history.pod_liveness(&probe::watch::key(pod), &machine, started);
         // Only a report that the pod is alive, or about its containers, can outlive the truth.
-        let needs_confirmation = match (self.wanted.claims_life(), liveness) {
+        let needs_confirmation = match (self.wanted.implies_liveness(), liveness) {
             (Some(true), Liveness::Dead) => {
                 return Judgement::fails(format!("{name} has died on {machine}"));
             }
@@ -302,14 +302,14 @@ pub(super) mod tests {
     use quorate_model::event::Ready;
 
     use super::*;
-    use crate::check::tests::story::{Story, cluster, wall};
+    use crate::check::tests::history_builder::{HistoryBuilder, cluster, wall};
     use crate::constructors::tests::assert_documented;
     use crate::fault::testing::action;
 
     const RUNNING: &str = "jsonpath={.status.phase}=Running";
     const NO_RESTARTS: &str = "jsonpath={.status.containerStatuses[0].restartCount}=0";
 
-    fn evaluate(wanted: &str, pods: &[DynamicObject], story: &Story) -> Judgement {
+    fn evaluate(wanted: &str, pods: &[DynamicObject], story: &HistoryBuilder) -> Judgement {
         let (kind, which) = parse("pods app=db").unwrap();
         let check = ObjectHas {
             kind,
@@ -321,9 +321,9 @@ pub(super) mod tests {
         check.evaluate("Pod", pods, &cluster(), &story.0).0
     }
 
-    /// Evaluates the ready pod that [`Story::healthy`] has on master1. Its kubelet last changed its
+    /// Evaluates the ready pod that [`HistoryBuilder::healthy`] has on master1. Its kubelet last changed its
     /// status at `updated`.
-    pub(in crate::check) fn evaluate_pod(wanted: &str, updated: f64, story: &Story) -> Judgement {
+    pub(in crate::check) fn evaluate_pod(wanted: &str, updated: f64, story: &HistoryBuilder) -> Judgement {
         let container =
             json!({ "restartCount": 0, "state": { "running": { "startedAt": wall(8.0) } } });
         let pod = serde_json::from_value(json!({
@@ -349,14 +349,14 @@ pub(super) mod tests {
             ("create", &none),
             ("condition=Ready", &none),
         ] {
-            assert_eq!(&evaluate(wanted, &[], &Story::default()), expected);
+            assert_eq!(&evaluate(wanted, &[], &HistoryBuilder::default()), expected);
         }
     }
 
     #[test]
     fn a_pod_on_a_halted_machine_exists_but_is_neither_running_nor_ready() {
         for state in [State::Stopped, State::Paused] {
-            let story = Story::healthy().machine(11.0, "master1", state);
+            let story = HistoryBuilder::healthy().machine(11.0, "master1", state);
             for wanted in [RUNNING, "condition=Ready"] {
                 let result = evaluate_pod(wanted, 8.0, &story);
                 assert!(matches!(result, Judgement::False(_)), "{wanted}");
@@ -369,7 +369,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_pod_status_from_before_the_last_step_needs_confirmation() {
-        let story = Story::healthy().fault(12.0, 12.5, action("fill-etcd"), "master2");
+        let story = HistoryBuilder::healthy().fault(12.0, 12.5, action("fill-etcd"), "master2");
         let confirmed = story.clone().leases(14.0).leases(24.0);
         for wanted in [RUNNING, "condition=Ready=False", NO_RESTARTS] {
             let is_unknown = |updated, story| {
@@ -384,7 +384,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_pod_status_is_unknown_while_its_node_is_not_ready() {
-        let story = Story::healthy().node(11.0, "master1", Ready::Unknown);
+        let story = HistoryBuilder::healthy().node(11.0, "master1", Ready::Unknown);
         let result = evaluate_pod(NO_RESTARTS, 8.0, &story);
         assert!(matches!(result, Judgement::Unknown(_)), "{result:?}");
     }

@@ -25,7 +25,7 @@ pub(super) fn run_on(
         };
         if !machines.contains(&machine) {
             add(format!("{name} is on {machine}, where it should not be"));
-        } else if let Some(reason) = unwell(name, pod, machine, history) {
+        } else if let Some(reason) = not_running_reason(name, pod, machine, history) {
             add(reason);
         } else if let Err(unconfirmed) =
             kubelet::confirms_pod(pod.started, machine, cluster, history)
@@ -58,7 +58,7 @@ pub(super) fn symptom_of(pod: &Pod) -> Symptom {
 }
 
 /// Why a pod is certain not to run on its machine.
-fn unwell(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<String> {
+fn not_running_reason(name: &str, pod: &Pod, machine: &str, history: &History) -> Option<String> {
     if pod.terminating {
         return Some(format!("{name} on {machine} is being deleted"));
     }

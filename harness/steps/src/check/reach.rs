@@ -11,12 +11,12 @@ use quorate_model::{
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NoAnswer, failures};
 use quorate_syntax::name;
-use quorate_syntax::table::{Field, Words, number, number_schema};
+use quorate_syntax::table::{Field, Keywords, number, number_schema};
 use serde_json::json;
 
 use super::attempts::{self, Attempt};
 use super::daemonset::DaemonSet;
-use super::definition::{CheckSpec, Definition, Requirement, TestContext, Tested};
+use super::definition::{CheckSpec, Definition, Requirement, TestContext, TestOutcome};
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
@@ -26,9 +26,9 @@ pub const PORT: u16 = 8080;
 /// The DaemonSet of the observers, which also tests the user's network plugin.
 pub const POD_NETWORK: &str = "kube-system/quorate-observer";
 
-static CONNECTED: Words<()> = Words {
+static CONNECTED: Keywords<()> = Keywords {
     what: "`connected`",
-    words: &[("connected", ())],
+    keywords: &[("connected", ())],
 };
 
 pub(super) static KEY: Key = Key {
@@ -124,7 +124,7 @@ impl Definition for PodsConnected {
         attempts::judge(&self.spec(), history, since)
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let pods = match self.pods(context.cluster, &context.history) {
             Ok(pods) => pods,
             Err(judgement) => return (judgement, json!({ "machines": [] })),
@@ -247,11 +247,11 @@ mod tests {
     use quorate_model::State;
 
     use super::*;
-    use crate::check::tests::story::{Story, cluster};
+    use crate::check::tests::history_builder::{HistoryBuilder, cluster};
 
     #[test]
     fn only_running_pods_with_an_address_on_two_machines_are_tested() {
-        let pods = |story: Story| {
+        let pods = |story: HistoryBuilder| {
             PodsConnected {
                 of: "sh-cgi".into(),
                 port: PORT,
@@ -262,7 +262,7 @@ mod tests {
             Err(Judgement::False(mismatch)) => mismatch.reason,
             other => panic!("{other:?}"),
         };
-        let addressed = |mut story: Story| {
+        let addressed = |mut story: HistoryBuilder| {
             story
                 .0
                 .pods
@@ -270,13 +270,13 @@ mod tests {
                 .for_each(|pod| pod.address = Some("10.244.0.5".into()));
             story
         };
-        assert!(matches!(pods(Story::default()), Err(Judgement::Unknown(_))));
+        assert!(matches!(pods(HistoryBuilder::default()), Err(Judgement::Unknown(_))));
         assert_eq!(
-            wrong(Story::healthy()),
+            wrong(HistoryBuilder::healthy()),
             "the pod on master1 has no address yet"
         );
-        assert_eq!(pods(addressed(Story::healthy())).unwrap().len(), 3);
-        let others = Story::healthy()
+        assert_eq!(pods(addressed(HistoryBuilder::healthy())).unwrap().len(), 3);
+        let others = HistoryBuilder::healthy()
             .owned_pod("other", 11.0, "other-a", Some("master1"), 8.0)
             .deleted_pod("sh-cgi", 11.0, "sh-cgi-old", "master1")
             .pod_as(
@@ -295,14 +295,14 @@ mod tests {
                 8.0,
             );
         assert_eq!(pods(addressed(others)).unwrap().len(), 3);
-        let off = addressed(Story::healthy()).machine(11.0, "master2", State::Stopped);
+        let off = addressed(HistoryBuilder::healthy()).machine(11.0, "master2", State::Stopped);
         let running = pods(off).unwrap().into_iter().map(|pod| pod.machine.0);
         assert_eq!(running.collect::<Vec<_>>(), ["master1", "master3"]);
-        let two_off = addressed(Story::healthy())
+        let two_off = addressed(HistoryBuilder::healthy())
             .machine(11.0, "master2", State::Stopped)
             .machine(11.0, "master3", State::Stopped);
         assert!(matches!(pods(two_off), Err(Judgement::Unknown(_))));
-        let alone = addressed(Story::default().listed(10.0).pod(
+        let alone = addressed(HistoryBuilder::default().listed(10.0).pod(
             10.0,
             "sh-cgi-a",
             Some("master1"),

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use quorate_model::history::History;
 use quorate_model::{Cluster, Judgement, Moment, Obstacle, Subject, Symptom, SymptomKind};
 
-use super::definition::{CheckSpec, Definition, TestContext, Tested, targeted};
-use super::evidence;
+use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, targeted};
+use super::observations;
 
 /// A statement about the cluster. It is true or false, or nobody could look: see [`Judgement`].
 #[derive(Debug, Clone)]
@@ -47,7 +47,7 @@ impl Check {
     }
 
     /// Tests the cluster for this check, without `not`. Only for checks whose spec has a `test`.
-    pub async fn test(&self, context: &TestContext<'_>) -> Tested {
+    pub async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         self.definition.test(context).await
     }
 
@@ -92,7 +92,7 @@ impl PartialEq for Check {
         let this = self.spec();
         let that = other.spec();
         self.is_negated == other.is_negated
-            && this.words == that.words
+            && this.description == that.description
             && this.workload == that.workload
             && this.test == that.test
     }
@@ -100,13 +100,13 @@ impl PartialEq for Check {
 
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let CheckSpec { words, negated, .. } = self.spec();
+        let CheckSpec { description, negated, .. } = self.spec();
         if !self.is_negated {
-            return f.write_str(&words);
+            return f.write_str(&description);
         }
         match negated {
             Some(opposite) => f.write_str(opposite),
-            None => write!(f, "not {words}"),
+            None => write!(f, "not {description}"),
         }
     }
 }
@@ -117,7 +117,7 @@ pub fn judge(check: &Check, cluster: &Cluster, history: &History, since: Moment)
     if let Err(doubt) = spec
         .watches
         .iter()
-        .try_for_each(|of| evidence::watched(of, history, since))
+        .try_for_each(|of| observations::watched(of, history, since))
     {
         return doubt.into();
     }
@@ -129,7 +129,7 @@ pub fn judge(check: &Check, cluster: &Cluster, history: &History, since: Moment)
         .judge(cluster, history, since)
         .unwrap_or_else(Judgement::Unknown);
     if check.is_negated {
-        judged.negated(|| spec.words)
+        judged.negated(|| spec.description)
     } else {
         judged
     }

@@ -22,9 +22,9 @@ mod doubts;
 mod limits;
 mod liveness;
 mod observed;
-pub(super) mod story;
+pub(super) mod history_builder;
 
-use story::{MASTERS, PODS, Story, began, cluster, final_violation, name, violation};
+use history_builder::{MASTERS, PODS, HistoryBuilder, began, cluster, final_violation, name, violation};
 
 fn all_ready() -> Check {
     Check::new(NodesAre::ALL_READY)
@@ -42,7 +42,7 @@ fn is(node: &str, is: NodeState) -> Check {
 
 #[test]
 fn a_healthy_cluster_passes_every_health_check() {
-    let story = Story::healthy().sample(11.0, 11.1, true);
+    let story = HistoryBuilder::healthy().sample(11.0, 11.1, true);
     for check in [
         all_ready(),
         PODS(),
@@ -55,7 +55,7 @@ fn a_healthy_cluster_passes_every_health_check() {
 
 #[test]
 fn checks_of_an_empty_history_do_not_hold() {
-    let story = Story::default();
+    let story = HistoryBuilder::default();
     for check in [
         all_ready(),
         PODS(),
@@ -73,7 +73,7 @@ fn checks_of_an_empty_history_do_not_hold() {
 
 #[test]
 fn what_was_listed_before_the_step_does_not_count() {
-    let story = Story::healthy();
+    let story = HistoryBuilder::healthy();
     story.misses(
         &all_ready(),
         10.5,
@@ -98,7 +98,7 @@ fn what_was_listed_before_the_step_does_not_count() {
 
 #[test]
 fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
-    let killed = Story::healthy()
+    let killed = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action("kill"), "master2")
         .listed(21.0);
     let unheard =
@@ -132,8 +132,8 @@ fn a_node_does_not_count_as_ready_after_a_kill_until_its_lease_is_renewed() {
 #[test]
 fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lease_renewal() {
     let invariant = Invariant::Stays(all_ready());
-    let violation = |story: &Story| violation(&invariant, &cluster(), &story.0, 10.0);
-    let blocked = Story::healthy()
+    let violation = |story: &HistoryBuilder| violation(&invariant, &cluster(), &story.0, 10.0);
+    let blocked = HistoryBuilder::healthy()
         .fault(20.0, 20.5, BLOCK(), "master1")
         .listed(21.0);
     assert_eq!(
@@ -167,7 +167,7 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
 
 #[test]
 fn a_stopped_kubelet_is_detected_by_its_lease() {
-    let stopped = Story::healthy()
+    let stopped = HistoryBuilder::healthy()
         .fault(20.0, 20.5, STOP_KUBELET, "master3")
         .listed(21.0);
     stopped.clone().lease(21.0, "master3", 20.4).unknown(
@@ -181,9 +181,9 @@ fn a_stopped_kubelet_is_detected_by_its_lease() {
 #[test]
 fn a_node_is_not_ready_when_its_condition_says_so() {
     let check = is("master2", NodeState::NotReady);
-    Story::healthy().misses(&check, 10.0, &["master2 is still Ready"]);
+    HistoryBuilder::healthy().misses(&check, 10.0, &["master2 is still Ready"]);
     for condition in [Ready::Unknown, Ready::False] {
-        let story = Story::healthy()
+        let story = HistoryBuilder::healthy()
             .node(60.0, "master2", condition)
             .listed(60.0);
         story.holds(&check, 60.0);
@@ -193,7 +193,7 @@ fn a_node_is_not_ready_when_its_condition_says_so() {
             &["master2 has been NotReady since 60.0 s (NodeStatusUnknown)"],
         );
     }
-    let gone = Story::healthy()
+    let gone = HistoryBuilder::healthy()
         .node(60.0, "master2", Ready::Absent)
         .listed(60.0);
     gone.misses(&check, 60.0, &["master2 is not a node of the cluster"]);
@@ -207,7 +207,7 @@ fn a_node_is_not_ready_when_its_condition_says_so() {
 #[test]
 fn the_reason_names_all_nodes_that_are_not_ready() {
     let story =
-        Story::healthy()
+        HistoryBuilder::healthy()
             .node(11.0, "master1", Ready::False)
             .node(11.0, "master3", Ready::Unknown);
     story.misses(&all_ready(), 10.0, &["master1", "; master3"]);
@@ -215,7 +215,7 @@ fn the_reason_names_all_nodes_that_are_not_ready() {
 
 #[test]
 fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
-    let restarted = Story::healthy()
+    let restarted = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action("kill"), "master2")
         .fault(30.5, 34.0, action("start"), "master2")
         .leases(34.5)
@@ -241,7 +241,7 @@ fn a_pod_that_started_before_its_machine_booted_does_not_count_as_running() {
 
 #[test]
 fn pods_are_where_they_should_be_and_nowhere_else() {
-    let story = Story::healthy;
+    let story = HistoryBuilder::healthy;
     let cases = [
         (
             story().pod(11.0, "sh-cgi-x", Some("master1"), 8.0),
@@ -329,7 +329,7 @@ fn pods_of_other_daemonsets_do_not_count() {
         reports_readiness: false,
         uid: String::new(),
     });
-    Story::healthy().add(11.0, other).holds(&PODS(), 10.0);
+    HistoryBuilder::healthy().add(11.0, other).holds(&PODS(), 10.0);
 }
 
 #[test]
@@ -337,22 +337,22 @@ fn etcd_is_healthy_when_all_members_agree() {
     let check = Check::new(EtcdIs::Healthy { members: 3 });
     let cases = [
         (
-            Story::healthy().etcd(11.0, "master3", Ok(("2", 3))),
+            HistoryBuilder::healthy().etcd(11.0, "master3", Ok(("2", 3))),
             "the etcd members follow 2 leaders: the unknown member 1, the unknown member 2",
         ),
         (
-            Story::healthy().etcd(11.0, "master3", Ok(("1", 2))),
+            HistoryBuilder::healthy().etcd(11.0, "master3", Ok(("1", 2))),
             "the etcd member on master3 knows 2 members, not 3",
         ),
         (
-            Story::healthy().etcd(11.0, "master3", Err("timed out")),
+            HistoryBuilder::healthy().etcd(11.0, "master3", Err("timed out")),
             "the etcd member on master3 is unhealthy: timed out",
         ),
     ];
     for (story, reason) in cases {
         story.misses(&check, 10.0, &[reason]);
     }
-    Story::healthy().misses(
+    HistoryBuilder::healthy().misses(
         &Check::new(EtcdIs::Healthy { members: 2 }),
         10.0,
         &["knows 3 members, not 2"],
@@ -361,7 +361,7 @@ fn etcd_is_healthy_when_all_members_agree() {
 
 #[test]
 fn the_latest_request_since_the_step_began_decides_whether_the_api_is_reachable() {
-    let story = Story::default().sample(9.0, 12.0, true);
+    let story = HistoryBuilder::default().sample(9.0, 12.0, true);
     story.misses(
         &Check::new(ApiIs::Reachable),
         10.0,
@@ -381,7 +381,7 @@ fn the_latest_request_since_the_step_began_decides_whether_the_api_is_reachable(
 
 #[test]
 fn the_api_is_unreachable_after_two_seconds_of_failed_requests() {
-    let mut story = Story::default();
+    let mut story = HistoryBuilder::default();
     for sent in 0..7 {
         story = story.sample(
             10.0 + f64::from(sent) * 0.25,
@@ -410,7 +410,7 @@ fn the_api_is_unreachable_after_two_seconds_of_failed_requests() {
 
 #[test]
 fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
-    let violated = |seconds, story: &Story| {
+    let violated = |seconds, story: &HistoryBuilder| {
         violation(
             &Invariant::OutageBelow(Traffic::Api, Duration::from_secs_f64(seconds)),
             &cluster(),
@@ -418,7 +418,7 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
             0.0,
         )
     };
-    let down = Story::default()
+    let down = HistoryBuilder::default()
         .sample(10.0, 10.1, true)
         .sample(10.25, 14.25, false)
         .sample(15.0, 15.1, false);
@@ -440,7 +440,7 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
 #[test]
 fn the_negation_of_an_unknown_check_is_unknown() {
     let contrary = |check: Check| !check;
-    let story = Story::healthy();
+    let story = HistoryBuilder::healthy();
     let judged = |check, since| {
         judge(
             &contrary(check),
@@ -473,7 +473,7 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
         node: Some(Target::Chosen(None)),
         is: NodeState::Ready,
     });
-    let choose = |story: Story, name: Option<&str>, machines: &[&str]| {
+    let choose = |story: HistoryBuilder, name: Option<&str>, machines: &[&str]| {
         let machines = machines.iter().map(ToString::to_string).collect();
         story.add(
             11.0,
@@ -486,7 +486,7 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
             },
         )
     };
-    let story = Story::healthy().node(10.5, "master2", Ready::False);
+    let story = HistoryBuilder::healthy().node(10.5, "master2", Ready::False);
     story.misses(&check, 10.0, &["no machine has been chosen"]);
     let wrong = choose(story.clone(), None, &["master1", "master2"]);
     wrong.misses(&check, 10.0, &["master2 has been NotReady"]);
@@ -511,8 +511,8 @@ fn chosen_nodes_are_those_that_were_chosen_last() {
 }
 
 /// A cluster with the Deployment `web`: two pods on master1 and two on master2.
-fn web() -> (Story, Check) {
-    let mut story = Story::healthy();
+fn web() -> (HistoryBuilder, Check) {
+    let mut story = HistoryBuilder::healthy();
     for (pod, node) in [
         ("web-a", "master1"),
         ("web-b", "master1"),
@@ -566,7 +566,7 @@ fn exactly_one_running_machine_must_have_the_virtual_ip() {
         &LoadOptions::default(),
     )
     .unwrap();
-    let judged = |story: Story| {
+    let judged = |story: HistoryBuilder| {
         judge(
             &Check::new(VirtualIpHeld),
             &cluster,
@@ -574,7 +574,7 @@ fn exactly_one_running_machine_must_have_the_virtual_ip() {
             Moment::from_secs(12.0),
         )
     };
-    let said = |story: Story, machine: &str, held| {
+    let said = |story: HistoryBuilder, machine: &str, held| {
         story.add(
             12.0,
             EventKind::VirtualIp {
@@ -583,7 +583,7 @@ fn exactly_one_running_machine_must_have_the_virtual_ip() {
             },
         )
     };
-    let one = |held| said(Story::default(), "balancer1", held);
+    let one = |held| said(HistoryBuilder::default(), "balancer1", held);
     assert_eq!(judged(said(one(true), "balancer2", false)), Judgement::True);
     assert_eq!(
         judged(one(true).machine(12.0, "balancer2", State::Stopped)),
@@ -635,7 +635,7 @@ fn terminating_pods_on_a_lost_machine_do_not_count() {
 
 #[test]
 fn a_pod_that_started_in_the_same_second_as_the_reboot_does_not_count_as_restarted() {
-    let story = Story::healthy().pod(20.0, "sh-cgi-master2", Some("master2"), 20.0);
+    let story = HistoryBuilder::healthy().pod(20.0, "sh-cgi-master2", Some("master2"), 20.0);
     // The pod started at 20.0 s, just before the reboot but in the same second.
     let rebooted = story
         .fault(20.9, 27.0, action("reboot"), "master2")
@@ -726,7 +726,7 @@ fn pods_count_again_when_their_kubelet_has_reported_how_they_changed() {
 fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
     let stop = action("stop-service: { service: containerd }");
     let start = action("restore");
-    let stopped = Story::healthy()
+    let stopped = HistoryBuilder::healthy()
         .fault(10.5, 11.0, stop, "master2")
         .leases(12.0)
         .leases(22.0);
@@ -752,7 +752,7 @@ fn pods_do_not_count_while_their_kubelet_cannot_see_them() {
 #[test]
 fn a_fault_on_the_balancer_cuts_off_all_kubelets() {
     let partition = action("partition: { from: master3 }");
-    let story = Story::healthy()
+    let story = HistoryBuilder::healthy()
         .fault(10.5, 11.0, partition, "balancer")
         .listed(12.0);
     story.unknown(
@@ -773,7 +773,7 @@ fn a_fault_on_the_balancer_cuts_off_all_kubelets() {
 
 #[test]
 fn a_procedure_may_have_silenced_kubelets() {
-    let story = Story::healthy()
+    let story = HistoryBuilder::healthy()
         .add(
             11.0,
             EventKind::Procedure {
@@ -793,7 +793,7 @@ fn a_procedure_may_have_silenced_kubelets() {
 
 #[test]
 fn a_kubelet_that_no_step_has_silenced_counts_for_twenty_seconds() {
-    let story = Story::healthy()
+    let story = HistoryBuilder::healthy()
         .lease(28.0, "master1", 28.0)
         .lease(28.0, "master2", 28.0);
     for (check, whom) in [
@@ -813,7 +813,7 @@ fn a_kubelet_that_no_step_has_silenced_counts_for_twenty_seconds() {
 fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
     for by in [3600, -3600] {
         let skew = action(&format!("skew-clock: {{ by: {by}s }}"));
-        let skewed = Story::healthy()
+        let skewed = HistoryBuilder::healthy()
             .fault(10.5, 11.0, skew, "master2")
             .listed(12.0);
         skewed.unknown(
@@ -836,7 +836,7 @@ fn a_wrong_clock_neither_silences_a_kubelet_nor_speaks_for_it() {
 
 #[test]
 fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
-    let mut story = Story::default();
+    let mut story = HistoryBuilder::default();
     let cluster = cluster();
     let mut turns = Vec::new();
     let path = Path::new("../reports/src/report/recorded/power.jsonl.gz");

@@ -2,18 +2,18 @@
 
 use quorate_model::history::History;
 use quorate_model::{Cluster, Doubt, Judgement, Moment, SymptomKind};
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
 use super::definition::{CheckSpec, Definition, Requirement};
-use super::evidence;
+use super::observations;
 use super::key::Key;
 use super::statement::Check;
 use crate::constructors;
 
-static HELD: Words<VirtualIpHeld> = Words {
+static HELD: Keywords<VirtualIpHeld> = Keywords {
     what: "`held`",
-    words: &[("held", VirtualIpHeld)],
+    keywords: &[("held", VirtualIpHeld)],
 };
 
 pub(super) static KEY: Key = Key {
@@ -61,10 +61,10 @@ impl Definition for VirtualIpHeld {
             .map(|machine| machine.name.as_str());
         for name in names.filter(|name| history.halted(name).is_none()) {
             let what = format!("the virtual address on {name}");
-            match evidence::latest(
+            match observations::latest(
                 &what,
                 history.addressed.get(name),
-                evidence::ANSWER,
+                observations::ANSWER,
                 history,
                 since,
             ) {

@@ -11,25 +11,25 @@ use quorate_model::{
     App, Cluster, Doubt, Judgement, Moment, Obstacle, Subject, SymptomKind, Target,
 };
 use quorate_syntax::Problems;
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use serde_json::Value as Json;
 
 use super::definition::{
-    CheckSpec, Definition, IN_A_STEP, TestContext, Tested, latest_test, targeted,
+    CheckSpec, Definition, IN_A_STEP, TestContext, TestOutcome, latest_test, targeted,
 };
-use super::evidence::SURVEY;
+use super::observations::SLOW_OBSERVATION_AGE;
 use super::key::{CheckYaml, Key, NODES};
 use super::statement::Check;
-use super::{clients, evidence};
+use super::{clients, observations};
 
 /// After this long without an acknowledgement, writes count as stopped.
 const STOPPED: Duration = Duration::from_secs(2);
 
 const WRITE: &str = "write to the API";
 
-static STATES: Words<WritesAre> = Words {
+static STATES: Keywords<WritesAre> = Keywords {
     what: "a write state",
-    words: &[
+    keywords: &[
         ("acknowledged", WritesAre::Acknowledged),
         ("stopped", WritesAre::Stopped),
         ("present", WritesAre::Present),
@@ -127,11 +127,11 @@ impl Definition for WritesAre {
             Self::Stopped => stopped,
             Self::Present => return latest_test(&self.spec(), history, since),
         };
-        let (last, _) = evidence::requests(WRITE, &history.writes, history, since)?;
+        let (last, _) = observations::requests(WRITE, &history.writes, history, since)?;
         Ok(judge(WRITE, &history.writes, last, since))
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         (
             context
                 .observers
@@ -207,7 +207,7 @@ impl Definition for WritesTo {
         let each = clients.filter_map(|client| {
             let what = format!("write of {client}");
             let all = history.app(client);
-            let from = evidence::running_since(client, history, since)?;
+            let from = observations::running_since(client, history, since)?;
             let last = self.state.last_write(&what, all, history, from);
             Some(last.map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since)))
         });
@@ -219,7 +219,7 @@ impl Definition for WritesTo {
         Ok(Judgement::all(each))
     }
 
-    async fn test(&self, context: &TestContext<'_>) -> Tested {
+    async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let history = &context.history;
         let judgement = match context.applications.iter().find(|it| it.name == self.of) {
             Some(application) => {
@@ -254,8 +254,8 @@ impl WritesAre {
             .last()
             .filter(|it| !it.ok)
             .map_or(Duration::ZERO, Request::latency);
-        let lifetime = SURVEY.max(waited + evidence::ANSWER);
-        evidence::last_request(what, all, lifetime, history, from)
+        let lifetime = SLOW_OBSERVATION_AGE.max(waited + observations::ANSWER);
+        observations::last_request(what, all, lifetime, history, from)
     }
 }
 
@@ -340,13 +340,13 @@ pub(super) fn wrong(audit: &WritesAudit) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::tests::story::Story;
+    use crate::check::tests::history_builder::HistoryBuilder;
 
     #[test]
     fn a_write_that_hangs_when_a_step_begins_decides_whether_writes_have_stopped() {
         let since = Moment::from_secs(10.0);
         for ok in [true, false] {
-            let Story(history) = Story::default().sample(9.0, 15.0, ok);
+            let HistoryBuilder(history) = HistoryBuilder::default().sample(9.0, 15.0, ok);
             let all = &history.requests;
             let last = WritesAre::Stopped
                 .last_write(WRITE, all, &history, since)
@@ -358,7 +358,7 @@ mod tests {
     #[test]
     fn a_write_that_has_timed_out_counts_until_the_next_one_should_have() {
         for (now, counts) in [(115.0, true), (135.0, false)] {
-            let Story(history) = Story::default().sample(1.0, 61.0, false).listed(now);
+            let HistoryBuilder(history) = HistoryBuilder::default().sample(1.0, 61.0, false).listed(now);
             let last = WritesAre::Acknowledged.last_write(
                 WRITE,
                 &history.requests,

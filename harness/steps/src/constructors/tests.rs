@@ -292,8 +292,8 @@ fn every_choice_and_group_is_a_target() {
         Target::holder_of("operators/my-lease"),
         Target::Masters.except(Target::EtcdLeader),
     ];
-    assert_eq!(selections.len(), SelectorRule::WORDS.len());
-    for (choice, (word, _)) in selections.into_iter().zip(SelectorRule::WORDS) {
+    assert_eq!(selections.len(), SelectorRule::KEYWORDS.len());
+    for (choice, (word, _)) in selections.into_iter().zip(SelectorRule::KEYWORDS) {
         assert!(choice.to_string().split(' ').any(|it| it == *word));
         assert_valid(&Fault::kill(choice.named("victim")));
     }

@@ -271,7 +271,7 @@ impl FaultTracker {
     }
 
     /// Whether an active fault makes the machine's etcd member unavailable to the others.
-    pub(super) fn lacks_etcd(&self, machine: &MachineName) -> bool {
+    pub(super) fn is_etcd_unavailable(&self, machine: &MachineName) -> bool {
         self.any(machine, FaultAction::takes_etcd)
     }
 

@@ -20,7 +20,7 @@ pub(super) const EVICTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// The pause before the API is asked again.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
 /// How long the API may be away, for example because another fault has just ended.
-const PATIENCE: Duration = Duration::from_secs(40);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(40);
 /// The time limit of a request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -31,7 +31,7 @@ impl FaultTools<'_> {
         what: &str,
         request: impl AsyncFn(Client) -> kube::Result<T>,
     ) -> Result<T> {
-        let deadline = Instant::now() + self.fleet.timeout(PATIENCE);
+        let deadline = Instant::now() + self.fleet.timeout(RETRY_TIMEOUT);
         loop {
             let answer = async {
                 let client = match self.answering.take() {
@@ -104,7 +104,7 @@ impl FaultTools<'_> {
         let look = async |client: Client| {
             let mut remaining = Vec::new();
             for pod in pods {
-                let now = beside(pod, &client).get_opt(&pod.name_any()).await?;
+                let now = pods_in_namespace_of(pod, &client).get_opt(&pod.name_any()).await?;
                 remaining.extend(now.filter(|now| now.uid() == pod.uid()));
             }
             Ok(remaining)
@@ -114,7 +114,7 @@ impl FaultTools<'_> {
 }
 
 /// The pods in the namespace of this one.
-pub(super) fn beside(pod: &Pod, client: &Client) -> Api<Pod> {
+pub(super) fn pods_in_namespace_of(pod: &Pod, client: &Client) -> Api<Pod> {
     Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default())
 }
 

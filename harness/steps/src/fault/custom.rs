@@ -18,7 +18,7 @@ use crate::constructors;
 /// The time limit of `inject` and of `revert`.
 const LIMIT: Duration = Duration::from_secs(120);
 /// How long after them `verify` may still give the old answer.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 const SCRIPT: &str = include_str!("custom.sh");
 
@@ -127,7 +127,7 @@ fn spec(fault: &FaultAction) -> Option<FaultSpec> {
         // `verify` finds out whether it did.
         outlasts_boot: true,
         script: Some(Box::new(move |tools, _| {
-            let [limit, patience] = [LIMIT, PATIENCE].map(|it| tools.fleet.timeout(it).as_secs());
+            let [limit, patience] = [LIMIT, RETRY_TIMEOUT].map(|it| tools.fleet.timeout(it).as_secs());
             Script {
                 text: SCRIPT,
                 inject: args(&[&"inject", &name, &limit, &patience]),

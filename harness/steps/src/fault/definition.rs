@@ -74,7 +74,7 @@ pub struct FaultSpec {
     pub(super) restore: Option<ActionFn>,
     /// Fails if the rest of the cluster lacks something that the revert needs. It runs before the
     /// injection, and changes nothing.
-    pub(super) look: Option<PreconditionFn>,
+    pub(super) check_preconditions: Option<PreconditionFn>,
 }
 
 /// Given the next step and its spec, returns whether that step must be refused.

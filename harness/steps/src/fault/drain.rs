@@ -14,7 +14,7 @@ use quorate_syntax::{Field, Problems, boolean, boolean_schema, duration, target}
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::api::{EVICTION_TIMEOUT, PAUSE, beside, has_ended, is_static, names, only};
+use super::api::{EVICTION_TIMEOUT, PAUSE, pods_in_namespace_of, has_ended, is_static, names, only};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::{FaultYaml, Key, Shape};
@@ -215,11 +215,11 @@ async fn pods_to_evict(tools: &FaultTools<'_>, node: &Node) -> Result<Vec<Pod>> 
     let on_node = ListParams::default().fields(&format!("spec.nodeName={}", node.name_any()));
     let list = async |client| Api::<Pod>::all(client).list(&on_node).await;
     let pods = tools.ask("list the pods", list).await?;
-    Ok(pods.into_iter().filter(must_leave).collect())
+    Ok(pods.into_iter().filter(is_evictable).collect())
 }
 
 /// Whether a drain evicts a pod. Quorate's own pods stay, because they observe the node.
-fn must_leave(pod: &Pod) -> bool {
+fn is_evictable(pod: &Pod) -> bool {
     !has_ended(pod)
         && !is_static(pod)
         && controller(pod) != Some("DaemonSet")
@@ -250,7 +250,7 @@ async fn evict(tools: &FaultTools<'_>, pod: &Pod) -> Result<Obstacle> {
         "deleteOptions": { "preconditions": only(pod) },
     });
     let request = async |client: Client| {
-        let pods = beside(pod, &client);
+        let pods = pods_in_namespace_of(pod, &client);
         let params = PostParams::default();
         let answer = pods.create_subresource::<_, Json>("eviction", &name, &params, &eviction);
         match answer.await {
@@ -348,7 +348,7 @@ mod tests {
         ] {
             let pod = json!({ "metadata": metadata, "status": { "phase": phase } });
             let read: Pod = serde_json::from_value(pod.clone()).unwrap();
-            assert_eq!(must_leave(&read), leaves, "{pod}");
+            assert_eq!(is_evictable(&read), leaves, "{pod}");
         }
     }
 

@@ -52,7 +52,7 @@ impl FaultError {
 
     /// Marks an error that happened after the fault changed something, so that the fault is
     /// reverted.
-    pub(super) fn halfway(self) -> Self {
+    pub(super) fn partially_applied(self) -> Self {
         Self::Other(self.to_string())
     }
 }

@@ -19,7 +19,7 @@ use super::tools::FaultTools;
 const REQUEST: Duration = Duration::from_secs(60);
 /// How long a member may take to serve requests after its start, or to accept a change of the
 /// members.
-const PATIENCE: Duration = Duration::from_secs(270);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 /// How long a healthy member may fail to answer, for example during an election.
 const ELECTION: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(500);
@@ -113,11 +113,11 @@ pub(super) async fn size(tools: &FaultTools<'_>, machine: &MachineName) -> Resul
 }
 
 /// Repeats an attempt until it has a result.
-pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
+pub(super) async fn retry<T, F: Future<Output = Result<Option<T>>>>(
     tools: &FaultTools<'_>,
     attempt: impl Fn() -> F,
 ) -> Result<T> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + RETRY_TIMEOUT;
     loop {
         let problem = match attempt().await {
             Ok(Some(result)) => return Ok(result),
@@ -134,7 +134,7 @@ pub(super) async fn insist<T, F: Future<Output = Result<Option<T>>>>(
 /// Waits until a member answers reads that need a quorum.
 pub(super) async fn serves(tools: &FaultTools<'_>, machine: &MachineName) -> Result<()> {
     let key = json!({ "key": base64("health") });
-    insist(tools, || async {
+    retry(tools, || async {
         ask(tools, machine, "kv/range", key.clone())
             .await
             .map(|_| Some(()))
@@ -170,10 +170,10 @@ pub(super) async fn expect_serving(
 }
 
 /// The machines whose members no active fault has taken away.
-pub(super) fn undisturbed<'a>(tools: &FaultTools<'a>) -> Vec<&'a MachineName> {
+pub(super) fn unaffected_members<'a>(tools: &FaultTools<'a>) -> Vec<&'a MachineName> {
     let members = tools.fleet.members().map(|machine| &machine.name);
     members
-        .filter(|machine| !tools.active.lacks_etcd(machine))
+        .filter(|machine| !tools.active.is_etcd_unavailable(machine))
         .collect()
 }
 

@@ -2,7 +2,7 @@
 
 use quorate_model::{Effect, FaultAction, MachineName, Role, Service};
 use quorate_syntax::Problems;
-use quorate_syntax::table::{Field, Words};
+use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
 use super::definition::{FaultSpec, Script, args};
@@ -12,9 +12,9 @@ use super::key::{FaultYaml, Key, ON, Shape};
 use super::tools::FaultTools;
 use crate::constructors::{self, Certificate};
 
-static CERTIFICATE: Words<Certificate> = Words {
+static CERTIFICATE: Keywords<Certificate> = Keywords {
     what: "a certificate",
-    words: Certificate::WORDS,
+    keywords: Certificate::KEYWORDS,
 };
 
 pub(super) static KEY: Key = Key {
@@ -69,7 +69,7 @@ fn user(certificate: Certificate) -> Service {
 }
 
 /// Checks that the API servers can start again, which they do only if their etcd works.
-async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
+async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
     let is_stacked = tools
         .fleet
         .members()
@@ -77,7 +77,7 @@ async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
     let needed = if is_stacked {
         on.iter().collect()
     } else {
-        etcd::undisturbed(tools)
+        etcd::unaffected_members(tools)
     };
     etcd::expect_serving(tools, &needed, KEY.name()).await
 }
@@ -100,9 +100,9 @@ fn spec(certificate: Certificate) -> FaultSpec {
         needs_to_restore: &[Service::Kubelet, Service::Containerd],
         programs: &["openssl"],
         // Only an API server needs etcd to start again.
-        look: match user {
+        check_preconditions: match user {
             Service::Etcd => None,
-            _ => Some(|tools, on| Box::pin(look(tools, on))),
+            _ => Some(|tools, on| Box::pin(check_preconditions(tools, on))),
         },
         without_kubeadm: Some("replace the certificate in a `run` step"),
         script: Some(Box::new(move |tools, machine| {

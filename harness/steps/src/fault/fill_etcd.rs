@@ -30,7 +30,7 @@ const KEYS: &str = "/quorate/fill/";
 /// The end of the range of these keys.
 const KEYS_END: &str = "/quorate/fill0";
 /// How much space is left above the size of the database.
-const ROOM: u64 = 4 << 20;
+const HEADROOM: u64 = 4 << 20;
 
 fn spec() -> FaultSpec {
     let needs = &[Service::Kubelet, Service::Containerd, Service::Etcd];
@@ -44,7 +44,7 @@ fn spec() -> FaultSpec {
             spec.uses(Service::Etcd) && !next.has(&Effect::ServiceKilled(Service::Etcd))
         })),
         without_kubeadm: Some(etcd::CUT_OFF),
-        look: Some(|tools, on| Box::pin(look(tools, on))),
+        check_preconditions: Some(|tools, on| Box::pin(check_preconditions(tools, on))),
         inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
         restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
         ..FaultSpec::from_outside(
@@ -55,9 +55,9 @@ fn spec() -> FaultSpec {
 
 /// Checks that the cluster is healthy enough for the revert, and has no alarm that the revert would
 /// disarm.
-async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
-    let mut needed = etcd::undisturbed(tools);
-    needed.extend(on.iter().filter(|machine| tools.active.lacks_etcd(machine)));
+async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
+    let mut needed = etcd::unaffected_members(tools);
+    needed.extend(on.iter().filter(|machine| tools.active.is_etcd_unavailable(machine)));
     etcd::expect_serving(tools, &needed, KEY.name()).await?;
     for machine in on {
         let raised = etcd::alarms(tools, machine).await?;
@@ -79,7 +79,7 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirm
     let quota = etcd::size(tools, machine)
         .await
         .map_err(FaultError::refused)?
-        + ROOM;
+        + HEADROOM;
     let add = format!(r"s|^\( *- \)--data-dir=.*|&\n\1--quota-backend-bytes={quota}|");
     etcd::control(
         tools,
@@ -91,7 +91,7 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirm
     etcd::serves(tools, machine).await?;
     let count = AtomicU64::new(0);
     let value = etcd::base64(vec![0; etcd::VALUE]);
-    let full = etcd::insist(tools, || async {
+    let full = etcd::retry(tools, || async {
         let key = etcd::base64(format!("{KEYS}{}", count.fetch_add(1, Ordering::Relaxed)));
         match etcd::ask(
             tools,
@@ -109,7 +109,7 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirm
         }
     });
     let full = full.await?;
-    let raised = etcd::insist(tools, || async {
+    let raised = etcd::retry(tools, || async {
         Ok(etcd::alarms(tools, machine).await?.into_iter().next())
     });
     Ok(Confirmation {
@@ -147,7 +147,7 @@ async fn restore(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confir
         let disarm = json!({ "action": "DEACTIVATE", "memberID": alarm["memberID"], "alarm": alarm["alarm"] });
         etcd::ask(tools, machine, "maintenance/alarm", disarm).await?;
     }
-    etcd::insist(tools, || async {
+    etcd::retry(tools, || async {
         Ok(etcd::alarms(tools, machine).await?.is_empty().then_some(()))
     })
     .await?;

@@ -137,8 +137,8 @@ impl FaultContext<'_> {
                 )));
             }
         }
-        if let Some(look) = spec(verb).look {
-            look(&self.tools(), on).await.map_err(FaultError::refused)?;
+        if let Some(check_preconditions) = spec(verb).check_preconditions {
+            check_preconditions(&self.tools(), on).await.map_err(FaultError::refused)?;
         }
         self.active.begin_step(on, verb);
         // Every machine finishes, even if another one refuses. Otherwise nobody would know whether

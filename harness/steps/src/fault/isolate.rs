@@ -70,7 +70,7 @@ async fn plug(tools: &FaultTools<'_>, machine: &MachineName, up: bool) -> Result
     let carrier = tools
         .script(machine, "carrier", include_str!("carrier.sh"), &wanted)
         .await
-        .map_err(FaultError::halfway)?;
+        .map_err(FaultError::partially_applied)?;
     Ok(Confirmation {
         begun,
         proof: format!("{}; in the machine {carrier}", link.proof),

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use futures::FutureExt;
 use quorate_model::{Direction, Effect, FaultAction, MachineName, Peers, Role, Target};
 use quorate_remote::capability::Capability;
-use quorate_syntax::table::{Field, Words, list, number, number_schema};
+use quorate_syntax::table::{Field, Keywords, list, number, number_schema};
 use quorate_syntax::{Problems, target};
 use serde_json::json;
 
@@ -27,9 +27,9 @@ const PORTS: usize = 15;
 /// The port on which etcd members talk to each other.
 const ETCD_PEERS: u16 = 2380;
 
-static DIRECTION: Words<Direction> = Words {
+static DIRECTION: Keywords<Direction> = Keywords {
     what: "a direction",
-    words: Direction::WORDS,
+    keywords: Direction::KEYWORDS,
 };
 
 pub(super) static PARTITION: Key = Key {

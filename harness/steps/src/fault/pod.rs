@@ -8,11 +8,11 @@ use kube::{Api, Client, ResourceExt};
 use quorate_model::text::format_duration;
 use quorate_model::{Effect, FaultAction, MachineName, PodSelector, Service, SymptomKind};
 use quorate_observers::probe::locate;
-use quorate_syntax::{Field, Problems, Words, target, text_schema};
+use quorate_syntax::{Field, Problems, Keywords, target, text_schema};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
-use super::api::{EVICTION_TIMEOUT, MIRROR_OF, PAUSE, beside, is_static, names, only};
+use super::api::{EVICTION_TIMEOUT, MIRROR_OF, PAUSE, pods_in_namespace_of, is_static, names, only};
 use super::definition::{Confirmation, FaultSpec};
 use super::error::{FaultError, Result};
 use super::key::{FaultYaml, Key, Shape};
@@ -20,9 +20,9 @@ use super::tools::FaultTools;
 use crate::constructors;
 
 /// Whether the step hits only one pod.
-static MODE: Words<bool> = Words {
+static MODE: Keywords<bool> = Keywords {
     what: "`all` or `one`",
-    words: &[("all", false), ("one", true)],
+    keywords: &[("all", false), ("one", true)],
 };
 
 const FIELDS: &[Field] = &[
@@ -174,7 +174,7 @@ async fn delete(
     for pod in &pods {
         let params = DeleteParams::default().preconditions(only(pod));
         let request = async |client| {
-            match beside(pod, &client).delete(&pod.name_any(), &params).await {
+            match pods_in_namespace_of(pod, &client).delete(&pod.name_any(), &params).await {
                 // It is gone already, or another pod has its name.
                 Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(()),
                 answer => answer.map(drop),

@@ -207,7 +207,7 @@ async fn switch(
         // If this ends halfway, the machine is off.
         tools.active.begin(machine, &KILL.action())?;
     }
-    let switched = tell_provider(tools, machine, operation).await;
+    let switched = apply_power_action(tools, machine, operation).await;
     if restarts && switched.is_ok() {
         tools.active.forget(machine, &KILL.action());
     }
@@ -243,7 +243,7 @@ async fn switch(
 }
 
 /// Returns the proof of a power cut, if there is more than the new state of the machine.
-async fn tell_provider(
+async fn apply_power_action(
     tools: &FaultTools<'_>,
     machine: &MachineName,
     operation: Operation,

@@ -96,7 +96,7 @@ const fn on_service(
 /// systemd unit.
 fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction> {
     let name = given.fields.read("service", problems, text)?;
-    let Some(&(_, service)) = Service::WORDS.iter().find(|(word, _)| *word == name) else {
+    let Some(&(_, service)) = Service::KEYWORDS.iter().find(|(word, _)| *word == name) else {
         let unit = unit(name, given, problems)?;
         return Some(given.fault(json!({ "unit": unit })));
     };
@@ -119,7 +119,7 @@ fn decode_stop(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAc
 }
 
 fn unit(name: &str, given: &FaultYaml<'_>, problems: &mut Problems) -> Option<String> {
-    let known = Service::WORDS.iter().map(|(word, _)| *word);
+    let known = Service::KEYWORDS.iter().map(|(word, _)| *word);
     let similar = nearest(name, known.clone()).or_else(|| nearest(&format!("kube-{name}"), known));
     if let Some(similar) = similar.filter(|_| !name.contains('.')) {
         let problem = format!("{} looks like a typo", quoted(name));

@@ -11,7 +11,7 @@ use super::key::{FaultYaml, Key, ON, Shape};
 use crate::constructors;
 
 /// With less, Quorate may be unable to log in and revert the fault.
-const LEAST: u64 = 64 << 20;
+const MIN_AVAILABLE_MEMORY: u64 = 64 << 20;
 
 pub(super) static KEY: Key = Key {
     field: Field::required(
@@ -47,7 +47,7 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
     );
     given.check(
         "leave",
-        leave >= LEAST,
+        leave >= MIN_AVAILABLE_MEMORY,
         problem,
         "write at least `leave: 64MiB`",
         problems,

@@ -28,7 +28,7 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const COMMON: &str = include_str!("common.sh");
 
 /// What happens before and after each script.
-const AROUND: &str = include_str!("around.sh");
+const WRAPPER: &str = include_str!("wrapper.sh");
 
 /// The exit code of a script that has reverted a fault, or had nothing to revert, because the fault
 /// was gone.
@@ -75,7 +75,7 @@ impl FaultTools<'_> {
     ) -> Result<String> {
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         let label = [&[name], args.as_slice()].concat().join(" ");
-        let script = format!("{AROUND}(\n{COMMON}{script}\n)");
+        let script = format!("{WRAPPER}(\n{COMMON}{script}\n)");
         let ssh = self
             .fleet
             .ssh(machine)

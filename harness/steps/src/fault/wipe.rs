@@ -31,7 +31,7 @@ fn helper<'a>(tools: &FaultTools<'a>, machine: &MachineName) -> Result<&'a Machi
     let others = tools.fleet.members().filter(|other| other.name != *machine);
     others
         .map(|other| &other.name)
-        .find(|other| !tools.active.lacks_etcd(other))
+        .find(|other| !tools.active.is_etcd_unavailable(other))
         .ok_or_else(|| {
             let reason = "every other machine with an etcd member has an active fault";
             FaultError::Other(format!("`wipe` on {machine} cannot be reverted: {reason}"))
@@ -54,7 +54,7 @@ async fn replace(
 ) -> Result<String> {
     let name = etcd::option(tools, machine, "name").await?;
     let url = etcd::option(tools, machine, "initial-advertise-peer-urls").await?;
-    etcd::insist(tools, || async {
+    etcd::retry(tools, || async {
         let members = list(tools, helper).await?;
         match members.iter().find(|member| member.urls.contains(&url)) {
             Some(dead) if !dead.name.is_empty() => {
@@ -121,7 +121,7 @@ fn spec() -> FaultSpec {
         needs_network: true,
         excludes: Some(Box::new(|_, next| next.uses(Service::Etcd))),
         without_kubeadm: Some(etcd::CUT_OFF),
-        look: Some(|tools, on| Box::pin(look(tools, on))),
+        check_preconditions: Some(|tools, on| Box::pin(check_preconditions(tools, on))),
         inject: Some(|tools, machine, _| Box::pin(inject(tools, machine))),
         restore: Some(|tools, machine, _| Box::pin(restore(tools, machine))),
         ..FaultSpec::from_outside("deletes the data of the member")
@@ -130,8 +130,8 @@ fn spec() -> FaultSpec {
 
 /// Checks that the revert will have all that it needs. etcd accepts a new member only if it has a
 /// quorum and all other members are running.
-async fn look(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
-    let mut healthy = etcd::undisturbed(tools);
+async fn check_preconditions(tools: &FaultTools<'_>, on: &[MachineName]) -> Result<()> {
+    let mut healthy = etcd::unaffected_members(tools);
     etcd::expect_serving(tools, &healthy, KEY.name()).await?;
     healthy.retain(|machine| !on.contains(machine));
     let voters = match healthy.first() {
@@ -192,7 +192,7 @@ async fn inject(tools: &FaultTools<'_>, machine: &MachineName) -> Result<Confirm
     let wiped = tools
         .script(machine, "wipe", include_str!("wipe.sh"), &[data])
         .await
-        .map_err(FaultError::halfway)?;
+        .map_err(FaultError::partially_applied)?;
     Ok(Confirmation {
         begun,
         proof: format!("{stopped}; {wiped}"),
@@ -230,7 +230,7 @@ async fn remove_other_wiped(
             .await?;
             Ok(None)
         };
-        etcd::insist(tools, remove).await?;
+        etcd::retry(tools, remove).await?;
     }
     Ok(())
 }

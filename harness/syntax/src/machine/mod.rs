@@ -11,15 +11,15 @@ use quorate_model::{Machine, MachineName, Role};
 use serde_json::{Value as Json, json};
 
 use crate::{
-    Field, MapEntry, Node, Problems, Scope, Table, Words, at_most, name, network, number,
+    Field, MapEntry, Node, Problems, Scope, Table, Keywords, at_most, name, network, number,
     number_schema, size, target, text_schema,
 };
 
 const MOST_MACHINES: usize = 250;
 
-static ROLE: Words<Role> = Words {
+static ROLE: Keywords<Role> = Keywords {
     what: "a role",
-    words: &[
+    keywords: &[
         ("master", Role::Master),
         ("control-plane", Role::Master),
         ("worker", Role::Worker),

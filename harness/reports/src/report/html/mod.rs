@@ -30,7 +30,7 @@ use sha2::{Digest, Sha256};
 use super::describe::story;
 use super::explanation::{details, explanation, next_steps};
 use super::rows::{about, numbers};
-use super::words::{moment, wall};
+use super::formatting::{moment, wall};
 use crate::report::Summary;
 
 /// The page, in the folder of a run or a batch.

@@ -12,7 +12,7 @@ use quorate_model::text::time;
 
 use crate::report::describe::Describer;
 use crate::report::paint::{bold, dim, mark};
-use crate::report::words::{first_line, label, phase};
+use crate::report::formatting::{first_line, label, phase};
 
 /// Without a terminal, work that takes longer than this is announced, and then again when its
 /// progress changes.

@@ -13,16 +13,16 @@ use super::survivors;
 use crate::check::pods;
 
 /// How many controllers a failure names.
-const MOST_CONTROLLERS: usize = 3;
+const MAX_CONTROLLERS: usize = 3;
 
 /// True if no controller lacks ready pods.
 pub(super) fn judge(cluster: &Cluster, history: &History) -> Judgement {
-    let damage = Damage::new(cluster, history);
+    let damage = FaultImpact::new(cluster, history);
     let shortfalls = history
         .replicas
         .iter()
         .filter_map(|(controller, declared)| shortfall(controller, *declared, &damage, history))
-        .take(MOST_CONTROLLERS);
+        .take(MAX_CONTROLLERS);
     let mut judgement = Judgement::all(shortfalls.map(Judgement::False));
     // Before the first step, the likely cause is an application with standbys or an unrelated problem.
     if let Judgement::False(Mismatch { reason, .. }) = &mut judgement
@@ -37,7 +37,7 @@ pub(super) fn judge(cluster: &Cluster, history: &History) -> Judgement {
 fn shortfall(
     controller: &str,
     declared: usize,
-    damage: &Damage<'_>,
+    damage: &FaultImpact<'_>,
     history: &History,
 ) -> Option<Mismatch> {
     let needed = declared.saturating_sub(damage.excused(controller));
@@ -71,7 +71,7 @@ fn is_ready(pod: &Pod, history: &History) -> bool {
 }
 
 /// The machines and pods that the active faults have hit.
-struct Damage<'a> {
+struct FaultImpact<'a> {
     history: &'a History,
     survivors: Vec<&'a Machine>,
     faults: Vec<&'a FaultRecord>,
@@ -79,7 +79,7 @@ struct Damage<'a> {
     snapshots: Vec<Vec<&'a Pod>>,
 }
 
-impl<'a> Damage<'a> {
+impl<'a> FaultImpact<'a> {
     fn new(cluster: &'a Cluster, history: &'a History) -> Self {
         let faults: Vec<_> = history
             .injected()

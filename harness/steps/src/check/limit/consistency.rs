@@ -41,7 +41,7 @@ impl Limit<'_> {
     ) -> Number {
         let worst = self
             .stale_reads(reader, checked)
-            .filter(|it| !reader.left_out.overlaps(it.began, it.at))
+            .filter(|it| !reader.excluded.overlaps(it.began, it.at))
             .max_by_key(|it| it.age());
         let age = worst.map_or(Duration::ZERO, |it| it.age());
         let measurement = measurement(
@@ -131,7 +131,7 @@ impl Limit<'_> {
         };
         let name = match self
             .history
-            .primaries_met(of, self.window.from, self.window.to)
+            .count_primaries(of, self.window.from, self.window.to)
         {
             1 => format!("{name} (the clients met 1 primary)"),
             met => format!("{name} (the clients met {met} primaries)"),

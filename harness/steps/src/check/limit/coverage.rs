@@ -5,25 +5,25 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_model::event::Window;
-use quorate_model::history::{Outage, Periods, SHORTEST_OUTAGE, between, idle, longest_break};
+use quorate_model::history::{Outage, Periods, MIN_OUTAGE, between, idle, longest_break};
 use quorate_model::slowness::slowness;
 use quorate_model::{Doubt, Judgement, Moment, Obstacle};
 
-use super::{Client, ENOUGH_REQUESTS, Limit};
+use super::{Client, MIN_REQUESTS, Limit};
 use crate::check::containers;
-use crate::check::evidence::TOLERANCE;
+use crate::check::observations::TOLERANCE;
 use crate::check::invariant::{Invariant, Traffic};
 
 impl Limit<'_> {
     /// Whether each client has had a success. False if one has only failed so far.
-    pub fn has_worked(&self) -> Judgement {
+    pub fn all_clients_succeeded(&self) -> Judgement {
         if self.is_about_watch() && !self.history.stream.begun {
             return Judgement::unknown(Obstacle::TooEarly, "the watch never worked");
         }
         let clients = self.clients();
         let unanswered = clients
             .iter()
-            .filter(|it| it.left_out != Periods::always() || self.always.starts_up())
+            .filter(|it| it.excluded != Periods::always() || self.always.starts_up())
             .filter(|it| !it.requests.iter().any(|request| request.ok));
         Judgement::all(unanswered.map(|client| {
             let problem = format!("{} never worked", client.traffic);
@@ -31,7 +31,7 @@ impl Limit<'_> {
                 Some(last) => Judgement::fails(format!("{problem}: {}", last.why())),
                 None => {
                     let why = self
-                        .why_silent(client, &(Moment::START..self.window.to))
+                        .explain_gap(client, &(Moment::START..self.window.to))
                         .reason;
                     Judgement::unknown(Obstacle::TooEarly, format!("{problem}: {why}"))
                 }
@@ -40,7 +40,7 @@ impl Limit<'_> {
     }
 
     /// Fails while evidence from after the steps is missing. An outage must end first.
-    pub fn has_last_evidence(&self) -> Result<(), Doubt> {
+    pub fn require_final_observation(&self) -> Result<(), Doubt> {
         let ended = self.window.steps_ended;
         if matches!(self.always.invariant, Invariant::NoneCrashed(_)) {
             return containers::are_reported(
@@ -55,9 +55,9 @@ impl Limit<'_> {
             self.always.invariant,
             Invariant::OutageBelow(..) | Invariant::StalenessBelow(..)
         ) && clients.iter().all(|it| it.counted().next().is_none());
-        for client in clients.iter().filter(|it| !it.left_out.is_ongoing()) {
+        for client in clients.iter().filter(|it| !it.excluded.is_ongoing()) {
             let Some(last) = between(client.requests, ended, self.window.to).next_back() else {
-                return Err(self.why_silent(client, &(ended..self.window.to)));
+                return Err(self.explain_gap(client, &(ended..self.window.to)));
             };
             if self.longest_outage().is_some() && self.is_in_outage(client) {
                 let reason = match self.is_about_watch() {
@@ -83,7 +83,7 @@ impl Limit<'_> {
                 from: last.done,
                 ..self.window
             };
-            Self { window, ..*self }.was_looking(client)?;
+            Self { window, ..*self }.require_coverage(client)?;
         }
         Ok(())
     }
@@ -103,27 +103,27 @@ impl Limit<'_> {
     }
 
     fn has_enough_requests(&self, client: &Client<'_>) -> Result<(), Doubt> {
-        let sent = client.counted().take(ENOUGH_REQUESTS).count();
+        let sent = client.counted().take(MIN_REQUESTS).count();
         let (count, what) = match self.always.invariant {
             Invariant::ErrorRateBelow(..) => (sent, "were sent"),
             Invariant::LatencyBelow(..) => (
                 client
                     .counted()
                     .filter(|it| it.ok)
-                    .take(ENOUGH_REQUESTS)
+                    .take(MIN_REQUESTS)
                     .count(),
                 "were answered",
             ),
             _ => return Ok(()),
         };
         let obstacle = match count {
-            ENOUGH_REQUESTS => return Ok(()),
+            MIN_REQUESTS => return Ok(()),
             _ if count < sent => Obstacle::Cluster,
             _ => Obstacle::TooEarly,
         };
         Err(Doubt::new(
             obstacle,
-            format!("only {count} of the {ENOUGH_REQUESTS} requests that it needs {what}"),
+            format!("only {count} of the {MIN_REQUESTS} requests that it needs {what}"),
         ))
     }
 
@@ -131,7 +131,7 @@ impl Limit<'_> {
     pub fn was_observed(&self) -> Result<(), Doubt> {
         let clients = self.clients();
         for client in &clients {
-            self.was_looking(client)?;
+            self.require_coverage(client)?;
         }
         let lack = match &self.always.invariant {
             Invariant::WritesNoneLost(on)
@@ -150,7 +150,7 @@ impl Limit<'_> {
                 let except = &self.always.except;
                 let namespace = namespace.as_deref();
                 containers::has_pods(namespace, self.history)?;
-                return containers::none_is_hidden(
+                return containers::require_visible_crashes(
                     namespace,
                     except,
                     self.cluster,
@@ -178,17 +178,17 @@ impl Limit<'_> {
     }
 
     /// Fails if a client was silent for too long.
-    fn was_looking(&self, client: &Client<'_>) -> Result<(), Doubt> {
+    fn require_coverage(&self, client: &Client<'_>) -> Result<(), Doubt> {
         for silence in self.silences(client) {
             let is_too_long = client.counted_time(silence.clone()) >= TOLERANCE * slowness();
             if is_too_long
                 || self
                     .longest_outage()
-                    .is_some_and(|limit| self.could_hide(client, &silence) >= limit)
+                    .is_some_and(|limit| self.max_hidden_outage(client, &silence) >= limit)
             {
                 let Doubt {
                     obstacle, reason, ..
-                } = self.why_silent(client, &silence);
+                } = self.explain_gap(client, &silence);
                 let mut reason = format!(
                     "from {} to {}, {reason}",
                     self.history.clock.show(silence.start),
@@ -207,7 +207,7 @@ impl Limit<'_> {
     }
 
     /// The length of the longest outage that a silence could be a part of.
-    fn could_hide(&self, client: &Client<'_>, silence: &Range<Moment>) -> Duration {
+    fn max_hidden_outage(&self, client: &Client<'_>, silence: &Range<Moment>) -> Duration {
         let mut outage = client.success_before(silence.start)..client.success_after(silence.start);
         if self.is_about_watch() {
             let gaps = self.history.watch_gaps(self.window.from, self.window.to);
@@ -239,9 +239,9 @@ impl Limit<'_> {
     fn silences(&self, client: &Client<'_>) -> Vec<Range<Moment>> {
         let mut silences = Vec::new();
         for time in idle(client.requests, self.window.from, self.window.to) {
-            let parts = Periods::from(time).without(&client.left_out);
+            let parts = Periods::from(time).without(&client.excluded);
             let whole = parts.iter().reduce(|first, last| first.start..last.end);
-            silences.extend(whole.filter(|it| client.counted_time(it.clone()) > SHORTEST_OUTAGE));
+            silences.extend(whole.filter(|it| client.counted_time(it.clone()) > MIN_OUTAGE));
         }
         silences
     }
@@ -255,7 +255,7 @@ impl Limit<'_> {
             .into_iter()
             .flatten()
             // After a stall of the relay, a new request may leave before the stalled ones have ended.
-            .rfind(|it| (time.start..=time.end + SHORTEST_OUTAGE).contains(&it.at))
+            .rfind(|it| (time.start..=time.end + MIN_OUTAGE).contains(&it.at))
         {
             Some(doubt) => Some(Doubt::clone(doubt)),
             None => self
@@ -265,7 +265,7 @@ impl Limit<'_> {
         }
     }
 
-    fn why_silent(&self, client: &Client<'_>, time: &Range<Moment>) -> Doubt {
+    fn explain_gap(&self, client: &Client<'_>, time: &Range<Moment>) -> Doubt {
         self.cause_of_silence(client, time).unwrap_or_else(|| {
             let from = client
                 .traffic

@@ -10,14 +10,14 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate_model::event::{LeftOut, Window};
+use quorate_model::event::{Exclusion, Window};
 use quorate_model::history::{History, Periods, Request, between};
 use quorate_model::{Cluster, Moment};
 
 use super::invariant::{Always, Invariant, Traffic};
 
 /// A share or a percentile needs this many requests.
-const ENOUGH_REQUESTS: usize = 40;
+const MIN_REQUESTS: usize = 40;
 
 /// A limit with all that it is judged by.
 #[derive(Clone, Copy)]
@@ -37,7 +37,7 @@ struct Client<'a> {
     traffic: Traffic,
     /// All of its requests, in the order in which they ended.
     requests: &'a [Request],
-    left_out: Periods,
+    excluded: Periods,
     window: Window,
 }
 
@@ -45,10 +45,10 @@ impl<'a> Limit<'a> {
     fn clients(&self) -> Vec<Client<'a>> {
         let mut clients = Vec::new();
         for traffic in self.always.invariant.clients() {
-            let reasons = self.left_out_of(&traffic);
+            let reasons = self.exclusions_of(&traffic);
             clients.push(Client {
                 requests: traffic.requests(self.history),
-                left_out: reasons.iter().flat_map(|(_, it)| it.iter()).collect(),
+                excluded: reasons.iter().flat_map(|(_, it)| it.iter()).collect(),
                 window: self.window,
                 traffic,
             });
@@ -57,10 +57,10 @@ impl<'a> Limit<'a> {
     }
 
     /// The times that do not count for a client, by their reason.
-    fn left_out_of(&self, client: &Traffic) -> Vec<(String, Periods)> {
+    fn exclusions_of(&self, client: &Traffic) -> Vec<(String, Periods)> {
         let first_success = Request::first_answered(client.requests(self.history));
         let mut reasons = self.exceptions(client.machine(), first_success);
-        let off = self.off(client).without(&self.nobody_writes());
+        let off = self.off(client).without(&self.all_clients_offline());
         reasons.push(("while it was off".to_owned(), off));
         reasons
     }
@@ -88,7 +88,7 @@ impl<'a> Limit<'a> {
     }
 
     /// When all clients of an application were off. A limit on their pauses has no evidence then.
-    fn nobody_writes(&self) -> Periods {
+    fn all_clients_offline(&self) -> Periods {
         let Invariant::OutageBelow(all @ Traffic::Clients(..), _) = &self.always.invariant else {
             return Periods::default();
         };
@@ -98,7 +98,7 @@ impl<'a> Limit<'a> {
     }
 
     /// What was left out, for the report.
-    pub fn left_out(&self) -> Vec<LeftOut> {
+    pub fn excluded(&self) -> Vec<Exclusion> {
         let invariant = &self.always.invariant;
         let mut clients = invariant.clients();
         // The clients on one machine share their exceptions.
@@ -113,12 +113,12 @@ impl<'a> Limit<'a> {
             _ if invariant.is_about_each_write() => Vec::new(),
             _ => clients
                 .iter()
-                .map(|it| (it.machine(), self.left_out_of(it)))
+                .map(|it| (it.machine(), self.exclusions_of(it)))
                 .collect(),
         };
         let mut all = Vec::new();
         for (machine, reasons) in places {
-            all.extend(reasons.into_iter().map(|(why, periods)| LeftOut {
+            all.extend(reasons.into_iter().map(|(why, periods)| Exclusion {
                 machine: machine.map(str::to_owned),
                 why,
                 duration: periods.duration_within(self.window.from..self.window.to),
@@ -133,12 +133,12 @@ impl Client<'_> {
     /// Its requests that count.
     fn counted(&self) -> impl DoubleEndedIterator<Item = &Request> + Clone {
         between(self.requests, self.window.from, self.window.to)
-            .filter(|it| !self.left_out.overlaps(it.sent, it.done))
+            .filter(|it| !self.excluded.overlaps(it.sent, it.done))
     }
 
     /// How much of a period counts.
     fn counted_time(&self, period: Range<Moment>) -> Duration {
-        (period.end - period.start).saturating_sub(self.left_out.duration_within(period))
+        (period.end - period.start).saturating_sub(self.excluded.duration_within(period))
     }
 
     /// When its last success up to this time came, or else when the window begins.

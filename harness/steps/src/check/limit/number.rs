@@ -11,7 +11,7 @@ use quorate_model::{Subject, Symptom, seconds};
 use quorate_observers::probe::WRITE_INTERVAL;
 use quorate_syntax::percentage::Percentage;
 
-use super::{Client, ENOUGH_REQUESTS, Limit};
+use super::{Client, MIN_REQUESTS, Limit};
 use crate::check::invariant::{Invariant, Traffic, Violation};
 use crate::check::{TOLERANCE, api, app, containers, writes};
 
@@ -154,7 +154,7 @@ impl Limit<'_> {
             _ => ("longest outage", format!("{on} did not work")),
         };
         let outages = Outage::across(
-            &client.left_out,
+            &client.excluded,
             client.requests,
             client.success_before(checked),
             self.window.to,
@@ -187,8 +187,8 @@ impl Limit<'_> {
 
     fn gap(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Number {
         // Look back far enough for a gap of the limit's length, which may be reported late.
-        let left_out = writer.left_out.duration_within(self.window.from..checked);
-        let recent = bound + TOLERANCE + left_out;
+        let excluded = writer.excluded.duration_within(self.window.from..checked);
+        let recent = bound + TOLERANCE + excluded;
         let from = self.window.from.max(checked - recent);
         let gaps = self
             .history
@@ -214,7 +214,7 @@ impl Limit<'_> {
     }
 
     fn error_rate(&self, client: &Client<'_>, bound: Percentage) -> Option<Number> {
-        let all = Some(client.counted().count()).filter(|all| *all >= ENOUGH_REQUESTS)?;
+        let all = Some(client.counted().count()).filter(|all| *all >= MIN_REQUESTS)?;
         let failures = client.counted().filter(|it| !it.ok);
         let failed = failures.clone().count();
         let share = 100.0 * failed as f64 / all as f64;
@@ -260,7 +260,7 @@ impl Client<'_> {
             .max_by_key(|(_, duration)| *duration)
             .unwrap_or_default();
         let measurement = Measurement {
-            is_cut_short: outage.open && !self.left_out.overlaps(self.window.to, self.window.to),
+            is_cut_short: outage.open && !self.excluded.overlaps(self.window.to, self.window.to),
             ..measurement(
                 name,
                 Unit::Seconds,
@@ -284,7 +284,7 @@ fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
 fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
     let successes = client.counted().filter(|it| it.ok);
     let mut latencies: Vec<_> = successes.clone().map(Request::latency).collect();
-    if latencies.len() < ENOUGH_REQUESTS {
+    if latencies.len() < MIN_REQUESTS {
         return None;
     }
     if client.traffic == Traffic::Writes {

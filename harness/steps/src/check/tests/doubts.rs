@@ -6,7 +6,7 @@ use quorate_model::{Doubt, Moment};
 
 use super::*;
 
-impl Story {
+impl HistoryBuilder {
     /// Why nobody could look, unless the check has an answer.
     fn obstacle(&self, check: &Check, since: f64) -> Option<Obstacle> {
         match judge(check, &cluster(), &self.0, Moment::from_secs(since)) {
@@ -18,7 +18,7 @@ impl Story {
 
 #[test]
 fn a_missing_list_is_blamed_on_the_cluster_only_if_its_api_has_failed_since() {
-    let later = || Story::healthy().until(40.0);
+    let later = || HistoryBuilder::healthy().until(40.0);
     for (case, story, has_failed) in [
         ("nothing has failed", later(), false),
         (
@@ -66,7 +66,7 @@ fn a_kubelet_is_to_blame_if_a_fault_disables_it_or_its_renewal_is_overdue() {
         (BLOCK, 21.5, Cluster),
         (STOP_KUBELET, 12.0, Cluster),
     ] {
-        let story = Story::healthy()
+        let story = HistoryBuilder::healthy()
             .fault(10.5, 11.0, action(step), "master2")
             .listed(listed);
         assert_eq!(
@@ -79,7 +79,7 @@ fn a_kubelet_is_to_blame_if_a_fault_disables_it_or_its_renewal_is_overdue() {
 
 #[test]
 fn a_few_failed_requests_say_that_the_api_is_reachable_only_after_an_answer() {
-    let story = Story::default()
+    let story = HistoryBuilder::default()
         .samples(10..11, true)
         .samples(11..14, false);
     assert_eq!(story.obstacle(&Check::new(ApiIs::Unreachable), 10.0), None);
@@ -95,7 +95,7 @@ fn a_master_counts_as_left_out_after_ten_answers_for_each_master() {
         on: Target::Machines(MASTERS.map(name).into()),
     });
     let answers = |count| {
-        (0..count).fold(Story::default(), |story, _| {
+        (0..count).fold(HistoryBuilder::default(), |story, _| {
             story.served(10.0, 0.0, "master1", true)
         })
     };
@@ -107,7 +107,7 @@ fn a_master_counts_as_left_out_after_ten_answers_for_each_master() {
     assert_eq!(answers(30).obstacle(&check, 10.0), None);
     assert_eq!(answers(31).obstacle(&check, 10.0), None);
     // An answer from an unknown server cannot be from a master that Quorate has recognized before.
-    let known = MASTERS.iter().fold(Story::default(), |story, master| {
+    let known = MASTERS.iter().fold(HistoryBuilder::default(), |story, master| {
         story.served(1.0, 0.0, master, true)
     });
     assert_eq!(known.samples(10..40, true).obstacle(&check, 10.0), None);
@@ -120,7 +120,7 @@ fn an_api_server_that_is_ready_counts_a_few_seconds_after_a_fault() {
         ready: true,
     });
     for (at, expected) in [(15.25, Some(TooEarly)), (15.5, None)] {
-        let story = Story::default()
+        let story = HistoryBuilder::default()
             .fault(10.0, 10.0, action("kill"), "master3")
             .readyz(at, "master1", None);
         assert_eq!(story.obstacle(&check, 10.0), expected, "{at}");
@@ -129,7 +129,7 @@ fn an_api_server_that_is_ready_counts_a_few_seconds_after_a_fault() {
 
 #[test]
 fn members_that_quorate_cannot_reach_may_be_all_the_missing_ones() {
-    let story = Story::default().etcd(10.0, "master1", Ok(("1", 3)));
+    let story = HistoryBuilder::default().etcd(10.0, "master1", Ok(("1", 3)));
     assert_eq!(
         story.obstacle(&Check::new(EtcdIs::Healthy { members: 3 }), 10.0),
         Some(TooEarly)
@@ -149,7 +149,7 @@ fn a_member_that_leads_is_named() {
         "the etcd member on master1 leads",
         "the etcd member on master2 follows the one on master1",
     ];
-    Story::healthy().add(10.0, EventKind::Etcd(leader)).misses(
+    HistoryBuilder::healthy().add(10.0, EventKind::Etcd(leader)).misses(
         &Check::new(EtcdIs::Leaderless),
         10.0,
         &words,
@@ -162,7 +162,7 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
         on: Target::Machines(vec![name("master1")]),
         ready: true,
     });
-    let story = Story::default().readyz(10.0, "master1", None).until(20.5);
+    let story = HistoryBuilder::default().readyz(10.0, "master1", None).until(20.5);
     let reason = "the API server on master1 has not been checked since 10.0 s".to_owned();
     assert_eq!(
         judge(&check, &cluster(), &story.0, Moment::START),
@@ -185,10 +185,10 @@ fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
         latency_ms: 0.0,
         error: (!ok).then(|| "refused".to_owned()),
     };
-    let story = Story::default()
+    let story = HistoryBuilder::default()
         .samples(10..12, true)
         .add(12.0, answer("worker1", true));
-    let judged = |story: Story| {
+    let judged = |story: HistoryBuilder| {
         judge(
             &Check::new(ApiIs::Reachable),
             &local,

@@ -6,7 +6,7 @@ use quorate_model::slowness::slowness;
 use quorate_model::{App, Destination, Doubt, Moment, Probe};
 use quorate_syntax::percentage::Percentage;
 
-use super::story::with_limit;
+use super::history_builder::with_limit;
 use super::*;
 
 const SHARE: Invariant = Invariant::ErrorRateBelow(Traffic::Api, Percentage(5.0));
@@ -21,22 +21,22 @@ fn obstacle(result: Result<(), Doubt>) -> Option<Obstacle> {
 }
 
 impl Invariant {
-    fn has_worked(&self, story: &Story) -> bool {
-        with_limit(self, &story.0, 0.0, Moment::START, |it| it.has_worked()) == Judgement::True
+    fn all_clients_succeeded(&self, story: &HistoryBuilder) -> bool {
+        with_limit(self, &story.0, 0.0, Moment::START, |it| it.all_clients_succeeded()) == Judgement::True
     }
 
-    fn has_last_evidence(&self, story: &Story, ended: f64) -> Result<(), Doubt> {
+    fn require_final_observation(&self, story: &HistoryBuilder, ended: f64) -> Result<(), Doubt> {
         with_limit(self, &story.0, 0.0, Moment::from_secs(ended), |it| {
-            it.has_last_evidence()
+            it.require_final_observation()
         })
     }
 
-    pub(super) fn was_observed(&self, story: &Story, from: f64) -> Result<(), Doubt> {
+    pub(super) fn was_observed(&self, story: &HistoryBuilder, from: f64) -> Result<(), Doubt> {
         with_limit(self, &story.0, from, story.0.now, |it| it.was_observed())
     }
 }
 
-impl Story {
+impl HistoryBuilder {
     /// An acknowledged write.
     fn written(self, at: f64) -> Self {
         let write = EventKind::Write {
@@ -66,16 +66,16 @@ impl Story {
 
 #[test]
 fn a_limit_begins_with_the_first_answer_to_its_own_client() {
-    let watching = Story::default().stream(1.0, Delivers, 0.0, 0, 0);
-    let answered = Story::default().samples(1..2, true);
-    assert!(SHARE.has_worked(&answered) && !SHARE.has_worked(&watching));
-    assert!(Invariant::WatchNoneMissed.has_worked(&watching.written(2.0)));
-    assert!(!Invariant::WatchNoneMissed.has_worked(&answered.written(2.0)));
+    let watching = HistoryBuilder::default().stream(1.0, Delivers, 0.0, 0, 0);
+    let answered = HistoryBuilder::default().samples(1..2, true);
+    assert!(SHARE.all_clients_succeeded(&answered) && !SHARE.all_clients_succeeded(&watching));
+    assert!(Invariant::WatchNoneMissed.all_clients_succeeded(&watching.written(2.0)));
+    assert!(!Invariant::WatchNoneMissed.all_clients_succeeded(&answered.written(2.0)));
 }
 
 #[test]
 fn only_a_limit_on_outages_waits_for_the_end_of_an_outage() {
-    let up = Story::default()
+    let up = HistoryBuilder::default()
         .stream(0.0, Delivers, 0.0, 0, 0)
         .samples(0..42, true)
         .written(42.0);
@@ -90,12 +90,12 @@ fn only_a_limit_on_outages_waits_for_the_end_of_an_outage() {
         (Invariant::WatchNoneMissed, None),
     ] {
         assert_eq!(
-            obstacle(limit.has_last_evidence(&up, 41.0)),
+            obstacle(limit.require_final_observation(&up, 41.0)),
             None,
             "{limit}"
         );
         assert_eq!(
-            obstacle(limit.has_last_evidence(&down, 42.0)),
+            obstacle(limit.require_final_observation(&down, 42.0)),
             expected,
             "{limit}"
         );
@@ -104,13 +104,13 @@ fn only_a_limit_on_outages_waits_for_the_end_of_an_outage() {
 
 #[test]
 fn the_cluster_is_to_blame_for_too_few_latencies_only_if_requests_failed() {
-    let few = Story::default().samples(0..10, true);
+    let few = HistoryBuilder::default().samples(0..10, true);
     assert_eq!(
-        obstacle(LATENCY.has_last_evidence(&few, 0.0)),
+        obstacle(LATENCY.require_final_observation(&few, 0.0)),
         Some(TooEarly)
     );
     assert_eq!(
-        obstacle(LATENCY.has_last_evidence(&few.samples(10..11, false), 0.0)),
+        obstacle(LATENCY.require_final_observation(&few.samples(10..11, false), 0.0)),
         Some(Cluster)
     );
 }
@@ -132,7 +132,7 @@ fn a_slow_host_gets_more_time_until_an_answer_is_old() {
         );
     }
     let time = 30.0;
-    let story = Story::default()
+    let story = HistoryBuilder::default()
         .samples(99..100, true)
         .samples(100..105, false)
         .samples(105..106, true);
@@ -149,7 +149,7 @@ fn a_slow_host_gets_more_time_until_an_answer_is_old() {
 
 #[test]
 fn an_outage_names_its_own_last_error() {
-    let story = Story::default()
+    let story = HistoryBuilder::default()
         .samples(10..15, false)
         .samples(15..16, true)
         .served(16.0, 4.0, "master1", false);
@@ -163,7 +163,7 @@ fn an_outage_names_its_own_last_error() {
 #[test]
 fn the_watch_must_report_after_the_writer_has_stopped() {
     for (reported, expected) in [(9.0, Some(Quorate)), (10.0, None), (11.0, None)] {
-        let story = Story::default()
+        let story = HistoryBuilder::default()
             .stream(reported, Delivers, 0.0, 0, 0)
             .until(10.0);
         assert_eq!(
@@ -176,7 +176,7 @@ fn the_watch_must_report_after_the_writer_has_stopped() {
 
 #[test]
 fn an_audit_without_any_write_proves_nothing() {
-    let story = Story::default().audit(1.0, 0, [0; 3]);
+    let story = HistoryBuilder::default().audit(1.0, 0, [0; 3]);
     assert_eq!(
         obstacle(Invariant::WritesNoneLost(Traffic::Writes).was_observed(&story, 0.0)),
         Some(Quorate)
@@ -186,7 +186,7 @@ fn an_audit_without_any_write_proves_nothing() {
 #[test]
 fn a_client_may_pause_for_less_than_the_tolerance() {
     for (resumed, expected) in [(39.5, None), (40.0, Some(Quorate))] {
-        let story = Story::default()
+        let story = HistoryBuilder::default()
             .sample(10.0, 10.0, true)
             .sample(resumed, resumed, true)
             .samples(41..80, true);
@@ -201,7 +201,7 @@ fn a_client_may_pause_for_less_than_the_tolerance() {
 #[test]
 fn a_client_with_a_low_rate_cannot_rule_out_an_outage_between_its_requests() {
     // The outage may have lasted for almost 2 s, although it is measured as 1 s.
-    let story = Story::default()
+    let story = HistoryBuilder::default()
         .samples(0..5, true)
         .samples(5..6, false)
         .samples(6..10, true);
@@ -219,9 +219,9 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
         latency_ms: 0.0,
         error: None,
     };
-    let paused = Story::default().add(10.0, answer()).add(20.0, answer());
+    let paused = HistoryBuilder::default().add(10.0, answer()).add(20.0, answer());
     let limit = outage_below(5, Traffic::App(app));
-    let reason = |story: Story| {
+    let reason = |story: HistoryBuilder| {
         limit
             .was_observed(&story, 10.0)
             .err()
@@ -252,7 +252,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
 
 #[test]
 fn a_watch_without_errors_violates_nothing() {
-    let story = Story::default().stream(1.0, Delivers, 0.0, 0, 0);
+    let story = HistoryBuilder::default().stream(1.0, Delivers, 0.0, 0, 0);
     assert_eq!(
         final_violation(&Invariant::WatchNoneMissed, &story.0, 0.0),
         None

@@ -4,7 +4,7 @@ use quorate_model::event::{EventKind, ForcedDeletion, Ready, Window, names};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
 use quorate_model::{Effect, FaultAction, Judgement, Moment, Replicated, State};
 
-use super::story::{PODS, Story, cluster, wall};
+use super::history_builder::{PODS, HistoryBuilder, cluster, wall};
 use crate::check::object::tests::evaluate_pod;
 use crate::check::replicas::Replicas;
 use crate::check::{Check, PodsConnected, containers, judge};
@@ -17,9 +17,9 @@ const STARTED: f64 = 8.0;
 const NOW: f64 = 100.0;
 
 /// What the observers have seen 80 s after a fault.
-fn after(verb: &FaultAction) -> Story {
-    let story = Story::healthy().fault(20.0, 21.0, verb.clone(), VICTIM);
-    let reporting = |story: Story| story.lease(90.0, VICTIM, 90.0).lease(NOW, VICTIM, NOW);
+fn after(verb: &FaultAction) -> HistoryBuilder {
+    let story = HistoryBuilder::healthy().fault(20.0, 21.0, verb.clone(), VICTIM);
+    let reporting = |story: HistoryBuilder| story.lease(90.0, VICTIM, 90.0).lease(NOW, VICTIM, NOW);
     let cuts_off_kubelet = verb.has(&Effect::Unplugged)
         || verb.partitioned_from().is_some()
         || verb.blocked_ports().is_some();
@@ -54,7 +54,7 @@ fn letter(judgement: &Judgement) -> char {
     }
 }
 
-fn answer(check: &Check, story: &Story) -> char {
+fn answer(check: &Check, story: &HistoryBuilder) -> char {
     letter(&judge(check, &cluster(), &story.0, Moment::from_secs(NOW)))
 }
 
@@ -126,13 +126,13 @@ fn a_killed_pod_is_dead_until_it_has_started_again() {
     assert_eq!(answer(&PODS(), &isolated), '?');
 }
 
-fn hides_a_crash(story: &Story) -> bool {
+fn hides_a_crash(story: &HistoryBuilder) -> bool {
     let window = Window {
         from: Moment::START,
         steps_ended: story.0.now,
         to: story.0.now,
     };
-    containers::none_is_hidden(None, &[], &cluster(), &story.0, window).is_err()
+    containers::require_visible_crashes(None, &[], &cluster(), &story.0, window).is_err()
 }
 
 #[test]
@@ -198,10 +198,10 @@ fn a_forced_deletion_hides_crashes_unless_the_machine_is_off() {
 
 #[test]
 fn a_power_cut_hides_crashes_if_the_node_was_already_impaired() {
-    let isolate = |machine| Story::healthy().fault(20.0, 21.0, action("isolate"), machine);
+    let isolate = |machine| HistoryBuilder::healthy().fault(20.0, 21.0, action("isolate"), machine);
     for (story, is_hidden) in [
         (isolate(VICTIM), true),
-        (Story::healthy().runtime(20.0, VICTIM, false), true),
+        (HistoryBuilder::healthy().runtime(20.0, VICTIM, false), true),
         (isolate("master2"), false),
     ] {
         let killed = story.fault(30.0, 31.0, action("kill"), VICTIM);

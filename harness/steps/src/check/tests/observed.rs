@@ -14,7 +14,7 @@ use super::*;
 use crate::check::PodsConnected;
 use crate::fault::testing::action;
 
-impl Story {
+impl HistoryBuilder {
     pub(super) fn write(self, seq: u64, sent: f64, done: f64, acknowledged: bool) -> Self {
         let error = (!acknowledged).then(|| "etcdserver: request timed out".to_owned());
         let object = format!("w-{seq}");
@@ -128,24 +128,24 @@ impl Story {
 
 /// Whether a limit has enough requests.
 fn is_judged(invariant: &Invariant, history: &History, since: f64) -> bool {
-    super::story::with_limit(invariant, history, since, Moment::from_secs(since), |it| {
-        it.has_last_evidence().is_ok()
+    super::history_builder::with_limit(invariant, history, since, Moment::from_secs(since), |it| {
+        it.require_final_observation().is_ok()
     })
 }
 
-fn violated(invariant: &Invariant, story: &Story, since: f64) -> Option<String> {
+fn violated(invariant: &Invariant, story: &HistoryBuilder, since: f64) -> Option<String> {
     violation(invariant, &cluster(), &story.0, since)
 }
 
 #[test]
 fn members_agree_when_their_data_is_the_same_at_one_revision() {
     let check = Check::new(EtcdIs::Healthy { members: 3 });
-    let looked = |story: Story, at| {
+    let looked = |story: HistoryBuilder, at| {
         MASTERS
             .iter()
             .fold(story, |story, name| story.etcd(at, name, Ok(("1", 3))))
     };
-    let story = looked(Story::healthy(), 11.0);
+    let story = looked(HistoryBuilder::healthy(), 11.0);
     story.unknown(
         &check,
         10.5,
@@ -183,7 +183,7 @@ fn members_agree_when_their_data_is_the_same_at_one_revision() {
 #[test]
 fn etcd_is_leaderless_when_no_member_follows_a_leader() {
     let check = Check::new(EtcdIs::Leaderless);
-    Story::healthy().misses(
+    HistoryBuilder::healthy().misses(
         &check,
         10.0,
         &[
@@ -191,7 +191,7 @@ fn etcd_is_leaderless_when_no_member_follows_a_leader() {
             "master3",
         ],
     );
-    let mut story = MASTERS.iter().fold(Story::healthy(), |story, name| {
+    let mut story = MASTERS.iter().fold(HistoryBuilder::healthy(), |story, name| {
         story.etcd(10.2, name, Err("refused"))
     });
     for (at, master) in [(11.0, "master1"), (12.0, "master2"), (13.0, "master3")] {
@@ -222,7 +222,7 @@ fn etcd_is_leaderless_when_no_member_follows_a_leader() {
 #[test]
 fn etcd_is_unhealthy_only_if_too_few_members_can_be_healthy() {
     let sick = |members| !Check::new(EtcdIs::Healthy { members });
-    let unreached = Story::healthy().silent(11.0, "master3", Silence::Unreached);
+    let unreached = HistoryBuilder::healthy().silent(11.0, "master3", Silence::Unreached);
     unreached.unknown(&sick(3), 10.0, "cannot reach the etcd member on master3");
     unreached
         .clone()
@@ -240,12 +240,12 @@ fn etcd_is_unhealthy_only_if_too_few_members_can_be_healthy() {
 #[test]
 fn etcd_is_alarmed_when_one_member_says_so() {
     let check = Check::new(EtcdIs::Alarmed);
-    Story::healthy().misses(&check, 10.0, &["no etcd member has raised an alarm"]);
-    Story::healthy().unknown(&check, 10.5, "has not been checked");
-    Story::healthy()
+    HistoryBuilder::healthy().misses(&check, 10.0, &["no etcd member has raised an alarm"]);
+    HistoryBuilder::healthy().unknown(&check, 10.5, "has not been checked");
+    HistoryBuilder::healthy()
         .alarm(11.0, "master3", "NOSPACE")
         .holds(&check, 10.5);
-    let silent = MASTERS.iter().fold(Story::healthy(), |story, name| {
+    let silent = MASTERS.iter().fold(HistoryBuilder::healthy(), |story, name| {
         story.etcd(11.0, name, Err("no answer within 2s"))
     });
     silent.unknown(&check, 10.5, "no etcd member with a leader answers");
@@ -259,7 +259,7 @@ fn an_api_server_is_ready_if_it_says_so() {
             ready,
         })
     };
-    let story = Story::default().readyz(10.0, "master1", None);
+    let story = HistoryBuilder::default().readyz(10.0, "master1", None);
     story.unknown(
         &is(true),
         9.0,
@@ -308,7 +308,7 @@ fn an_api_server_is_ready_if_it_says_so() {
 #[test]
 fn the_latest_write_since_the_step_began_decides_whether_writes_are_acknowledged() {
     let check = Check::new(WritesAre::Acknowledged);
-    let story = Story::default().write(1, 9.0, 11.0, true);
+    let story = HistoryBuilder::default().write(1, 9.0, 11.0, true);
     story.unknown(
         &check,
         10.0,
@@ -326,7 +326,7 @@ fn the_latest_write_since_the_step_began_decides_whether_writes_are_acknowledged
 #[test]
 fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
     let check = Check::new(WritesAre::Stopped);
-    let story = Story::default().write(1, 9.0, 10.5, true);
+    let story = HistoryBuilder::default().write(1, 9.0, 10.5, true);
     story.unknown(&check, 10.0, "no write to the API has finished");
     let story = story.write(2, 10.5, 12.0, false);
     story.unknown(&check, 10.0, "tried for only 1.5 s");
@@ -340,7 +340,7 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
     );
     // An `expect` can wait for writes to stop.
     acknowledged.write(6, 14.0, 20.0, false).holds(&check, 10.0);
-    let late = Story::default()
+    let late = HistoryBuilder::default()
         .write(1, 9.0, 15.0, true)
         .write(2, 15.0, 15.1, false);
     late.misses(&check, 10.0, &["acknowledged 5.0 s into the step"]);
@@ -349,8 +349,8 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
 #[test]
 fn no_write_is_lost_if_an_audit_of_all_found_them() {
     let none_lost = Invariant::WritesNoneLost(Traffic::Writes);
-    let judged = |story: &Story| none_lost.was_observed(story, 0.0).is_ok();
-    let story = Story::default()
+    let judged = |story: &HistoryBuilder| none_lost.was_observed(story, 0.0).is_ok();
+    let story = HistoryBuilder::default()
         .write(1, 9.0, 9.1, true)
         .write(2, 9.5, 9.6, true);
     assert!(!judged(&story));
@@ -393,7 +393,7 @@ fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
     let check = Check::new(LeaseMoved {
         component: Service::KubeScheduler,
     });
-    let story = Story::healthy().leads(10.0, "kube-scheduler", Some("master2"));
+    let story = HistoryBuilder::healthy().leads(10.0, "kube-scheduler", Some("master2"));
     story.unknown(&check, 10.0, "no fault has been injected yet");
     story.unknown(&check, 10.5, "has not listed component leases");
     // Another machine may take the lease while the fault is being injected.
@@ -423,7 +423,7 @@ fn a_lease_has_moved_when_a_different_machine_holds_it_than_before_the_fault() {
     moved
         .fault(50.0, 51.0, action("start"), "master2")
         .holds(&check, 20.5);
-    let unheard = Story::healthy()
+    let unheard = HistoryBuilder::healthy()
         .fault(20.0, 20.5, action("kill"), "master2")
         .leads(21.0, "kube-scheduler", Some("master1"));
     unheard.unknown(
@@ -441,7 +441,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
             port,
         })
     };
-    let test = |story: Story, began, judgement| {
+    let test = |story: HistoryBuilder, began, judgement| {
         let check = connected(8080).to_string();
         let found = json!({ "machines": ["master1"] });
         story.add(
@@ -455,7 +455,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
             }),
         )
     };
-    let story = test(Story::default(), 9.0, Judgement::True);
+    let story = test(HistoryBuilder::default(), 9.0, Judgement::True);
     story.holds(&connected(8080), 9.0);
     story.unknown(
         &connected(8080),
@@ -482,7 +482,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
 
 #[test]
 fn missed_and_repeated_changes_of_a_watch_are_violations() {
-    let story = Story::default()
+    let story = HistoryBuilder::default()
         .stream(5.0, Delivers, 0.4, 0, 0)
         .stream(12.0, Cut, 0.5, 0, 0);
     let missed = |missed| story.clone().stream(13.0, Delivers, 1.5, missed, 0);
@@ -503,7 +503,7 @@ fn missed_and_repeated_changes_of_a_watch_are_violations() {
 #[test]
 fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
     let below = |seconds| Invariant::OutageBelow(Traffic::Watch, Duration::from_secs(seconds));
-    let cut = Story::default()
+    let cut = HistoryBuilder::default()
         .stream(5.0, Delivers, 0.4, 0, 0)
         .stream(12.0, Cut, 2.0, 0, 0);
     let later = cut.clone().sample(29.9, 30.0, true);
@@ -527,7 +527,7 @@ fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
 #[test]
 fn a_pause_between_writes_counts_from_the_time_the_invariants_apply() {
     let below = |seconds| Invariant::OutageBelow(Traffic::Writes, Duration::from_secs(seconds));
-    let story = Story::default()
+    let story = HistoryBuilder::default()
         .write(1, 9.9, 10.0, true)
         .write(2, 10.0, 14.0, false)
         .write(3, 14.0, 18.0, false);
@@ -557,7 +557,7 @@ fn a_write_that_hangs_when_the_steps_begin_is_a_pause_from_then_on() {
         server: None,
         error: None,
     };
-    let story = Story::default().add(5.0, write(0.0)).add(40.0, write(34.0));
+    let story = HistoryBuilder::default().add(5.0, write(0.0)).add(40.0, write(34.0));
     let client = Traffic::App(App::Client("db".to_owned(), None));
     let below = |seconds| Invariant::OutageBelow(client.clone(), Duration::from_secs(seconds));
     assert_eq!(began(&below(30), &story.0, 10.0), Some(10.0));
@@ -570,7 +570,7 @@ fn a_reused_connection_has_its_own_outages() {
         is_reused: true,
         ..quorate_model::Probe::to(quorate_model::Destination::Api)
     });
-    let answered = Story::default().add(
+    let answered = HistoryBuilder::default().add(
         9.0,
         EventKind::AppSample {
             app: app.clone(),
@@ -606,7 +606,7 @@ fn a_reused_connection_has_its_own_outages() {
 #[test]
 fn slow_writes_are_judged_at_the_end() {
     let story = |slow: u32| {
-        (0..50).fold(Story::default(), |story, seq| {
+        (0..50).fold(HistoryBuilder::default(), |story, seq| {
             let sent = 10.0 + f64::from(seq);
             story.write(
                 seq.into(),
@@ -632,7 +632,7 @@ fn slow_writes_are_judged_at_the_end() {
 
 #[test]
 fn a_violation_began_with_the_first_request_that_counts() {
-    let story = Story::default()
+    let story = HistoryBuilder::default()
         .sample(9.0, 9.5, false)
         .sample(10.0, 11.0, true);
     let story = story
@@ -663,7 +663,7 @@ fn a_violation_began_with_the_first_request_that_counts() {
     ] {
         assert_eq!(when(&invariant).as_deref(), expected, "{invariant}");
     }
-    let away = Story::default()
+    let away = HistoryBuilder::default()
         .stream(10.0, Delivers, 0.0, 0, 0)
         .stream(20.0, Delivers, 6.0, 0, 0);
     let gap = |seconds| {
@@ -681,13 +681,13 @@ fn error_rate_and_latency_are_judged_at_the_end_if_there_were_enough_requests() 
     let share = Invariant::ErrorRateBelow(Traffic::Api, Percentage(5.0));
     let latency = Invariant::LatencyBelow(Traffic::Api, Duration::from_secs(2));
     let story = |requests: usize, failed: usize, slow: usize| {
-        (0..requests).fold(Story::default(), |story, index| {
+        (0..requests).fold(HistoryBuilder::default(), |story, index| {
             let sent = 10.0 + index as f64 * 0.25;
             let took = if index >= requests - slow { 3.0 } else { 0.01 };
             story.sample(sent, sent + took, index >= failed)
         })
     };
-    let last = |invariant: &Invariant, story: &Story| final_violation(invariant, &story.0, 10.0);
+    let last = |invariant: &Invariant, story: &HistoryBuilder| final_violation(invariant, &story.0, 10.0);
     for invariant in [&share, &latency] {
         assert!(!is_judged(invariant, &story(39, 0, 0).0, 10.0));
         assert!(is_judged(invariant, &story(40, 0, 0).0, 10.0));
@@ -726,7 +726,7 @@ fn error_rate_counts_the_failed_attempts_of_an_application() {
         "http://master1:30081/".to_owned(),
     )));
     let share = Invariant::ErrorRateBelow(Traffic::App(app.clone()), Percentage(1.0));
-    let mut story = Story::healthy();
+    let mut story = HistoryBuilder::healthy();
     for index in 0..80 {
         let at = 10.25 + f64::from(index) * 0.25;
         let ok = index < 40 || index % 2 == 0;
@@ -757,7 +757,7 @@ fn error_rate_counts_the_failed_attempts_of_an_application() {
 
 #[test]
 fn the_api_is_balanced_when_each_master_has_answered_since_the_step_began() {
-    let answer = |story: Story, at: f64, ok: bool, server: Option<&str>| {
+    let answer = |story: HistoryBuilder, at: f64, ok: bool, server: Option<&str>| {
         let server = server.map(str::to_owned);
         story.add(
             at,
@@ -780,7 +780,7 @@ fn the_api_is_balanced_when_each_master_has_answered_since_the_step_began() {
         })
     };
     let story = answer(
-        answer(Story::default(), 10.05, true, Some("master1")),
+        answer(HistoryBuilder::default(), 10.05, true, Some("master1")),
         11.0,
         true,
         None,
@@ -819,12 +819,12 @@ fn the_api_is_balanced_when_each_master_has_answered_since_the_step_began() {
 
 #[test]
 fn one_acknowledged_write_does_not_hide_a_gap_of_the_watch() {
-    let reads = Story::default()
+    let reads = HistoryBuilder::default()
         .sample(9.9, 9.9, true)
         .sample(10.0, 14.0, false)
         .sample(14.0, 14.0, true);
-    let Story(mut history) = reads;
-    history.writes = Story::default().sample(10.25, 10.25, true).0.requests;
+    let HistoryBuilder(mut history) = reads;
+    history.writes = HistoryBuilder::default().sample(10.25, 10.25, true).0.requests;
     let gaps = history.watch_gaps(Moment::START, history.now);
     assert_eq!(
         Vec::from_iter(gaps.iter()),

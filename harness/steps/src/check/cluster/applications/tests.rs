@@ -4,7 +4,7 @@ use quorate_model::FaultAction;
 use quorate_model::event::{EventKind, RestartPolicy};
 
 use super::*;
-use crate::check::tests::story::{Story, cluster, name};
+use crate::check::tests::history_builder::{HistoryBuilder, cluster, name};
 use crate::fault::testing::action;
 
 /// The digit in the name of a pod is that of its master. `a1'` is a new pod with the name `a1`.
@@ -33,7 +33,7 @@ fn pod(uid: &str, state: &str) -> Pod {
     }
 }
 
-fn pause(story: Story, at: f64, pod: Pod) -> Story {
+fn pause(story: HistoryBuilder, at: f64, pod: Pod) -> HistoryBuilder {
     let pause = action("pause: { pods: app=db }");
     let machine = pod.node.unwrap();
     let pods = [(pod.pod, pod.uid)].into();
@@ -42,7 +42,7 @@ fn pause(story: Story, at: f64, pod: Pod) -> Story {
         .add(at, EventKind::PodsHit { machine, pods })
 }
 
-fn on_other_masters(story: Story, at: f64, verb: &FaultAction) -> Story {
+fn on_other_masters(story: HistoryBuilder, at: f64, verb: &FaultAction) -> HistoryBuilder {
     let story = story.fault(at, at, verb.clone(), "master2");
     story.fault(at, at, verb.clone(), "master3")
 }
@@ -52,7 +52,7 @@ fn from_master1() -> FaultAction {
 }
 
 fn history(events: &str) -> History {
-    let mut story = Story::default();
+    let mut story = HistoryBuilder::default();
     let mut at = 0.0;
     for event in events.split(", ") {
         at += 1.0;
@@ -149,13 +149,13 @@ fn a_pod_from_before_a_reboot_is_not_ready_whatever_the_api_says() {
         owner: "sh-cgi".to_owned(),
         replicas: 3,
     };
-    let rebooted = Story::healthy()
+    let rebooted = HistoryBuilder::healthy()
         .add(10.0, scale)
         .fault(20.0, 21.0, action("reboot"), "master1");
     let restarted = rebooted
         .clone()
         .pod(26.0, "sh-cgi-master1", Some("master1"), 25.0);
-    for (Story(history), works) in [(rebooted, false), (restarted, true)] {
+    for (HistoryBuilder(history), works) in [(rebooted, false), (restarted, true)] {
         let judgement = judge(&cluster(), &history);
         assert_eq!(judgement == Judgement::True, works);
     }

@@ -8,7 +8,7 @@ use quorate_model::{Judgement, Obstacle};
 use serde_json::Value as Json;
 
 /// The parser of paths is recursive, so their depth is limited.
-const MOST_BRACKETS: usize = 12;
+const MAX_BRACKETS: usize = 12;
 
 /// What an object must have.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,7 +34,7 @@ pub(super) enum WaitCondition {
 impl WaitCondition {
     /// What this says about the processes of a pod: `true` that they run, `false` that they do not
     /// serve, and `None` if it is about something else.
-    pub(super) fn claims_life(&self) -> Option<bool> {
+    pub(super) fn implies_liveness(&self) -> Option<bool> {
         let is_true = |value: &str| value.eq_ignore_ascii_case("true");
         match self {
             Self::Condition { name, status } => ["ready", "containersready"]
@@ -153,7 +153,7 @@ impl fmt::Display for WaitCondition {
 
 /// Translates a path of kubectl. There, names can have hyphens, slashes and escaped dots.
 fn query(path: &str) -> Option<String> {
-    if path.matches(['[', '(']).count() > MOST_BRACKETS {
+    if path.matches(['[', '(']).count() > MAX_BRACKETS {
         return None;
     }
     let mut query = "$".to_owned();

@@ -96,9 +96,9 @@ pub(super) fn with_limit<T>(
 
 /// Builds a history.
 #[derive(Default, Clone)]
-pub(in crate::check) struct Story(pub(in crate::check) History);
+pub(in crate::check) struct HistoryBuilder(pub(in crate::check) History);
 
-impl Story {
+impl HistoryBuilder {
     /// A healthy cluster at 10 s: all nodes Ready, leases renewed, one pod on every master, etcd
     /// agreed.
     pub(in crate::check) fn healthy() -> Self {

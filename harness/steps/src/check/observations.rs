@@ -14,7 +14,7 @@ pub const TOLERANCE: Duration = Duration::from_secs(30);
 /// often, and wait 4 s for the answer. Observers that poll a server repeat its answer every 5 s.
 pub(super) const ANSWER: Duration = Duration::from_secs(10);
 /// The same for what takes longer: a list of objects, a comparison of etcd's data, or a test.
-pub(super) const SURVEY: Duration = Duration::from_secs(25);
+pub(super) const SLOW_OBSERVATION_AGE: Duration = Duration::from_secs(25);
 
 /// The latest observation of something, if it was made since `since` and is not older than `lifetime`.
 pub(super) fn latest<'a, T>(
@@ -121,7 +121,7 @@ pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), 
     };
     // Balancers cut idle watches all the time, and they are back in a moment.
     let is_cut = listing.cut.is_some_and(|cut| history.is_older(cut, ANSWER));
-    if !is_cut && !history.is_older(at, SURVEY) {
+    if !is_cut && !history.is_older(at, SLOW_OBSERVATION_AGE) {
         return Ok(());
     }
     let obstacle = if has_failed || api_has_failed(history, at) {

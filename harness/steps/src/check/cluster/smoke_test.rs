@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::canary::{Canary, ask};
 use crate::check::app;
-use crate::check::definition::{TestContext, Tested};
+use crate::check::definition::{TestContext, TestOutcome};
 
 /// A script that prints `ADDRESS SERVICE` for each place to which a node sends the traffic of a Service.
 const SERVICE_TARGETS: &str = include_str!("service-targets.sh");
@@ -35,7 +35,7 @@ const REQUESTS_PER_MASTER: usize = 3;
 /// Fails with the judgement of a part that does not work, or could not be tried.
 type PartResult<T = ()> = Result<T, Judgement>;
 
-pub(super) struct Trial<'a> {
+pub(super) struct SmokeTest<'a> {
     context: &'a TestContext<'a>,
     survivors: Vec<&'a Machine>,
     lost: Vec<&'a Machine>,
@@ -47,7 +47,7 @@ pub(super) struct Trial<'a> {
     untried: RefCell<BTreeSet<&'static str>>,
 }
 
-impl<'a> Trial<'a> {
+impl<'a> SmokeTest<'a> {
     pub(super) fn new(
         context: &'a TestContext<'a>,
         survivors: Vec<&'a Machine>,
@@ -69,7 +69,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    pub(super) async fn run(self) -> Tested {
+    pub(super) async fn run(self) -> TestOutcome {
         let judgement = match timeout(LIMIT * slowness(), Box::pin(self.all_parts())).await {
             Ok(result) => result.err().unwrap_or(Judgement::True),
             Err(_) => self.pending.into_inner(),
