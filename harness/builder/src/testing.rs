@@ -7,7 +7,7 @@ use std::sync::Arc;
 use quorate_engine::scenario::load_topology;
 use quorate_model::record::Recorder;
 use quorate_model::{API_PORT, Cluster};
-use quorate_providers::artifact::{Kubernetes, NodeImage, Programs, Software};
+use quorate_providers::artifact::{Kubernetes, NodeImage, Binaries, Software};
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::providers;
 use quorate_providers::machine::site::{MachineSite, VmBox};
@@ -53,7 +53,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     let docker = providers::by_name("docker").expect("docker is a provider");
     let machines = BuiltMachines::new(docker, site);
     let fleet = machines.fleet(&cluster, "/the-sockets".into(), recorder.clone());
-    let programs = |version: &str| Programs {
+    let binaries = |version: &str| Binaries {
         version: version.parse().expect("the test names a version"),
         source: "a test".into(),
         folder: None,
@@ -61,12 +61,12 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     };
     let software = Software {
         kubernetes: Kubernetes {
-            programs: programs(version),
+            binaries: binaries(version),
             images: Vec::new(),
         },
-        etcd: programs("3.5.16"),
-        containerd: programs("1.7.24"),
-        coredns: Some(programs("1.8.4")),
+        etcd: binaries("3.5.16"),
+        containerd: binaries("1.7.24"),
+        coredns: Some(binaries("1.8.4")),
         crictl: None,
         calico: None,
     };

@@ -13,7 +13,7 @@ use quorate_model::event::{Phase, Verdict};
 use quorate_model::problem::Problem;
 use quorate_providers::artifact;
 use quorate_providers::artifact::{
-    ArtifactError, Calico, ImageFormat, NodeImage, Programs, SoftwareRequest,
+    ArtifactError, Calico, ImageFormat, NodeImage, Binaries, SoftwareRequest,
 };
 use quorate_providers::machine::site::VmBox;
 use quorate_providers::machine::{providers, vagrant};
@@ -181,10 +181,10 @@ fn print(
         ..
     }: &NodeImage,
 ) -> Exit {
-    let line = |name: &str, it: &Programs| format!("  {name} {} from {}\n", it.version, it.source);
+    let line = |name: &str, it: &Binaries| format!("  {name} {} from {}\n", it.version, it.source);
     let mut text = format!(
         "{reference}\n{}",
-        line("Kubernetes", &software.kubernetes.programs)
+        line("Kubernetes", &software.kubernetes.binaries)
     );
     text += &line("etcd", &software.etcd);
     text.extend(
@@ -194,11 +194,11 @@ fn print(
             .map(|coredns| line("CoreDNS", coredns)),
     );
     text.extend(software.crictl.iter().map(|crictl| line("crictl", crictl)));
-    if let Some(Calico { programs, .. }) = &software.calico {
-        text += &line("Calico", programs);
+    if let Some(Calico { binaries, .. }) = &software.calico {
+        text += &line("Calico", binaries);
         // Users need the checksum for `network-plugin: calico:VERSION@sha256:SUM`.
         text.extend(
-            programs
+            binaries
                 .sha256
                 .iter()
                 .map(|(name, sum)| format!("    {name} sha256:{sum}\n")),

@@ -121,9 +121,9 @@ fn fence(recipe: &Recipe) -> String {
 }
 
 fn load_balancer(settings: &LoadBalancer) -> String {
-    let mut parts = vec![match settings.program {
-        Some(program) if settings.on_workers => format!("{program} on each worker"),
-        Some(program) => program.to_string(),
+    let mut parts = vec![match settings.process {
+        Some(process) if settings.on_workers => format!("{process} on each worker"),
+        Some(process) => process.to_string(),
         None if settings.kube_vip.is_some() => "kube-vip".to_owned(),
         None => "keepalived without a proxy".to_owned(),
     }];

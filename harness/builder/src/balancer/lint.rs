@@ -33,7 +33,7 @@ const UNSUPPORTED: [Unsupported; 4] = [
     Unsupported {
         keywords: &["track_process"],
         reason: "does not work on the test machines",
-        fix: "use `track_script` with a `vrrp_script` that runs `pgrep -x {{ program }}`",
+        fix: "use `track_script` with a `vrrp_script` that runs `pgrep -x {{ process }}`",
     },
     Unsupported {
         keywords: &["vrrp_strict"],

@@ -63,7 +63,7 @@ impl TemplateError {
 #[derive(Debug, Clone)]
 pub struct Balancer {
     /// HAProxy or nginx, if the cluster has a proxy.
-    pub program: Option<Service>,
+    pub process: Option<Service>,
     /// The port on which the load balancer serves the API.
     pub port: u16,
     /// Whether the proxy spreads one client's connections over all masters. False without a proxy,
@@ -81,7 +81,7 @@ impl Balancer {
     /// Fails if a template cannot be rendered, or if [`lint`] rejects the result.
     pub fn of(cluster: &Cluster, settings: &LoadBalancer) -> Result<Self, TemplateError> {
         let mut balancer = Self {
-            program: settings.program,
+            process: settings.process,
             port: API_PORT,
             spreads_connections: false,
             files: BTreeMap::new(),
@@ -93,8 +93,8 @@ impl Balancer {
         for (index, machine) in cluster.balancers().enumerate() {
             let variables = |port| variables(cluster, settings, machine, index, port);
             let mut files = Vec::new();
-            if let Some((program, template)) = &proxy {
-                let file = render_proxy(*program, template, &variables(usable_ports(cluster)[0]))?;
+            if let Some((process, template)) = &proxy {
+                let file = render_proxy(*process, template, &variables(usable_ports(cluster)[0]))?;
                 balancer.port = lint::api_port(&file, usable_ports(cluster))?;
                 lint::require_all_masters(&file, cluster)?;
                 balancer.spreads_connections = !lines::prefers_one_server(&file.text);
@@ -160,12 +160,12 @@ pub fn settings_in_use(settings: &LoadBalancer) -> BTreeMap<String, String> {
 
 /// The proxy and its template, or `None` if the virtual IP leads directly to an API server.
 fn proxy_template(settings: &LoadBalancer) -> Option<(Service, Arc<Source>)> {
-    let program = settings.program?;
-    let template = settings.file.clone().unwrap_or_else(|| match program {
+    let process = settings.process?;
+    let template = settings.file.clone().unwrap_or_else(|| match process {
         Service::Nginx => built_in(include_str!("templates/nginx.conf")),
         _ => built_in(include_str!("templates/haproxy.cfg")),
     });
-    Some((program, template))
+    Some((process, template))
 }
 
 fn built_in(text: &str) -> Arc<Source> {
@@ -173,17 +173,17 @@ fn built_in(text: &str) -> Arc<Source> {
 }
 
 fn render_proxy(
-    program: Service,
+    process: Service,
     template: &Arc<Source>,
     variables: &Value,
 ) -> Result<ConfigFile, TemplateError> {
-    let path = match program {
+    let path = match process {
         Service::Nginx => "/etc/nginx/nginx.conf",
         _ => "/etc/haproxy/haproxy.cfg",
     };
     let mut file = ConfigFile::render(template, variables, path, "644")?;
     lint::reject_unsupported(&file)?;
-    if program == Service::Nginx && !lines::loads_stream_module(&file.text) {
+    if process == Service::Nginx && !lines::loads_stream_module(&file.text) {
         // Sharing the first line keeps the line numbers in nginx's messages correct.
         file.text = format!("{LOAD_STREAM_MODULE} {}", file.text);
     }
@@ -243,7 +243,7 @@ fn variables(
         interface => INTERFACE,
         network => cluster.network.to_string(),
         prefix_length => cluster.network.prefix_len(),
-        program => settings.program.unwrap_or(Service::KubeApiserver).as_str(),
+        process => settings.process.unwrap_or(Service::KubeApiserver).as_str(),
         ..settings.settings.clone()
     }
 }

@@ -22,12 +22,12 @@ fn cluster(topology: &str, files: &[(&str, &str)]) -> (Cluster, LoadBalancer) {
         let found = files.iter().filter(move |(name, _)| name.ends_with(suffix));
         found.map(|(name, text)| Source::new(Path::new(name), text))
     };
-    for (name, program) in [
+    for (name, process) in [
         ("nginx.conf", Service::Nginx),
         ("haproxy.cfg", Service::Haproxy),
     ] {
         if let Some(file) = named(name).next() {
-            settings.program = Some(program);
+            settings.process = Some(process);
             settings.file = Some(file);
         }
     }

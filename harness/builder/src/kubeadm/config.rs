@@ -120,7 +120,7 @@ pub(super) fn join(provisioner: &Provisioner, machine: &Machine, ca_hash: &str) 
 
 fn common(provisioner: &Provisioner, machine: &Machine) -> Value {
     context! {
-        version => provisioner.image.software.kubernetes.programs.version.to_string(),
+        version => provisioner.image.software.kubernetes.binaries.version.to_string(),
         etcd_tag => provisioner.image.software.etcd.version.to_string(),
         coredns_tag => provisioner.image.software.coredns.as_ref().map(|coredns| coredns.version.to_string()),
         cri_socket => CRI_SOCKET,

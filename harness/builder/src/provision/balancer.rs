@@ -20,8 +20,8 @@ const BACKEND_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Configures and starts the balancers, and waits until they listen.
 pub(super) async fn start(provisioner: &Provisioner) -> Result {
-    if let Some(program) = &provisioner.recipe.load_balancer.kube_vip {
-        return kube_vip(provisioner, provisioner.first_master(), program).await;
+    if let Some(binary) = &provisioner.recipe.load_balancer.kube_vip {
+        return kube_vip(provisioner, provisioner.first_master(), binary).await;
     }
     let start_one = async |machine: &Machine| {
         let files = &provisioner.balancer.files[&machine.name];
@@ -49,10 +49,10 @@ async fn start_on(provisioner: &Provisioner, machine: &Machine, files: &[ConfigF
         };
         provisioner.upload(machine, path, mode, &text).await?;
     }
-    let proxy = provisioner.balancer.program.map(Service::as_str);
-    if let Some(program) = proxy {
-        confine(provisioner, machine, program).await?;
-        let args = [program, &provisioner.balancer.port.to_string()];
+    let proxy = provisioner.balancer.process.map(Service::as_str);
+    if let Some(process) = proxy {
+        confine(provisioner, machine, process).await?;
+        let args = [process, &provisioner.balancer.port.to_string()];
         provisioner
             .script(machine, "balancer", include_str!("balancer.sh"), &args)
             .await?;
@@ -83,7 +83,7 @@ pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
         recipe,
         ..
     } = provisioner;
-    let (Some(program), Some(_)) = (balancer.program, &recipe.load_balancer.file) else {
+    let (Some(process), Some(_)) = (balancer.process, &recipe.load_balancer.file) else {
         return Ok(());
     };
     if !balancer.spreads_connections {
@@ -105,7 +105,7 @@ pub(super) async fn verify_backends(provisioner: &Provisioner) -> Result {
             false => machine.ip.to_string(),
         };
         let mut args = vec![
-            program.as_str(),
+            process.as_str(),
             address.as_str(),
             port.as_str(),
             seconds.as_str(),
@@ -212,7 +212,7 @@ async fn confine(provisioner: &Provisioner, machine: &Machine, unit: &str) -> Re
         unit,
         port,
         redirect => provisioner.cluster.has_local_balancers() && port != API_PORT,
-        program => provisioner.balancer.program.map(Service::as_str),
+        process => provisioner.balancer.process.map(Service::as_str),
         network => provisioner.cluster.network.to_string(),
         pod_subnet => provisioner.recipe.kubernetes.pod_subnet.to_string(),
     };
@@ -239,16 +239,16 @@ async fn detour(provisioner: &Provisioner, verb: &str, title: &str) -> Result {
 /// Does what needs an API server on the masters that have joined: starts kube-vip there, or ends
 /// their detour.
 pub(super) async fn extend(provisioner: &Provisioner) -> Result {
-    let Some(program) = &provisioner.recipe.load_balancer.kube_vip else {
+    let Some(binary) = &provisioner.recipe.load_balancer.kube_vip else {
         return detour(provisioner, "end", "reach the API at localhost").await;
     };
     let others = provisioner.cluster.masters().skip(1);
-    try_join_all(others.map(|master| kube_vip(provisioner, master, program)))
+    try_join_all(others.map(|master| kube_vip(provisioner, master, binary)))
         .await
         .map(drop)
 }
 
-async fn kube_vip(provisioner: &Provisioner, master: &Machine, program: &Path) -> Result {
+async fn kube_vip(provisioner: &Provisioner, master: &Machine, binary: &Path) -> Result {
     let work = |_| async {
         let install = [
             "install",
@@ -261,7 +261,7 @@ async fn kube_vip(provisioner: &Provisioner, master: &Machine, program: &Path) -
             .fleet
             .ssh(&master.name)?
             .command(install)
-            .stdin_file(program)
+            .stdin_file(binary)
             .output()
             .await?;
         let [address, own] = [provisioner.api_address().ip(), &master.ip].map(ToString::to_string);

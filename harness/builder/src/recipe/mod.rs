@@ -80,7 +80,7 @@ pub struct LoadBalancer {
     /// HAProxy's settings, by the names of the template's variables.
     pub settings: minijinja::Value,
     /// HAProxy or nginx. Without one, the virtual address leads straight to an API server.
-    pub program: Option<Service>,
+    pub process: Option<Service>,
     /// The user's configuration template for that program.
     pub file: Option<Arc<Source>>,
     /// The user's keepalived templates: one file for all balancers, or one for each.
@@ -93,7 +93,7 @@ pub struct LoadBalancer {
 
 impl LoadBalancer {
     pub(crate) fn kind(&self) -> BalancerKind {
-        match self.program {
+        match self.process {
             _ if self.kube_vip.is_some() => BalancerKind::KubeVip,
             Some(_) if self.on_workers => BalancerKind::ProxyOnWorkers,
             Some(_) => BalancerKind::Proxy,
@@ -103,7 +103,7 @@ impl LoadBalancer {
 
     /// Whether the masters run keepalived without a proxy.
     pub(crate) fn is_keepalived_alone(&self) -> bool {
-        self.program.is_none() && !self.keepalived.is_empty()
+        self.process.is_none() && !self.keepalived.is_empty()
     }
 
     /// All files of the user.

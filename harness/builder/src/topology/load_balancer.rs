@@ -157,12 +157,12 @@ pub(super) fn decode(
     let on_workers = fields
         .read("on", problems, |n, p| ON.decode(n, p))
         .is_some();
-    let program = proxy(node, on_workers, scope);
-    scope.balancer = program;
+    let process = proxy(node, on_workers, scope);
+    scope.balancer = process;
     let balancer = LoadBalancer {
         settings,
-        program,
-        file: program.and_then(|it| fields.read(it.as_str(), problems, decode_file)),
+        process,
+        file: process.and_then(|it| fields.read(it.as_str(), problems, decode_file)),
         keepalived: fields
             .read("keepalived", problems, decode_keepalived)
             .unwrap_or_default(),

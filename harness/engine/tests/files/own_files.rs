@@ -80,7 +80,7 @@ const ALONE: &str = "load-balancer: { keepalived: k.conf }";
 fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
     let haproxy = "listen api\n mode tcp\n bind :8443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check\n{% endfor %}";
     let folder = keepalived("curl -k https://localhost:6443").with("h.cfg", haproxy);
-    for (keys, program, port) in [
+    for (keys, process, port) in [
         (ALONE, None, 6443),
         (
             "load-balancer: { keepalived: k.conf, haproxy: h.cfg }",
@@ -92,7 +92,7 @@ fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
         let cluster = folder.load(keys, STEP).unwrap().scenario.cluster;
         let balancer =
             Balancer::of(&cluster, &Recipe::of(&cluster).unwrap().load_balancer).unwrap();
-        assert_eq!((balancer.program, balancer.port), (program, port), "{keys}");
+        assert_eq!((balancer.process, balancer.port), (process, port), "{keys}");
     }
 }
 
@@ -168,7 +168,7 @@ fn the_manifests_of_a_folder_are_installed_in_order() {
 fn kube_vip_is_a_file_in_the_repository() {
     const KEYS: &str = "load-balancer: { kube-vip: program }";
     let inside = Folder::new().with("program", "");
-    assert_eq!(inside.recipe(KEYS).load_balancer.program, None);
+    assert_eq!(inside.recipe(KEYS).load_balancer.process, None);
 
     let other = Folder::new();
     assert_one(&other.errors(KEYS), "there is no file");

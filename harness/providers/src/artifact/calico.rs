@@ -13,7 +13,7 @@ use super::context::Context;
 use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::images::archive;
-use super::release::{Programs, RemoteRelease};
+use super::release::{Binaries, RemoteRelease};
 use super::source::{Component, SoftwareSource, upstream_url, user_folder};
 use super::{cache, download, parse_version};
 
@@ -34,7 +34,7 @@ const SPACE: u64 = 4 << 30;
 pub struct Calico {
     /// Its version, source, folder and checksums: of the archive, or of all files if a user
     /// unpacked it.
-    pub programs: Programs,
+    pub binaries: Binaries,
     /// The file `calico.yaml`.
     pub manifest: PathBuf,
     /// The images that the manifest uses.
@@ -163,7 +163,7 @@ async fn in_folder(
     let version = parse_version(&release.version)
         .ok_or_else(|| ArtifactError::Unavailable("has no version".into()))?;
     Ok(Calico {
-        programs: Programs {
+        binaries: Binaries {
             version,
             source,
             folder: Some(folder),
@@ -189,7 +189,7 @@ fn in_cache(folder: &Path, release: &CalicoRelease) -> Option<Calico> {
     let source = cache::origin(folder).ok()?;
     let sha256 = [(archive_name(&release.version), checksum)].into();
     Some(Calico {
-        programs: Programs {
+        binaries: Binaries {
             version,
             source,
             folder: Some(folder.to_owned()),

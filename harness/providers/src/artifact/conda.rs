@@ -31,7 +31,7 @@ pub(super) fn client() -> Result<&'static str> {
 pub(super) async fn install(
     component: &str,
     packages: &[String],
-    programs: &[&str],
+    binaries: &[&str],
     context: &Context,
     version: impl AsyncFnOnce(&Path) -> Result<Version>,
 ) -> Result<PathBuf> {
@@ -55,7 +55,7 @@ pub(super) async fn install(
         work,
         cancel,
     };
-    download.copy_programs(programs, &kept).await?;
+    download.copy_binaries(binaries, &kept).await?;
     let release = folder.join(format!("{CHANNEL}-v{}", version(&kept).await?));
     match keep(&kept, &release, CHANNEL) {
         Err(error) if !release.is_dir() => Err(error),
@@ -73,7 +73,7 @@ struct Download<'a> {
 }
 
 impl Download<'_> {
-    async fn copy_programs(&self, programs: &[&str], to: &Path) -> Result<()> {
+    async fn copy_binaries(&self, binaries: &[&str], to: &Path) -> Result<()> {
         let environment = self.work.join("environment");
         let create = Command::new(self.client)
             .args(["create", "--yes", "--quiet", "--override-channels"])
@@ -83,7 +83,7 @@ impl Download<'_> {
             .env("CONDA_PKGS_DIRS", self.work.join("packages"))
             .deadline(DEADLINE);
         self.run("download", create).await?;
-        self.copy(programs, &environment.join("bin"), to).await?;
+        self.copy(binaries, &environment.join("bin"), to).await?;
         // Clients keep a list of all environments.
         let remove = Command::new(self.client)
             .args(["env", "remove", "--yes", "--quiet", "--prefix"])
@@ -91,11 +91,11 @@ impl Download<'_> {
         self.run("remove the environment of", remove).await
     }
 
-    async fn copy(&self, programs: &[&str], from: &Path, to: &Path) -> Result<()> {
+    async fn copy(&self, binaries: &[&str], from: &Path, to: &Path) -> Result<()> {
         let install = Command::new("install")
             .args(["-D", "-m", "755", "-t"])
             .arg(to)
-            .args(programs.iter().map(|name| from.join(name)));
+            .args(binaries.iter().map(|name| from.join(name)));
         self.run("copy the programs of", install).await
     }
 

@@ -12,7 +12,7 @@ use super::cache::Cache;
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 use super::kubernetes::{Kubernetes, UPSTREAM, release};
-use super::programs::{ETCD, RequiredVersion};
+use super::binaries::{ETCD, RequiredVersion};
 use super::source::{SoftwareSource, obtain, upstream_url};
 use super::{cache, conda, download};
 
@@ -190,7 +190,7 @@ async fn downloaded(
     )
     .await
     {
-        Ok(_) => Ok(Some(kubernetes.programs.version.into())),
+        Ok(_) => Ok(Some(kubernetes.binaries.version.into())),
         Err(ArtifactError::Unavailable(_)) => Ok(None),
         Err(error) => Err(error),
     }

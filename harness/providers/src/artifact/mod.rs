@@ -12,7 +12,7 @@ pub(crate) mod error;
 pub mod images;
 mod kubernetes;
 pub(crate) mod node;
-mod programs;
+mod binaries;
 mod release;
 mod script;
 mod source;
@@ -39,8 +39,8 @@ pub use self::error::ArtifactError;
 use self::error::Result;
 pub use self::kubernetes::Kubernetes;
 pub use self::node::ImageFormat;
-use self::programs::RequiredVersion;
-pub use self::release::Programs;
+use self::binaries::RequiredVersion;
+pub use self::release::Binaries;
 pub use self::script::check_root;
 pub use self::source::SoftwareSource;
 use self::source::obtain;
@@ -116,7 +116,7 @@ impl SoftwareRequest {
             SoftwareSource::Cache,
             SoftwareSource::Upstream,
         ];
-        let etcd = programs::etcd(&kubernetes, &self.sources.etcd, context).await?;
+        let etcd = binaries::etcd(&kubernetes, &self.sources.etcd, context).await?;
         let containerd = RequiredVersion::containerd(&kubernetes);
         let containerd = obtain(
             &containerd,
@@ -125,8 +125,8 @@ impl SoftwareRequest {
         )
         .await?;
         let coredns =
-            programs::coredns(&kubernetes, &self.sources.coredns, self.dns, context).await?;
-        let crictl = programs::crictl(&kubernetes, &self.sources.crictl, context).await?;
+            binaries::coredns(&kubernetes, &self.sources.coredns, self.dns, context).await?;
+        let crictl = binaries::crictl(&kubernetes, &self.sources.crictl, context).await?;
         let calico = match &self.calico {
             Some(release) => {
                 let default = [SoftwareSource::Cache, SoftwareSource::Upstream];
@@ -158,23 +158,23 @@ pub struct Software {
     /// The Kubernetes that the cluster starts with.
     pub kubernetes: Kubernetes,
     /// The programs of etcd.
-    pub etcd: Programs,
+    pub etcd: Binaries,
     /// The container runtime.
-    pub containerd: Programs,
+    pub containerd: Binaries,
     /// The DNS, unless the cluster has none.
-    pub coredns: Option<Programs>,
+    pub coredns: Option<Binaries>,
     /// The real crictl, unless machines have the stand-in.
-    pub crictl: Option<Programs>,
+    pub crictl: Option<Binaries>,
     /// The network plugin, unless a bridge connects the pods.
     pub calico: Option<Calico>,
 }
 
 impl Software {
     /// All programs, with their names in events.
-    fn programs(&self) -> impl Iterator<Item = (&'static str, &Programs)> {
-        let calico = self.calico.as_ref().map(|calico| &calico.programs);
+    fn binaries(&self) -> impl Iterator<Item = (&'static str, &Binaries)> {
+        let calico = self.calico.as_ref().map(|calico| &calico.binaries);
         let always = [
-            ("kubernetes", &self.kubernetes.programs),
+            ("kubernetes", &self.kubernetes.binaries),
             ("etcd", &self.etcd),
             ("containerd", &self.containerd),
         ];
@@ -219,7 +219,7 @@ pub struct NodeImage {
     /// The bundle with the Kubernetes that the cluster is upgraded to, if it is.
     pub next: Option<PathBuf>,
     /// The programs of that Kubernetes.
-    pub upgrade: Option<Programs>,
+    pub upgrade: Option<Binaries>,
 }
 
 impl NodeImage {
@@ -243,13 +243,13 @@ pub async fn node_image(
     cancel: &CancellationToken,
 ) -> Result<NodeImage> {
     let context = &Context::new(Cache::of_user()?.create()?, recorder, cancel);
-    let record = |name: &str, programs: &Programs, wanted| {
-        let Programs {
+    let record = |name: &str, binaries: &Binaries, wanted| {
+        let Binaries {
             version,
             source,
             sha256,
             ..
-        } = programs.clone();
+        } = binaries.clone();
         recorder.record(EventKind::Artifact(Artifact {
             name: name.into(),
             version: version.to_string(),
@@ -265,16 +265,16 @@ pub async fn node_image(
         let [old, new] = upgrade.software(request, software, context).await?;
         let (reference, _) = get_or_build(ImageFormat::Bundle, &new, context).await?;
         next = Some(ImageFormat::Bundle.file(&reference, &context.cache));
-        record("kubernetes-upgrade", &new.kubernetes.programs, None);
+        record("kubernetes-upgrade", &new.kubernetes.binaries, None);
         if new.etcd != old.etcd {
             record("etcd-upgrade", &new.etcd, None);
         }
         software = old;
-        upgraded_to = Some(new.kubernetes.programs);
+        upgraded_to = Some(new.kubernetes.binaries);
     }
     let (reference, checksum) = get_or_build(form, &software, context).await?;
-    for (name, programs) in software.programs() {
-        record(name, programs, request.unmet(name, &software));
+    for (name, binaries) in software.binaries() {
+        record(name, binaries, request.unmet(name, &software));
     }
     recorder.record(EventKind::Artifact(Artifact {
         name: form.title().replace(' ', "-"),
@@ -287,7 +287,7 @@ pub async fn node_image(
         source: format!(
             "Debian {} and Kubernetes {}",
             apt::MACHINES,
-            software.kubernetes.programs.version
+            software.kubernetes.binaries.version
         ),
         sha256: [(reference.clone(), checksum)].into(),
     }));

@@ -12,7 +12,7 @@ use super::error::{ArtifactError, Result};
 
 /// The programs of one release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Programs {
+pub struct Binaries {
     /// Its version, e.g. `3.6.8`.
     pub version: Version,
     /// Where it came from, as reports show it.

@@ -243,7 +243,7 @@ pub(super) mod tests {
 
     use super::*;
     use crate::artifact::cache::Cache;
-    use crate::artifact::kubernetes::tests::{fake_programs, wanted};
+    use crate::artifact::kubernetes::tests::{fake_binaries, wanted};
 
     pub(in crate::artifact) fn context(cache: &Cache) -> Context {
         Context::new(
@@ -325,9 +325,9 @@ pub(super) mod tests {
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");
         let new = temp.path().join("new");
-        fake_programs(&old, "1.33.2");
-        fake_programs(&new, "1.31.2");
-        fake_programs(
+        fake_binaries(&old, "1.33.2");
+        fake_binaries(&new, "1.31.2");
+        fake_binaries(
             &cache.folder("kubernetes").join("mirror-x-v1.31.2"),
             "1.31.2",
         );
@@ -342,7 +342,7 @@ pub(super) mod tests {
             (wanted("1.31.2"), &new),
         ] {
             let found = obtain_from(&sources, &wanted, &cache).await.unwrap();
-            assert_eq!(found.programs.folder.as_ref(), Some(folder));
+            assert_eq!(found.binaries.folder.as_ref(), Some(folder));
         }
     }
 
@@ -351,7 +351,7 @@ pub(super) mod tests {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
         let old = temp.path().join("old");
-        fake_programs(&old, "1.33.2");
+        fake_binaries(&old, "1.33.2");
         let sources = [
             SoftwareSource::Folder(old),
             SoftwareSource::Folder("/nonexistent".into()),

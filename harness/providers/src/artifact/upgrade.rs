@@ -6,9 +6,9 @@ use semver::Version;
 
 use super::context::Context;
 use super::error::{ArtifactError, Result};
-use super::programs::RequiredVersion;
+use super::binaries::RequiredVersion;
 use super::source::try_all;
-use super::{Programs, Software, SoftwareRequest, SoftwareSource, or_default};
+use super::{Binaries, Software, SoftwareRequest, SoftwareSource, or_default};
 
 /// Older members cannot be upgraded to etcd 3.6: <https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/>.
 const BEFORE_ETCD_3_6: Version = Version::new(3, 5, 26);
@@ -77,7 +77,7 @@ async fn etcd(
     new: &Software,
     sources: &[SoftwareSource],
     context: &Context,
-) -> Result<[Programs; 2]> {
+) -> Result<[Binaries; 2]> {
     let sources = or_default(
         sources,
         &[

@@ -6,7 +6,7 @@ use std::io::IsTerminal;
 use quorate_builder::recipe::Recipe;
 use quorate_engine::failure::{Failure, Result, broken, end, stopped};
 use quorate_model::event::{self, EventKind, Phase};
-use quorate_providers::artifact::{self, ImageFormat, NodeImage, Programs};
+use quorate_providers::artifact::{self, ImageFormat, NodeImage, Binaries};
 use quorate_providers::machine::approval::Approval;
 use quorate_providers::machine::host::Host;
 use quorate_providers::machine::provider::Provider;
@@ -80,7 +80,7 @@ pub(super) async fn software(
     let image = artifact::node_image(format, &request, &context.recorder, cancel).await;
     let image = image.map_err(|error| stopped(&error, cancel))?;
 
-    render(context, Some(&image.software.kubernetes.programs)).await?;
+    render(context, Some(&image.software.kubernetes.binaries)).await?;
     if format == ImageFormat::Image
         && let Some(warning) = context.workloads.check_for_containers().map_err(broken)?
     {
@@ -95,7 +95,7 @@ pub(super) async fn software(
 }
 
 /// Renders the workloads, for this Kubernetes if Quorate builds the cluster.
-pub(super) async fn render(context: &mut Context, kubernetes: Option<&Programs>) -> Result<()> {
+pub(super) async fn render(context: &mut Context, kubernetes: Option<&Binaries>) -> Result<()> {
     let takes_time = context
         .scenario
         .workload_parts()

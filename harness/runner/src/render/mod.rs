@@ -11,7 +11,7 @@ use quorate_engine::scenario::Scenario;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::source::{Placed, Source};
 use quorate_model::{Chart, ImageName, Manifest, Object, Workload, WorkloadPart, WorkloadSource};
-use quorate_providers::artifact::Programs;
+use quorate_providers::artifact::Binaries;
 use quorate_remote::process::{Command, ProcessError};
 use quorate_syntax::workload::manifest;
 use quorate_syntax::{Problems, yaml};
@@ -40,21 +40,21 @@ pub(crate) struct Workloads {
     /// The parts of the scenario's, which are removed at its end.
     pub(crate) own: Vec<RenderedPart>,
     /// The folder with the `kubectl` that fits the cluster, if this host has one.
-    pub(crate) programs: Option<PathBuf>,
+    pub(crate) binaries: Option<PathBuf>,
 }
 
 impl Workloads {
     /// Renders the workloads of a scenario. `kubernetes` is that of a cluster that Quorate builds.
     pub(crate) async fn render(
         scenario: &Scenario,
-        kubernetes: Option<&Programs>,
+        kubernetes: Option<&Binaries>,
         cancel: &CancellationToken,
     ) -> Result<Self, Error> {
         let renderer = Renderer { kubernetes, cancel };
         Ok(Self {
             shared: renderer.all(&scenario.cluster.workload).await?,
             own: renderer.all(&scenario.workload).await?,
-            programs: kubernetes.and_then(|programs| programs.folder.clone()),
+            binaries: kubernetes.and_then(|binaries| binaries.folder.clone()),
         })
     }
 
@@ -125,7 +125,7 @@ fn digest(parts: &[RenderedPart]) -> String {
 }
 
 struct Renderer<'a> {
-    kubernetes: Option<&'a Programs>,
+    kubernetes: Option<&'a Binaries>,
     cancel: &'a CancellationToken,
 }
 
@@ -162,8 +162,8 @@ impl Renderer<'_> {
     }
 
     async fn kustomize(&self, folder: &Path) -> Result<String, Error> {
-        let programs = self.kubernetes.and_then(|it| it.folder.as_deref());
-        self.print(kubectl(programs).arg("kustomize").arg(folder))
+        let binaries = self.kubernetes.and_then(|it| it.folder.as_deref());
+        self.print(kubectl(binaries).arg("kustomize").arg(folder))
             .await
     }
 
@@ -183,7 +183,7 @@ impl Renderer<'_> {
         }
         let version = self
             .kubernetes
-            .map(|programs| format!("--kube-version={}", programs.version));
+            .map(|binaries| format!("--kube-version={}", binaries.version));
         let template = helm(Path::new("/dev/null"), part)
             .args(["template", "--include-crds"])
             .args(version)
@@ -244,8 +244,8 @@ fn add_files(path: &Path, hash: &mut Sha256) -> std::io::Result<()> {
 }
 
 /// `kubectl` on this host: the one in a folder, or else the user's.
-pub(crate) fn kubectl(programs: Option<&Path>) -> Command {
-    Command::new(programs.unwrap_or(Path::new("")).join("kubectl"))
+pub(crate) fn kubectl(binaries: Option<&Path>) -> Command {
+    Command::new(binaries.unwrap_or(Path::new("")).join("kubectl"))
 }
 
 /// These variables would lead Helm to another cluster, whatever `KUBECONFIG` says.

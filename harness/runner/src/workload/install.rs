@@ -293,7 +293,7 @@ impl<'a> Installer<'a> {
 
     fn shell(&self, command: &str, folder: &Path) -> Result<Command> {
         let inherited = std::env::var_os("PATH").unwrap_or_default();
-        let path = std::env::split_paths(&inherited).chain(self.testbed.workloads.programs.clone());
+        let path = std::env::split_paths(&inherited).chain(self.testbed.workloads.binaries.clone());
         let path = std::env::join_paths(path).map_err(broken)?;
         let shell = procedure::strict_on_host(self.testbed, command, folder)?;
         Ok(self.on_host(shell).env("PATH", path))

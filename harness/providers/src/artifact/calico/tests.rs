@@ -90,12 +90,12 @@ async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_ke
     let calico = obtain_from(&sources, &wanted(None), &cache).await.unwrap();
     assert_eq!(
         (
-            calico.programs.version.to_string().as_str(),
-            &calico.programs.sha256
+            calico.binaries.version.to_string().as_str(),
+            &calico.binaries.sha256
         ),
         (VERSION, &[(archive_name(VERSION), sum.clone())].into())
     );
-    let folder = calico.programs.folder.clone().unwrap();
+    let folder = calico.binaries.folder.clone().unwrap();
     let names: Vec<_> = calico
         .images
         .iter()
@@ -201,7 +201,7 @@ async fn damaged_folders_in_the_cache_are_replaced() {
         .await
         .unwrap();
     assert_eq!(
-        (calico.images.len(), calico.programs.folder),
+        (calico.images.len(), calico.binaries.folder),
         (2, Some(folder.join(name)))
     );
     assert_eq!(site.asked_for(".tgz").len(), 1);
@@ -240,7 +240,7 @@ async fn an_unpacked_release_is_used_where_it_is() {
         .await
         .unwrap();
     assert_eq!(
-        calico.programs.sha256.keys().collect::<Vec<_>>(),
+        calico.binaries.sha256.keys().collect::<Vec<_>>(),
         ["calico-cni.tar", "calico-node.tar", "calico.yaml"]
     );
     let pinned = wanted(Some(&"0".repeat(64)));

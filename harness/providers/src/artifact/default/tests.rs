@@ -3,8 +3,8 @@ use std::net::TcpListener;
 use super::*;
 use crate::artifact::cache::site_name;
 use crate::artifact::download::testing::Site;
-use crate::artifact::kubernetes::tests::fake_programs;
-use crate::artifact::programs::tests::fake_etcd;
+use crate::artifact::kubernetes::tests::fake_binaries;
+use crate::artifact::binaries::tests::fake_etcd;
 use crate::artifact::source::tests::context;
 
 /// The address of a site that has the newest release, or that refuses connections.
@@ -54,7 +54,7 @@ async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) 
                 } else {
                     origin.to_owned()
                 };
-                fake_programs(
+                fake_binaries(
                     &cache
                         .folder("kubernetes")
                         .join(format!("{origin}-v{version}")),

@@ -10,10 +10,10 @@ use flate2::write::GzEncoder;
 
 /// An archive with these programs.
 pub(in crate::artifact) fn archive(
-    programs: impl IntoIterator<Item = (String, String)>,
+    binaries: impl IntoIterator<Item = (String, String)>,
 ) -> Vec<u8> {
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
-    for (path, content) in programs {
+    for (path, content) in binaries {
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
         header.set_mode(0o755);

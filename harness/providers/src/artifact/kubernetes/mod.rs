@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::context::Context;
 use super::download::checksums;
 use super::error::{ArtifactError, Result};
-use super::release::Programs;
+use super::release::Binaries;
 use super::source::{Component, SoftwareSource, require_files, upstream_url, user_folder};
 use super::{cache, conda, parse_version};
 
@@ -21,7 +21,7 @@ use super::{cache, conda, parse_version};
 pub(super) const UPSTREAM: &str = "https://dl.k8s.io";
 
 /// The programs that machines and their container images contain.
-const PROGRAMS: [&str; 7] = [
+const BINARIES: [&str; 7] = [
     "kubeadm",
     "kubelet",
     "kubectl",
@@ -38,7 +38,7 @@ const WORKLOAD_IMAGE: &str = "docker.io/hectorvido/sh-cgi:latest";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kubernetes {
     /// Its programs, such as kubeadm and kubelet.
-    pub programs: Programs,
+    pub binaries: Binaries,
     /// The container images that kubeadm needs, and that of the workload.
     pub images: Vec<String>,
 }
@@ -88,10 +88,10 @@ impl Component for Wanted {
 
 /// Uses a folder of the user, without copying it.
 async fn in_folder(path: &Path, wanted: &Wanted, context: &Context) -> Result<Kubernetes> {
-    require_files(path, &PROGRAMS)?;
+    require_files(path, &BINARIES)?;
     let (path, source) = user_folder(path)?;
     let kubernetes = Kubernetes::inspect(&path, source, &context.cancel).await?;
-    match &kubernetes.programs.version {
+    match &kubernetes.binaries.version {
         version if is_wanted(wanted, version) => Ok(kubernetes),
         version => Err(ArtifactError::Unavailable(format!("has {version}"))),
     }
@@ -136,19 +136,19 @@ async fn from_conda(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     }
     let packages =
         ["kubernetes-server", "kubernetes-client"].map(|name| format!("{name}={version}"));
-    let version = async |programs: &Path| ask_version(programs, &context.cancel).await;
-    conda::install("kubernetes", &packages, &PROGRAMS, context, version).await
+    let version = async |binaries: &Path| ask_version(binaries, &context.cancel).await;
+    conda::install("kubernetes", &packages, &BINARIES, context, version).await
 }
 
 impl Kubernetes {
     /// What its minor release needs.
     pub fn release(&self) -> &'static Release {
-        Release::of(&self.programs.version).expect("other versions are refused when they are found")
+        Release::of(&self.binaries.version).expect("other versions are refused when they are found")
     }
 
     /// Whether it was downloaded from the project's own site, now or earlier.
     pub(super) fn is_from_upstream(&self) -> bool {
-        self.programs.source == upstream_url(UPSTREAM)
+        self.binaries.source == upstream_url(UPSTREAM)
     }
 
     /// The version of an image that kubeadm needs. Tags of etcd also have a build number, as in
@@ -169,7 +169,7 @@ impl Kubernetes {
     pub(super) async fn in_cache(folder: &Path, cancel: &CancellationToken) -> Result<Self> {
         let inspect = async { Self::inspect(folder, cache::origin(folder)?, cancel).await };
         let mut kubernetes = cache::remembered(&folder.join("kubernetes.json"), inspect).await?;
-        kubernetes.programs.folder = Some(folder.to_owned());
+        kubernetes.binaries.folder = Some(folder.to_owned());
         Ok(kubernetes)
     }
 
@@ -182,9 +182,9 @@ impl Kubernetes {
             ));
         }
         let images = ask_images(folder, &version, cancel).await?;
-        let sha256 = checksums(&PROGRAMS.map(|name| folder.join(name)), cancel).await?;
+        let sha256 = checksums(&BINARIES.map(|name| folder.join(name)), cancel).await?;
         Ok(Self {
-            programs: Programs {
+            binaries: Binaries {
                 version,
                 source,
                 folder: Some(folder.to_owned()),
@@ -254,14 +254,14 @@ pub(super) mod tests {
     use crate::artifact::source::tests::{obtain_from, refusal};
 
     /// Creates scripts that answer like the programs of a release.
-    pub(in crate::artifact) fn fake_programs(folder: &Path, version: &str) {
+    pub(in crate::artifact) fn fake_binaries(folder: &Path, version: &str) {
         let staged = tempfile::tempdir().unwrap();
-        for name in PROGRAMS {
-            std::fs::write(staged.path().join(name), fake_program(name, version)).unwrap();
+        for name in BINARIES {
+            std::fs::write(staged.path().join(name), fake_binary(name, version)).unwrap();
         }
         // Let `install` copy them: a file cannot be executed while this process has it open for
         // writing.
-        let files = PROGRAMS.map(|name| staged.path().join(name));
+        let files = BINARIES.map(|name| staged.path().join(name));
         let install = Command::new("install")
             .args(["-D", "-m", "755", "-t"])
             .arg(folder)
@@ -270,7 +270,7 @@ pub(super) mod tests {
         std::fs::write(folder.join("origin"), "test").unwrap();
     }
 
-    pub(in crate::artifact) fn fake_program(name: &str, version: &str) -> String {
+    pub(in crate::artifact) fn fake_binary(name: &str, version: &str) -> String {
         let answer = match name {
             "kubeadm" => format!(
                 "case $1 in version) echo v{version} ;; *) echo r.k8s.io/pause:3.2; echo r.k8s.io/coredns:1.7.0; \
@@ -283,14 +283,14 @@ pub(super) mod tests {
     }
 
     pub(in crate::artifact) fn kubernetes(version: &str, images: &[&str]) -> Kubernetes {
-        let programs = Programs {
+        let binaries = Binaries {
             version: version.parse().unwrap(),
             source: "test".into(),
             folder: Some("/k".into()),
             sha256: [("kubelet".to_owned(), "aa".to_owned())].into(),
         };
         Kubernetes {
-            programs,
+            binaries,
             images: images.iter().map(|&image| image.to_owned()).collect(),
         }
     }
@@ -305,9 +305,9 @@ pub(super) mod tests {
         let folder = tempfile::tempdir().unwrap();
         let bin = folder.path().join("bin");
         let cancel = CancellationToken::new();
-        fake_programs(&bin, "1.32.2");
+        fake_binaries(&bin, "1.32.2");
         let first = Kubernetes::in_cache(&bin, &cancel).await.unwrap();
-        assert_eq!(first.programs.version.to_string(), "1.32.2");
+        assert_eq!(first.binaries.version.to_string(), "1.32.2");
         let images = [
             "r.k8s.io/pause:3.2",
             "r.k8s.io/coredns:1.7.0",
@@ -315,14 +315,14 @@ pub(super) mod tests {
             WORKLOAD_IMAGE,
         ];
         assert_eq!(first.images, images);
-        assert_eq!(first.programs.sha256.len(), PROGRAMS.len());
-        fake_programs(&bin, "1.32.15");
+        assert_eq!(first.binaries.sha256.len(), BINARIES.len());
+        fake_binaries(&bin, "1.32.15");
         assert_eq!(Kubernetes::in_cache(&bin, &cancel).await.unwrap(), first);
         let cache = Cache::at(folder.path());
         let changed = obtain_from(&[SoftwareSource::Folder(bin)], &None, &cache)
             .await
             .unwrap();
-        assert_eq!(changed.programs.version.to_string(), "1.32.15");
+        assert_eq!(changed.binaries.version.to_string(), "1.32.15");
     }
 
     #[tokio::test]
@@ -335,14 +335,14 @@ pub(super) mod tests {
             refusal(source.clone(), &None, &cache).await,
             "is not a folder"
         );
-        fake_programs(&path, "1.32.2");
+        fake_binaries(&path, "1.32.2");
         std::fs::remove_file(path.join("kubelet")).unwrap();
         assert_eq!(
             refusal(source.clone(), &None, &cache).await,
             "lacks kubelet"
         );
         let other = temp.path().join("other");
-        fake_programs(&other, "1.33.0");
+        fake_binaries(&other, "1.33.0");
         std::fs::rename(other.join("kubelet"), path.join("kubelet")).unwrap();
         let error = obtain_from(std::slice::from_ref(&source), &None, &cache)
             .await
@@ -351,7 +351,7 @@ pub(super) mod tests {
             error.to_string().contains("come from different releases"),
             "{error}"
         );
-        fake_programs(&path, "1.99.4");
+        fake_binaries(&path, "1.99.4");
         // The next source is not tried: the user named this folder first.
         let error = obtain_from(&[source, SoftwareSource::Cache], &None, &cache)
             .await
@@ -373,7 +373,7 @@ pub(super) mod tests {
             "has nothing"
         );
         for version in ["1.31.9", "1.31.10", "1.99.0"] {
-            fake_programs(
+            fake_binaries(
                 &cache
                     .folder("kubernetes")
                     .join(format!("mirror-b-v{version}")),
@@ -384,7 +384,7 @@ pub(super) mod tests {
             obtain_from(&[SoftwareSource::Cache], &None, &cache)
                 .await
                 .unwrap()
-                .programs
+                .binaries
                 .version
                 .to_string(),
             "1.31.10"

@@ -8,7 +8,7 @@ use quorate_model::Release;
 use semver::Version;
 use tokio_util::sync::CancellationToken;
 
-use super::{PROGRAMS, Wanted, require_files};
+use super::{BINARIES, Wanted, require_files};
 use crate::artifact::context::Context;
 use crate::artifact::download::architecture;
 use crate::artifact::error::{ArtifactError, Result};
@@ -33,7 +33,7 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
         }
     };
     let fill = async |part: &Path| {
-        for name in PROGRAMS {
+        for name in BINARIES {
             let from = format!(
                 "{url}/release/v{version}/bin/linux/{}/{name}",
                 architecture()
@@ -57,7 +57,7 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
     release
         .get(
             context,
-            |folder| require_files(folder, &PROGRAMS).is_ok(),
+            |folder| require_files(folder, &BINARIES).is_ok(),
             fill,
         )
         .await

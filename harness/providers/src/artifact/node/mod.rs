@@ -156,8 +156,8 @@ impl ImageFormat {
         let tree = tree_key();
         let images = software.images().join("\n");
         let sums = software
-            .programs()
-            .flat_map(|(_, programs)| &programs.sha256);
+            .binaries()
+            .flat_map(|(_, binaries)| &binaries.sha256);
         let sums = sums.map(|(name, sum)| (name.as_str(), sum.as_str()));
         let key = key(files
             .chain([("tree", tree.as_str()), ("images", images.as_str())])
@@ -273,7 +273,7 @@ impl ImageFormat {
         let command = command
             .arg(work)
             .arg(tree)
-            .args(program_folders(software))
+            .args(binary_directories(software))
             .arg(scripts.path())
             .args(out);
         script::run(
@@ -342,16 +342,16 @@ pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, Artifa
 
 /// The folders with the programs of Kubernetes, containerd, etcd, CoreDNS and crictl. Empty for
 /// Debian's programs, which are in the tree, and for those that the machines do without.
-fn program_folders(software: &Software) -> [&Path; 5] {
-    let programs = [
-        Some(&software.kubernetes.programs),
+fn binary_directories(software: &Software) -> [&Path; 5] {
+    let binaries = [
+        Some(&software.kubernetes.binaries),
         Some(&software.containerd),
         Some(&software.etcd),
         software.coredns.as_ref(),
         software.crictl.as_ref(),
     ];
-    programs.map(|it| {
-        it.and_then(|programs| programs.folder.as_deref())
+    binaries.map(|it| {
+        it.and_then(|binaries| binaries.folder.as_deref())
             .unwrap_or(Path::new(""))
     })
 }
@@ -403,12 +403,12 @@ mod tests {
     use semver::Version;
 
     use super::*;
-    use crate::artifact::Programs;
+    use crate::artifact::Binaries;
     use crate::artifact::kubernetes::tests::kubernetes;
 
     fn software(change: impl FnOnce(&mut Software)) -> Software {
         let kubernetes = kubernetes("1.34.3", &["r/pause:3.2"]);
-        let etcd = Programs {
+        let etcd = Binaries {
             version: Version::new(3, 5, 16),
             source: "test".into(),
             folder: None,
@@ -434,8 +434,8 @@ mod tests {
             "{name}"
         );
         let elsewhere = software(|it| {
-            it.kubernetes.programs.folder = Some("/other".into());
-            it.kubernetes.programs.source = "elsewhere".into();
+            it.kubernetes.binaries.folder = Some("/other".into());
+            it.kubernetes.binaries.source = "elsewhere".into();
             it.etcd.folder = Some("/e".into());
         });
         assert_eq!(ImageFormat::Image.reference(&elsewhere), name);
@@ -444,7 +444,7 @@ mod tests {
                 it.kubernetes
                     .images
                     .push("r/coredns/coredns:v1.12.1".into());
-                it.coredns = Some(Programs {
+                it.coredns = Some(Binaries {
                     version,
                     ..it.etcd.clone()
                 });
@@ -457,13 +457,13 @@ mod tests {
         let others = [
             coredns(Version::new(1, 8, 4)),
             software(|it| {
-                it.crictl = Some(Programs {
+                it.crictl = Some(Binaries {
                     sha256: [("crictl".to_owned(), "ae".to_owned())].into(),
                     ..it.etcd.clone()
                 });
             }),
             software(|it| {
-                it.kubernetes.programs.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into();
+                it.kubernetes.binaries.sha256 = [("kubelet".to_owned(), "ab".to_owned())].into();
             }),
             software(|it| it.kubernetes.images = vec!["r/pause:3.6".into()]),
             software(|it| it.etcd.sha256 = [("etcd".to_owned(), "ac".to_owned())].into()),

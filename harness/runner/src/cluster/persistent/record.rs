@@ -309,9 +309,9 @@ fn exports(testbed: &Testbed, kubeconfig: &Path) -> Vec<String> {
         .iter()
         .filter(|it| std::env::var_os(it).is_some());
     lines.extend(overrides.map(|name| format!("unset {name}")));
-    let programs = testbed.workloads.programs.iter();
+    let binaries = testbed.workloads.binaries.iter();
     lines.extend(
-        programs.map(|it| format!("export PATH=\"$PATH\":{}", quote(&it.display().to_string()))),
+        binaries.map(|it| format!("export PATH=\"$PATH\":{}", quote(&it.display().to_string()))),
     );
     if !proxy::variables().is_empty() {
         let bypass = proxy::bypass(&testbed.scenario.cluster);

@@ -6,14 +6,14 @@ use sha2::{Digest, Sha256};
 use super::*;
 use crate::artifact::cache::{Cache, site_name};
 use crate::artifact::download::testing::Site;
-use crate::artifact::kubernetes::tests::{fake_program, wanted};
+use crate::artifact::kubernetes::tests::{fake_binary, wanted};
 use crate::artifact::source::tests::context;
 use crate::artifact::source::{Component, SoftwareSource};
 
 fn with_release(version: &str) -> Site {
     let mut site = Site::default();
-    for name in PROGRAMS {
-        let content = fake_program(name, version).into_bytes();
+    for name in BINARIES {
+        let content = fake_binary(name, version).into_bytes();
         let path = format!("/release/v{version}/bin/linux/{}/{name}", architecture());
         site.files.insert(
             format!("{path}.sha256"),
@@ -41,7 +41,7 @@ async fn get(url: &str, version: &str, context: &Context) -> Result<String> {
         .await?;
     Ok(format!(
         "{} from {}",
-        kubernetes.programs.version, kubernetes.programs.source
+        kubernetes.binaries.version, kubernetes.binaries.source
     ))
 }
 
@@ -79,7 +79,7 @@ async fn without_a_version_you_get_the_newest_proven_release() {
         .get(&SoftwareSource::Mirror(url), &context)
         .await
         .unwrap();
-    assert_eq!(kubernetes.programs.version.to_string(), version);
+    assert_eq!(kubernetes.binaries.version.to_string(), version);
 }
 
 #[tokio::test]

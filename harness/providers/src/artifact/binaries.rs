@@ -12,7 +12,7 @@ use super::context::Context;
 use super::download::{architecture, checksums};
 use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
-use super::release::{Programs, RemoteRelease};
+use super::release::{Binaries, RemoteRelease};
 use super::source::{
     Component, RememberedMiss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
     upstream_url, user_folder,
@@ -26,7 +26,7 @@ const SPACE: u64 = 1 << 28;
 pub(super) struct Project {
     name: &'static str,
     /// The first one reports the version.
-    programs: &'static [&'static str],
+    binaries: &'static [&'static str],
     /// Programs that older releases lack.
     optional: &'static [&'static str],
     /// What it prints before the version.
@@ -45,7 +45,7 @@ pub(super) struct Project {
 /// <https://etcd.io/docs/v3.6/install/#install-pre-built-binaries>
 pub(super) static ETCD: Project = Project {
     name: "etcd",
-    programs: &["etcd", "etcdctl"],
+    binaries: &["etcd", "etcdctl"],
     optional: &["etcdutl"],
     prefix: "etcd Version: ",
     upstream: "https://github.com/etcd-io/etcd/releases/download",
@@ -62,7 +62,7 @@ pub(super) static ETCD: Project = Project {
 /// <https://github.com/containerd/containerd/blob/main/docs/getting-started.md>
 static CONTAINERD: Project = Project {
     name: "containerd",
-    programs: &["containerd", "containerd-shim-runc-v2", "ctr"],
+    binaries: &["containerd", "containerd-shim-runc-v2", "ctr"],
     optional: &[],
     prefix: "containerd ",
     upstream: "https://github.com/containerd/containerd/releases/download",
@@ -80,7 +80,7 @@ const CONTAINERD_RELEASE: Version = Version::new(2, 3, 8);
 /// <https://github.com/coredns/coredns/releases>
 static COREDNS: Project = Project {
     name: "CoreDNS",
-    programs: &["coredns"],
+    binaries: &["coredns"],
     optional: &[],
     prefix: "CoreDNS-",
     upstream: "https://github.com/coredns/coredns/releases/download",
@@ -98,7 +98,7 @@ const ON_CONDA: Version = Version::new(1, 8, 4);
 /// <https://github.com/kubernetes-sigs/cri-tools/releases>
 static CRICTL: Project = Project {
     name: "crictl",
-    programs: &["crictl"],
+    binaries: &["crictl"],
     optional: &[],
     prefix: "crictl version ",
     upstream: "https://github.com/kubernetes-sigs/cri-tools/releases/download",
@@ -153,7 +153,7 @@ impl RequiredVersion {
 
     /// Downloads the crictl with the same minor release as Kubernetes.
     fn crictl(kubernetes: &Kubernetes) -> Self {
-        let minor = kubernetes.programs.version.minor;
+        let minor = kubernetes.binaries.version.minor;
         Self::new(
             &CRICTL,
             kubernetes,
@@ -172,7 +172,7 @@ impl RequiredVersion {
         let preferred = preferred.unwrap_or_else(|| oldest.clone());
         Self {
             project,
-            kubernetes: kubernetes.programs.version.clone(),
+            kubernetes: kubernetes.binaries.version.clone(),
             preferred,
             oldest,
             minor: None,
@@ -207,7 +207,7 @@ impl RequiredVersion {
 }
 
 impl Component for RequiredVersion {
-    type Found = Programs;
+    type Found = Binaries;
 
     fn name(&self) -> &'static str {
         self.project.name
@@ -227,7 +227,7 @@ impl Component for RequiredVersion {
         )
     }
 
-    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Programs> {
+    async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Binaries> {
         let Self {
             project, preferred, ..
         } = self;
@@ -240,7 +240,7 @@ impl Component for RequiredVersion {
         let on_conda = || in_cache(conda::CHANNEL, project.conda_forge.as_ref()?);
         let folder = match source {
             SoftwareSource::Folder(path) => {
-                require_files(path, project.programs)?;
+                require_files(path, project.binaries)?;
                 let (path, source) = user_folder(path)?;
                 let found = project.inspect(&path, source, &context.cancel).await?;
                 return self.require(&found.version).map(|()| found);
@@ -249,7 +249,7 @@ impl Component for RequiredVersion {
                 let (package, version) = project.debian.clone().ok_or_else(missing)?;
                 self.require(&version)?;
                 let source = format!("Debian's package {package}");
-                return Ok(Programs {
+                return Ok(Binaries {
                     version,
                     source,
                     folder: None,
@@ -277,23 +277,23 @@ impl Component for RequiredVersion {
             }
         };
         let inspect = project.inspect(&folder, cache::origin(&folder)?, &context.cancel);
-        let programs = cache::remembered(&folder.join("programs.json"), inspect).await?;
-        Ok(Programs {
+        let binaries = cache::remembered(&folder.join("programs.json"), inspect).await?;
+        Ok(Binaries {
             folder: Some(folder),
-            ..programs
+            ..binaries
         })
     }
 }
 
 impl Project {
-    fn all_programs(&self) -> impl Iterator<Item = &&'static str> {
-        self.programs.iter().chain(self.optional)
+    fn all_binaries(&self) -> impl Iterator<Item = &&'static str> {
+        self.binaries.iter().chain(self.optional)
     }
 
     /// Gets a version from conda-forge, and returns its folder in the cache.
     async fn install(&self, version: &Version, context: &Context) -> Result<PathBuf> {
         let packages = [format!("{}={version}", self.name.to_lowercase())];
-        conda::install(self.name, &packages, self.programs, context, async |_| {
+        conda::install(self.name, &packages, self.binaries, context, async |_| {
             Ok(version.clone())
         })
         .await
@@ -314,19 +314,19 @@ impl Project {
             let sha256 = download::published_checksum(&folder, &sums, &name, context).await?;
             let archive = part.join(&name);
             download::fetch(&format!("{folder}/{name}"), &archive, &sha256, context).await?;
-            let all: Vec<&str> = self.all_programs().copied().collect();
+            let all: Vec<&str> = self.all_binaries().copied().collect();
             let wanted = move |path: &Path| {
                 path.file_name()
                     .filter(|name| all.iter().any(|it| it == name))
                     .map(Into::into)
             };
             download::unpack(archive, context, wanted).await?;
-            require_files(part, self.programs)
+            require_files(part, self.binaries)
         };
         release
             .get(
                 context,
-                |folder| require_files(folder, self.programs).is_ok(),
+                |folder| require_files(folder, self.binaries).is_ok(),
                 fill,
             )
             .await
@@ -337,8 +337,8 @@ impl Project {
         folder: &Path,
         source: String,
         cancel: &CancellationToken,
-    ) -> Result<Programs> {
-        let program = folder.join(self.programs[0]);
+    ) -> Result<Binaries> {
+        let program = folder.join(self.binaries[0]);
         let output = Command::new(&program)
             .arg("--version")
             .run_async(cancel)
@@ -365,12 +365,12 @@ impl Project {
             )
         })?;
         let files: Vec<PathBuf> = self
-            .all_programs()
+            .all_binaries()
             .map(|name| folder.join(name))
             .filter(|file| file.exists())
             .collect();
         let sha256 = checksums(&files, cancel).await?;
-        Ok(Programs {
+        Ok(Binaries {
             version,
             source,
             folder: Some(folder.to_owned()),
@@ -389,7 +389,7 @@ impl RequiredVersion {
         &self,
         sources: &[SoftwareSource],
         context: &Context,
-    ) -> Result<Option<Programs>> {
+    ) -> Result<Option<Binaries>> {
         let context = context.step(self.name());
         let found = match try_all(self, sources, &context).await {
             Err(ArtifactError::Unavailable(_)) if sources.contains(&SoftwareSource::Debian) => {
@@ -412,7 +412,7 @@ pub(super) async fn etcd(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],
     context: &Context,
-) -> Result<Programs> {
+) -> Result<Binaries> {
     use SoftwareSource::{Cache, Debian, Upstream};
 
     let usual = RequiredVersion::etcd(kubernetes);
@@ -442,7 +442,7 @@ pub(super) async fn coredns(
     sources: &[SoftwareSource],
     is_required: bool,
     context: &Context,
-) -> Result<Option<Programs>> {
+) -> Result<Option<Binaries>> {
     use SoftwareSource::{Cache, CondaForge, Debian, Upstream};
 
     let needed = RequiredVersion::coredns(kubernetes);
@@ -471,7 +471,7 @@ pub(super) async fn crictl(
     kubernetes: &Kubernetes,
     sources: &[SoftwareSource],
     context: &Context,
-) -> Result<Option<Programs>> {
+) -> Result<Option<Binaries>> {
     use SoftwareSource::{Cache, Debian, Upstream};
 
     let needed = RequiredVersion::crictl(kubernetes);

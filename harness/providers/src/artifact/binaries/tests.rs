@@ -25,7 +25,7 @@ fn program(name: &str, version: &str) -> String {
 pub(in crate::artifact) fn fake_etcd(path: &Path, version: &str) {
     create_folder(path).unwrap();
     std::fs::write(path.join("origin"), "test").unwrap();
-    for name in ETCD.programs {
+    for name in ETCD.binaries {
         install(&path.join(name), program(name, version));
     }
 }
@@ -42,9 +42,9 @@ fn install(path: &Path, program: String) {
         .unwrap();
 }
 
-fn site(version: &str, programs: &[&str]) -> Site {
+fn site(version: &str, binaries: &[&str]) -> Site {
     let folder = format!("etcd-v{version}-linux-{}", architecture());
-    let files = programs
+    let files = binaries
         .iter()
         .map(|name| (format!("{folder}/{name}"), program(name, version)));
     let content = archive(files);
@@ -127,7 +127,7 @@ async fn a_folder_must_have_programs_that_are_new_enough() {
 async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
     let (temp, cache) = cache();
     let folder = SoftwareSource::Folder(temp.path().join("containerd"));
-    for name in CONTAINERD.programs {
+    for name in CONTAINERD.binaries {
         let text =
             "#!/bin/sh\necho containerd github.com/containerd/containerd/v2 v2.3.8 0f1c2b3\n";
         create_folder(&temp.path().join("containerd")).unwrap();
@@ -177,7 +177,7 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
 #[tokio::test]
 async fn a_damaged_or_incomplete_release_is_refused() {
     let needed = needed_by("1.36.2", "3.6.8-0");
-    let mut tampered = site("3.6.8", ETCD.programs);
+    let mut tampered = site("3.6.8", ETCD.binaries);
     tampered
         .files
         .values_mut()
@@ -199,7 +199,7 @@ async fn a_damaged_or_incomplete_release_is_refused() {
     let incomplete = SoftwareSource::Mirror(site("3.6.8", &["etcd"]).serve().0);
     assert_eq!(refusal(incomplete, &needed, &cache).await, "lacks etcdctl");
 
-    let older = SoftwareSource::Mirror(site("3.6.7", ETCD.programs).serve().0);
+    let older = SoftwareSource::Mirror(site("3.6.7", ETCD.binaries).serve().0);
     assert!(
         refusal(older, &needed, &cache)
             .await
@@ -210,10 +210,10 @@ async fn a_damaged_or_incomplete_release_is_refused() {
 fn fake_coredns(path: &Path, version: &str) {
     create_folder(path).unwrap();
     std::fs::write(path.join("origin"), "test").unwrap();
-    install(&path.join("coredns"), coredns_program(version));
+    install(&path.join("coredns"), coredns_binary(version));
 }
 
-fn coredns_program(version: &str) -> String {
+fn coredns_binary(version: &str) -> String {
     format!("#!/bin/sh\necho CoreDNS-{version}\necho linux/amd64, go1.24.1, 707c7c1\n")
 }
 
@@ -240,7 +240,7 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
     }
 
     let name = format!("coredns_1.12.1_linux_{}.tgz", architecture());
-    let content = archive([("coredns".to_owned(), coredns_program("1.12.1"))]);
+    let content = archive([("coredns".to_owned(), coredns_binary("1.12.1"))]);
     let mut site = Site::default();
     let sum = format!("{:x}  {name}\n", Sha256::digest(&content));
     site.files
