@@ -17,7 +17,7 @@ pub struct Catalog {
     /// The folder with these files, next to the file that refers to them.
     pub folder: &'static str,
     /// The size of the largest one that is read, in bytes.
-    pub most_bytes: u64,
+    pub max_bytes: u64,
     /// The names and texts of those that ship with Quorate.
     pub shipped: &'static [(&'static str, &'static str)],
 }
@@ -37,7 +37,7 @@ impl Catalog {
             own.get(name).cloned()
         };
         if let Some(path) = path {
-            return file::read_up_to(&path, by, self.what, self.most_bytes, problems);
+            return file::read_up_to(&path, by, self.what, self.max_bytes, problems);
         }
         let found = self.shipped(name);
         if found.is_none() {

@@ -13,13 +13,13 @@ use quorate_model::problem::Problem;
 use quorate_model::source::Place;
 
 /// Longer lines are not shown.
-const LONGEST_LINE: usize = 400;
+const MAX_LINE_LENGTH: usize = 400;
 /// Longer excerpts, with the lines around them, are not shown.
-const LONGEST_EXCERPT: usize = 4000;
+const MAX_EXCERPT_LENGTH: usize = 4000;
 /// Longer messages and fixes are cut off.
-const LONGEST_MESSAGE: usize = 2000;
+const MAX_MESSAGE_LENGTH: usize = 2000;
 /// The most errors about one file that are kept. The same goes for warnings.
-const MOST_PROBLEMS: usize = 100;
+const MAX_PROBLEMS: usize = 100;
 
 /// An error or a warning.
 #[derive(Debug, Clone)]
@@ -67,7 +67,7 @@ impl Diagnostic {
     /// The same for a terminal, with the lines that it is about.
     fn report(&self) -> Report {
         let is_short = |place: &&Place| {
-            place.line_len() <= LONGEST_LINE && place.excerpt_len() <= LONGEST_EXCERPT
+            place.line_len() <= MAX_LINE_LENGTH && place.excerpt_len() <= MAX_EXCERPT_LENGTH
         };
         let shown = self.place.as_ref().filter(is_short);
         let shown = shown.filter(|place| !place.source.is_secret);
@@ -158,7 +158,7 @@ impl Problems {
 
     /// Whether there are so many errors that it is no use to look for more.
     pub fn has_too_many_errors(&self) -> bool {
-        self.dropped.is_some() && self.count(true) >= MOST_PROBLEMS
+        self.dropped.is_some() && self.count(true) >= MAX_PROBLEMS
     }
 
     /// Whether problems were dropped, because there were too many.
@@ -259,7 +259,7 @@ impl Problems {
             help: None,
             place: place.cloned(),
         };
-        if self.count(is_error) >= MOST_PROBLEMS {
+        if self.count(is_error) >= MAX_PROBLEMS {
             return self.dropped.insert(Box::new(problem));
         }
         self.kept.push(problem);
@@ -298,7 +298,7 @@ impl fmt::Display for Problems {
 impl std::error::Error for Problems {}
 
 fn shortened(text: String) -> String {
-    match text.char_indices().nth(LONGEST_MESSAGE) {
+    match text.char_indices().nth(MAX_MESSAGE_LENGTH) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }
@@ -308,9 +308,9 @@ fn shortened(text: String) -> String {
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     // A comparison takes time and memory for each pair of letters, and both words may come from a
     // file.
-    const LONGEST: usize = 100;
-    const MOST_COMPARISONS: usize = 100;
-    if word.len() > LONGEST {
+    const MAX_LENGTH: usize = 100;
+    const MAX_COMPARISONS: usize = 100;
+    if word.len() > MAX_LENGTH {
         return None;
     }
     let word = word.to_lowercase().replace(['_', ' '], "-");
@@ -319,7 +319,7 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
         .into_iter()
         .filter(|known| known.len().abs_diff(word.len()) <= most_typos(known));
     let distances = candidates
-        .take(MOST_COMPARISONS)
+        .take(MAX_COMPARISONS)
         .map(|known| (strsim::damerau_levenshtein(&word, known), known));
     let similar = distances.filter(|(distance, known)| *distance <= most_typos(known));
     similar

@@ -8,8 +8,8 @@ use serde_json::{Value as Json, json};
 
 use crate::{Node, Problems};
 
-const SHORTEST: Duration = Duration::from_millis(1);
-const LONGEST: Duration = Duration::from_secs(24 * 3600);
+const MIN_DURATION: Duration = Duration::from_millis(1);
+const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 
 /// Reads a duration.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<Duration> {
@@ -49,7 +49,7 @@ pub fn decode_signed(node: &Node, problems: &mut Problems) -> Option<SignedDurat
 
 fn parse(text: &str) -> Option<Duration> {
     let duration = SpanParser::new().parse_unsigned_duration(text).ok()?;
-    (SHORTEST..=LONGEST).contains(&duration).then_some(duration)
+    (MIN_DURATION..=MAX_DURATION).contains(&duration).then_some(duration)
 }
 
 /// Reads a duration, for options of the command line.

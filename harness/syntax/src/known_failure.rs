@@ -3,7 +3,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::{Node, Problems, beside};
+use crate::{Node, Problems, common_keys};
 
 /// The key.
 pub const KEY: &str = "known-failure";
@@ -11,7 +11,7 @@ pub const KEY: &str = "known-failure";
 /// Splits a step or an invariant into the rest of it, and the link of its known failure.
 pub fn split(node: &Node, problems: &mut Problems) -> (Node, Option<String>) {
     let link = node.get(KEY).and_then(|link| decode(link, problems));
-    (beside::without(node, KEY), link)
+    (common_keys::without(node, KEY), link)
 }
 
 fn decode(node: &Node, problems: &mut Problems) -> Option<String> {
@@ -32,5 +32,5 @@ pub fn allowed_in(schema: Json) -> Json {
         "pattern": r"^https?://\S+$",
         "description": "Link to the open bug that makes this fail",
     });
-    beside::allowed_in(schema, KEY, &link)
+    common_keys::allowed_in(schema, KEY, &link)
 }

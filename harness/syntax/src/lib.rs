@@ -12,7 +12,7 @@
     reason = "maintainers read it with `--document-private-items`"
 )]
 
-pub mod beside;
+pub mod common_keys;
 pub mod catalog;
 pub mod cluster_file;
 pub mod command;

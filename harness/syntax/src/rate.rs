@@ -11,8 +11,8 @@ const UNITS: &Units = &[
     ("mbit", 1_000_000),
     ("kbit", 1_000),
 ];
-const SLOWEST: u64 = 8_000;
-const FASTEST: u64 = 10_000_000_000;
+const MIN_RATE: u64 = 8_000;
+const MAX_RATE: u64 = 10_000_000_000;
 
 /// Reads a bandwidth in bits per second.
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
@@ -21,7 +21,7 @@ pub fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
 }
 
 fn parse(text: &str) -> Option<u64> {
-    unit::parse(text, UNITS).filter(|rate| (SLOWEST..=FASTEST).contains(rate))
+    unit::parse(text, UNITS).filter(|rate| (MIN_RATE..=MAX_RATE).contains(rate))
 }
 
 /// Writes a bandwidth in the largest unit that divides it.

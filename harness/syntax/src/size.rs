@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use crate::{Node, Problems};
 
-const LARGEST: u64 = 1 << 40;
+const MAX_SIZE: u64 = 1 << 40;
 const FIX: &str =
     "write a whole number with `KiB`, `MiB`, `GiB` or `TiB`, such as `2GiB`; at most `1TiB`";
 
@@ -17,7 +17,7 @@ pub fn decode(node: &Node, problems: &mut Problems) -> Option<u64> {
 fn parse(text: &str) -> Option<u64> {
     // Kubernetes writes `2Gi`.
     let text = format!("{}B", text.strip_suffix('B').unwrap_or(text));
-    unit::parse(&text, SIZES).filter(|size| (1..=LARGEST).contains(size))
+    unit::parse(&text, SIZES).filter(|size| (1..=MAX_SIZE).contains(size))
 }
 
 /// Reads a size, for options of the command line.

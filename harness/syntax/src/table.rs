@@ -8,7 +8,7 @@ use crate::diagnostic::{nearest, suggest};
 use crate::{MapEntry, Node, Problems, Value, known_failure, listed};
 
 /// How many keys of an unknown mapping are searched for a typo. No step or check has more.
-const MOST_KEYS: usize = 10;
+const MAX_KEYS: usize = 10;
 
 /// A key of a mapping.
 #[derive(Clone, Copy)]
@@ -253,7 +253,7 @@ impl TableUnion {
             let is_typo = |entry: &&MapEntry| nearest(&entry.key, keys.clone()).is_some();
             match entries
                 .iter()
-                .take(MOST_KEYS)
+                .take(MAX_KEYS)
                 .find(is_typo)
                 .or(entries.first())
             {

@@ -167,9 +167,9 @@ impl Node {
 
 /// The limits for a tree, for each MiB of text. Aliases could make it far larger and deeper than its
 /// text.
-const MOST_VALUES: usize = 100_000;
-const MOST_BYTES: usize = 4 << 20;
-const DEEPEST_ALIAS: usize = 64;
+const MAX_VALUES: usize = 100_000;
+const MAX_EXPANDED_BYTES: usize = 4 << 20;
+const MAX_ALIAS_DEPTH: usize = 64;
 
 const ALIASES_TOO_LARGE: &str = "aliases make the YAML too large";
 
@@ -279,7 +279,7 @@ impl Size {
     }
 
     fn check(self, span: Span, problem: &'static str) -> Result<(), ScanError> {
-        if self.values > MOST_VALUES * self.mebibytes || self.bytes > MOST_BYTES * self.mebibytes {
+        if self.values > MAX_VALUES * self.mebibytes || self.bytes > MAX_EXPANDED_BYTES * self.mebibytes {
             return Err(ScanError::new(span.start, problem));
         }
         Ok(())
@@ -359,7 +359,7 @@ impl Reader<'_> {
             ));
         };
         self.size.add_copy(*size, span)?;
-        if node.depth() > DEEPEST_ALIAS {
+        if node.depth() > MAX_ALIAS_DEPTH {
             return Err(ScanError::new(
                 span.start,
                 "this alias stands for a value that is too deeply nested",

@@ -18,9 +18,9 @@ use quorate_remote::template::render_in;
 use super::TemplateError;
 
 /// The most words and symbols in all tags of a file. The default configuration has a tenth of this.
-const MOST_TOKENS: usize = 1000;
+const MAX_TOKENS: usize = 1000;
 /// The longest string in a tag, in bytes.
-const LONGEST_STRING: usize = 200;
+const MAX_STRING_BYTES: usize = 200;
 
 /// Statements that could build nested values, keep a long text for repeated use, or need other
 /// files.
@@ -97,7 +97,7 @@ fn environment() -> Environment<'static> {
 fn check(template: &Arc<Source>) -> Result<(), TemplateError> {
     let tokens = tokenize(&template.text, false, SyntaxConfig::default()).map_while(Result::ok);
     let in_tags = tokens.filter(|(token, _)| !matches!(token, Token::TemplateData(_)));
-    let (tokens, spans): (Vec<Token<'_>>, Vec<Span>) = in_tags.take(MOST_TOKENS + 1).unzip();
+    let (tokens, spans): (Vec<Token<'_>>, Vec<Span>) = in_tags.take(MAX_TOKENS + 1).unzip();
     for (at, span) in spans.iter().enumerate() {
         if let Some(problem) = unsupported(&tokens[..at], &tokens[at]) {
             return Err(TemplateError {
@@ -114,17 +114,17 @@ fn check(template: &Arc<Source>) -> Result<(), TemplateError> {
 }
 
 fn unsupported(before: &[Token<'_>], token: &Token<'_>) -> Option<Problem> {
-    if before.len() == MOST_TOKENS {
-        let problem = format!("the tags have more than {MOST_TOKENS} words and symbols");
+    if before.len() == MAX_TOKENS {
+        let problem = format!("the tags have more than {MAX_TOKENS} words and symbols");
         return Some(Problem::new(problem, "replace some tags with their values"));
     }
     let too_long = || {
-        let problem = format!("this string is longer than {LONGEST_STRING} bytes");
+        let problem = format!("this string is longer than {MAX_STRING_BYTES} bytes");
         Problem::new(problem, "write the text outside of the tag")
     };
     match token {
-        Token::Str(text) if text.len() > LONGEST_STRING => Some(too_long()),
-        Token::String(text) if text.len() > LONGEST_STRING => Some(too_long()),
+        Token::Str(text) if text.len() > MAX_STRING_BYTES => Some(too_long()),
+        Token::String(text) if text.len() > MAX_STRING_BYTES => Some(too_long()),
         // Jinja joins them, which would make one long string.
         Token::Str(_) | Token::String(_)
             if matches!(before.last(), Some(Token::Str(_) | Token::String(_))) =>

@@ -25,7 +25,7 @@ macro_rules! shipped {
 static TOPOLOGIES: Catalog = Catalog {
     what: "topology",
     folder: "topologies",
-    most_bytes: MAX_BYTES,
+    max_bytes: MAX_BYTES,
     shipped: &[
         shipped!("external-etcd"),
         shipped!("single"),
@@ -42,7 +42,7 @@ static TOPOLOGIES: Catalog = Catalog {
 const DEFAULT: &str = "stacked-3";
 
 /// The most files in a chain of `extends`.
-const LONGEST_CHAIN: usize = 10;
+const MAX_CHAIN_LENGTH: usize = 10;
 
 /// A topology merged with the one that it extends.
 pub(super) struct MergedTopology {
@@ -77,11 +77,11 @@ pub(super) fn find(
             .fix("remove `extends`, or name another topology, such as `stacked-3`");
         return None;
     }
-    if trail.len() == LONGEST_CHAIN {
+    if trail.len() == MAX_CHAIN_LENGTH {
         problems
             .error(
                 &reference.place,
-                format!("more than {LONGEST_CHAIN} topologies extend each other"),
+                format!("more than {MAX_CHAIN_LENGTH} topologies extend each other"),
             )
             .fix("merge some of them into one file");
         return None;

@@ -19,7 +19,7 @@ use crate::balancer::{self, TemplateError};
 use crate::recipe::{KeepalivedFile, LoadBalancer};
 
 /// The most files of keepalived.
-const MOST_FILES: usize = 16;
+const MAX_FILES: usize = 16;
 
 static ON: Keywords<()> = Keywords {
     what: "`workers`",
@@ -243,7 +243,7 @@ fn decode_file(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {
 }
 
 fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<KeepalivedFile>> {
-    at_most(node, MOST_FILES, "files", problems)?;
+    at_most(node, MAX_FILES, "files", problems)?;
     let nodes = match &node.value {
         Value::List(nodes) => &nodes[..],
         _ => std::slice::from_ref(node),

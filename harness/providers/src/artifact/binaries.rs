@@ -14,7 +14,7 @@ use super::error::{ArtifactError, Result};
 use super::kubernetes::Kubernetes;
 use super::release::{Binaries, RemoteRelease};
 use super::source::{
-    Component, RememberedMiss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
+    Component, CachedMiss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
     upstream_url, user_folder,
 };
 use super::{cache, conda, download, or_default, parse_version};
@@ -380,8 +380,8 @@ impl Project {
 }
 
 impl RequiredVersion {
-    fn miss(&self, context: &Context) -> RememberedMiss {
-        RememberedMiss::of(self, &self.preferred, context)
+    fn miss(&self, context: &Context) -> CachedMiss {
+        CachedMiss::of(self, &self.preferred, context)
     }
 
     /// Gets a program that Debian lacks. The source `debian` stands for machines without it.

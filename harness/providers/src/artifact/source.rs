@@ -155,12 +155,12 @@ pub(super) async fn try_all<C: Component>(
 
 /// Remembers that the default sources did not have something that a cluster can do without. Without
 /// a network, asking them again would delay every run.
-pub(super) struct RememberedMiss {
+pub(super) struct CachedMiss {
     /// Its age shows when that was.
     file: PathBuf,
 }
 
-impl RememberedMiss {
+impl CachedMiss {
     const RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
 
     pub(super) fn of(
@@ -189,7 +189,7 @@ impl RememberedMiss {
 /// ones.
 pub(super) async fn obtain_if_available<C: Component>(
     component: &C,
-    miss: &RememberedMiss,
+    miss: &CachedMiss,
     chosen: &[SoftwareSource],
     default: &[SoftwareSource],
     context: &Context,

@@ -15,7 +15,7 @@ use quorate_syntax::diagnostic::listed;
 use quorate_syntax::percentage::Percentage;
 use quorate_syntax::table::{Field, Fields, Table, Keywords, list};
 use quorate_syntax::yaml::Node;
-use quorate_syntax::{Problems, beside, duration, known_failure, name, percentage};
+use quorate_syntax::{Problems, common_keys, duration, known_failure, name, percentage};
 use serde_json::{Value as Json, json};
 
 use super::clients::{Shape, true_schema};
@@ -287,7 +287,7 @@ pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
 /// Reads an entry of `always`, with its known failure and its exceptions.
 fn decode_entry(entry: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec<Always>> {
     let (node, link) = known_failure::split(entry, problems);
-    let mut all = decode_one(&beside::without(&node, except::KEY), scope, problems)?;
+    let mut all = decode_one(&common_keys::without(&node, except::KEY), scope, problems)?;
     if let Some(node) = entry.get(except::KEY) {
         let except = except::decode(node, scope, problems)?;
         let invariant = &all.first()?.invariant;
@@ -563,7 +563,7 @@ fn decode_limit(
 pub fn schema() -> Json {
     let limits = LIMITS.iter().map(|key| mapping(key).schema());
     let all: Vec<_> = limits.chain([syntax::INVARIANT.schema()]).collect();
-    let entry = beside::allowed_in(json!({ "anyOf": all }), except::KEY, &except::schema());
+    let entry = common_keys::allowed_in(json!({ "anyOf": all }), except::KEY, &except::schema());
     json!({ "type": "array", "items": known_failure::allowed_in(entry) })
 }
 

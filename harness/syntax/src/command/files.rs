@@ -9,7 +9,7 @@ use quorate_model::text::quoted;
 use super::{quote, words};
 
 /// The most text in the files of a command, in bytes. For a fault, the ledger and the events repeat it.
-const MOST_TEXT: usize = 64 << 10;
+const MAX_TEXT_BYTES: usize = 64 << 10;
 
 /// The text of each file, by its path below the folder of the scenario.
 pub type Files = BTreeMap<PathBuf, String>;
@@ -22,7 +22,7 @@ pub fn files(command: &str, folder: &Path) -> Result<Files, String> {
         if files.contains_key(&path) || !folder.join(&path).exists() {
             continue;
         }
-        let room = MOST_TEXT - files.values().map(String::len).sum::<usize>();
+        let room = MAX_TEXT_BYTES - files.values().map(String::len).sum::<usize>();
         let text = read(&path, folder, room)
             .map_err(|reason| format!("cannot copy {} to the machines: {reason}", quoted(word)))?;
         files.insert(path, text);

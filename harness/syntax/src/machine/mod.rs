@@ -15,7 +15,7 @@ use crate::{
     number_schema, size, target, text_schema,
 };
 
-const MOST_MACHINES: usize = 250;
+const MAX_MACHINES: usize = 250;
 
 static ROLE: Keywords<Role> = Keywords {
     what: "a role",
@@ -140,7 +140,7 @@ pub fn decode(
             .fix("write `master1: { role: master }`");
         return None;
     };
-    at_most(node, MOST_MACHINES, "machines", problems)?;
+    at_most(node, MAX_MACHINES, "machines", problems)?;
     scope.complete = complete;
     let mut machines: IndexMap<MachineName, Machine> = IndexMap::new();
     let written = entries

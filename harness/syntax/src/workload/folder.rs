@@ -8,7 +8,7 @@ use crate::{Node, Problems};
 
 const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// The most files and folders in a folder.
-const MOST_ENTRIES: usize = 10_000;
+const MAX_ENTRIES: usize = 10_000;
 
 /// How a folder is installed.
 #[derive(Clone, Copy, PartialEq)]
@@ -48,8 +48,8 @@ fn list(folder: &Path) -> io::Result<Vec<PathBuf>> {
     for (index, entry) in folder.read_dir()?.enumerate() {
         let entry = entry?;
         let path = entry.path();
-        if index == MOST_ENTRIES {
-            let reason = format!("it has more than {MOST_ENTRIES} files");
+        if index == MAX_ENTRIES {
+            let reason = format!("it has more than {MAX_ENTRIES} files");
             return Err(io::Error::other(reason));
         }
         if !path.is_dir() {

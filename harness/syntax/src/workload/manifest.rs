@@ -9,9 +9,9 @@ use quorate_model::{Manifest, Object};
 use crate::{Node, Problems, yaml};
 
 /// The most claims that are listed for a template of a StatefulSet.
-const MOST_CLAIMS: u32 = 100;
+const MAX_CLAIMS: u32 = 100;
 /// The most templates of a StatefulSet whose claims are listed.
-const MOST_TEMPLATES: usize = 10;
+const MAX_TEMPLATES: usize = 10;
 
 /// Reads a manifest of the user's. `namespace` is the one that they have chosen for it.
 pub(super) fn decode(
@@ -193,8 +193,8 @@ fn claims(item: &Node, object: &Object) -> Vec<Object> {
         return Vec::new();
     }
     let replicas = text_at(item, &["spec", "replicas"]).and_then(|count| count.parse().ok());
-    let replicas = replicas.unwrap_or(1).min(MOST_CLAIMS);
-    let templates = claim_templates(item).iter().take(MOST_TEMPLATES);
+    let replicas = replicas.unwrap_or(1).min(MAX_CLAIMS);
+    let templates = claim_templates(item).iter().take(MAX_TEMPLATES);
     let names = templates.filter_map(|template| text_at(template, &["metadata", "name"]));
     let claim = |template: &str, pod: u32| {
         let name = format!("{template:.253}-{:.253}-{pod}", object.name);

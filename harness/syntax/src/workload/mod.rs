@@ -25,7 +25,7 @@ use crate::{
 static WORKLOADS: Catalog = Catalog {
     what: "manifest",
     folder: "workloads",
-    most_bytes: MAX_MANIFEST_BYTES,
+    max_bytes: MAX_MANIFEST_BYTES,
     shipped: &[
         ("sh-cgi", include_str!("../../workloads/sh-cgi.yaml")),
         ("web", include_str!("../../workloads/web.yaml")),
@@ -34,9 +34,9 @@ static WORKLOADS: Catalog = Catalog {
 
 /// The time limit of a part that has no `within`.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(300);
-const MOST_PARTS: usize = 100;
+const MAX_PARTS: usize = 100;
 /// The most text in all manifests of a workload, in bytes.
-const MOST_TEXT: usize = 32 << 20;
+const MAX_TEXT_BYTES: usize = 32 << 20;
 
 const NAMESPACE: Field = Field::optional(
     "namespace: shop",
@@ -161,7 +161,7 @@ pub fn decode_own(node: &Node, problems: &mut Problems) -> Option<Workload> {
 pub fn decode(node: &Node, problems: &mut Problems) -> Option<Workload> {
     let items = one_or_many(node);
     if node.items().is_some() {
-        at_most(node, MOST_PARTS, "parts", problems)?;
+        at_most(node, MAX_PARTS, "parts", problems)?;
     }
     let mut reader = Reader { text: 0 };
     let parts: Vec<_> = items
@@ -269,7 +269,7 @@ impl Reader {
         let mut all = Manifest::default();
         for file in files {
             self.text += file.text.len();
-            if self.text > MOST_TEXT {
+            if self.text > MAX_TEXT_BYTES {
                 problems
                     .error(by, "the manifests of this workload have more than 32 MiB")
                     .fix("put some of them into a Kustomize folder");
@@ -298,7 +298,7 @@ fn read_manifests(
         let file = read_up_to(&path, by, "manifest", MAX_MANIFEST_BYTES, problems)?;
         size += file.text.len();
         files.push(file);
-        if size > MOST_TEXT {
+        if size > MAX_TEXT_BYTES {
             break;
         }
     }
