@@ -10,7 +10,7 @@ use quorate_model::text::format_duration;
 use quorate_model::{
     Doubt, Judgement, Mismatch, Moment, Obstacle, ScenarioPart, Symptom, SymptomKind,
 };
-use quorate_steps::check::{Always, Limit, TOLERANCE, Violation};
+use quorate_steps::check::{Always, Threshold, TOLERANCE, Violation};
 
 use crate::Engine;
 use crate::failure::{Failure, Result, end};
@@ -174,7 +174,7 @@ impl Engine<'_> {
     fn all_clients_succeeded(&self, watched: &WatchedInvariant<'_>, history: &History) -> Judgement {
         let Some(check) = watched.always.invariant.check() else {
             return self
-                .limit(watched, history, self.window_so_far(history))
+                .threshold(watched, history, self.window_so_far(history))
                 .all_clients_succeeded();
         };
         let trackers = watched.trackers.borrow();
@@ -194,13 +194,13 @@ impl Engine<'_> {
         }
     }
 
-    pub(super) fn limit<'a>(
+    pub(super) fn threshold<'a>(
         &'a self,
         watched: &WatchedInvariant<'a>,
         history: &'a History,
         window: Window,
-    ) -> Limit<'a> {
-        Limit {
+    ) -> Threshold<'a> {
+        Threshold {
             always: watched.always,
             cluster: &self.scenario.cluster,
             history,
@@ -234,7 +234,7 @@ impl Engine<'_> {
         {
             if let Some(breach) = watched
                 .breach_of_check()
-                .or_else(|| self.breach_of_limit(watched, history))
+                .or_else(|| self.breach_of_threshold(watched, history))
             {
                 self.note_breach(watched, breach);
             }
@@ -255,12 +255,12 @@ impl Engine<'_> {
         });
     }
 
-    fn breach_of_limit(&self, watched: &WatchedInvariant<'_>, history: &History) -> Option<Breach> {
+    fn breach_of_threshold(&self, watched: &WatchedInvariant<'_>, history: &History) -> Option<Breach> {
         // A fault is recorded when it is verified. Until then, nobody knows what is left out.
         if self.steps_began.get().is_none() || history.injection.is_some() {
             return None;
         }
-        let limit = self.limit(watched, history, self.window_so_far(history));
+        let limit = self.threshold(watched, history, self.window_so_far(history));
         // More requests may end at the very same time.
         let checked = watched.checked.replace(history.now.just_before());
         limit.violation_since(checked).map(Breach::False)

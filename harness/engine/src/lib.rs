@@ -241,7 +241,7 @@ impl<'a> Engine<'a> {
             steps.await?;
             self.check_health_again().await?;
             let checked = checks.iter().flat_map(|check| check.spec().apps);
-            self.await_requests(self.scenario.limited_apps().chain(checked), true)
+            self.await_requests(self.scenario.apps_with_thresholds().chain(checked), true)
                 .await?;
             self.await_start_up().await
         };

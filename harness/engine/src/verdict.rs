@@ -171,7 +171,7 @@ impl Engine<'_> {
         let trackers = watched.trackers.borrow();
         let Some(tracker) = trackers.last().map(|it| it.borrow()) else {
             return self
-                .limit(watched, history, window)
+                .threshold(watched, history, window)
                 .require_final_observation()
                 .err();
         };
@@ -318,7 +318,7 @@ impl Engine<'_> {
     ) -> (InvariantResult, Option<Failure>) {
         let watched = &self.invariants[index];
         let history = self.monitor.history();
-        let limit = self.limit(watched, &history, closing.window);
+        let limit = self.threshold(watched, &history, closing.window);
         let mut result = match &closing.trackers[index] {
             Some(tracker) => coverage_of_check(watched, tracker, closing.window),
             None => InvariantResult {

@@ -87,7 +87,7 @@ pub use quorate_model::Service;
 pub use quorate_model::event::Verdict;
 pub use quorate_observers::client::{Client, Endpoint, Outcome, ReadError};
 pub use quorate_steps::constructors::{
-    Bandwidth, Certificate, Check, Clients, Containers, Except, Fault, Invariant, Limit, Load,
+    Bandwidth, Certificate, Check, Clients, Containers, Except, Fault, Invariant, Threshold, Load,
     MachinesOrPods, Peers, Pods, Procedure, Rate, Requests, Percentage, Size, Slowdown, Target, Watch,
     Writes, kind,
 };

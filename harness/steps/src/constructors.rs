@@ -400,7 +400,7 @@ impl Not for Check {
     }
 }
 
-/// Something that must hold from the first step to the end. Every [`Limit`] and [`Check`] converts
+/// Something that must hold from the first step to the end. Every [`Threshold`] and [`Check`] converts
 /// into it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[must_use = "an invariant does nothing until it is added to a test"]
@@ -429,17 +429,17 @@ impl Invariant {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(transparent, bound = "")]
 #[must_use = "a limit does nothing until it is added to a test"]
-pub struct Limit<K = kind::Clients>(pub(crate) Json, PhantomData<K>);
+pub struct Threshold<K = kind::Clients>(pub(crate) Json, PhantomData<K>);
 
-impl<K> Limit<K> {
+impl<K> Threshold<K> {
     /// The same as [`Invariant::known_failure`].
     pub fn known_failure(self, link: &str) -> Self {
         Self(Invariant::from(self).known_failure(link).0, PhantomData)
     }
 }
 
-impl<K> From<Limit<K>> for Invariant {
-    fn from(limit: Limit<K>) -> Self {
+impl<K> From<Threshold<K>> for Invariant {
+    fn from(limit: Threshold<K>) -> Self {
         Self(limit.0)
     }
 }

@@ -4,11 +4,11 @@ use jiff::SignedDuration;
 use serde_json::Value as Json;
 
 /// All limits by their subject, in the order in which the limits of one entry get their results.
-pub const LIMITS: [(&str, &[&str]); 7] = [
-    ("api", REQUEST_LIMITS),
-    ("http", REQUEST_LIMITS),
-    ("tcp", REQUEST_LIMITS),
-    ("lookup", REQUEST_LIMITS),
+pub const THRESHOLDS: [(&str, &[&str]); 7] = [
+    ("api", REQUEST_THRESHOLDS),
+    ("http", REQUEST_THRESHOLDS),
+    ("tcp", REQUEST_THRESHOLDS),
+    ("lookup", REQUEST_THRESHOLDS),
     (
         "writes",
         &[
@@ -24,7 +24,7 @@ pub const LIMITS: [(&str, &[&str]); 7] = [
     ("watch", &["none-missed", "none-repeated", "outage-below"]),
     ("containers", &["none-crashed"]),
 ];
-const REQUEST_LIMITS: &[&str] = &["outage-below", "error-rate-below", "latency-p99-below"];
+const REQUEST_THRESHOLDS: &[&str] = &["outage-below", "error-rate-below", "latency-p99-below"];
 
 /// The keys beside a limit that say which clients it is about.
 pub const CLIENT_KEYS: [&str; 9] = [
@@ -74,7 +74,7 @@ pub(crate) struct Invariant<'a> {
 pub(crate) fn invariants(scenario: &Json) -> Vec<Invariant<'_>> {
     let mut all = Vec::new();
     for entry in list(&scenario["always"]) {
-        let Some((subject, keys)) = LIMITS
+        let Some((subject, keys)) = THRESHOLDS
             .iter()
             .find(|(subject, keys)| keys.iter().any(|key| !entry[subject][key].is_null()))
         else {

@@ -6,15 +6,15 @@
 mod check;
 mod faults;
 mod language;
-mod limit;
+mod threshold;
 mod log;
 mod time;
 
 use check::Question;
 use faults::Faults;
-pub use language::{CHECKS, CLIENT_KEYS, LIMITS};
+pub use language::{CHECKS, CLIENT_KEYS, THRESHOLDS};
 use language::{Invariant, excepts_start_up, invariants, list, number, text};
-use limit::{Evidence, Limit};
+use threshold::{Evidence, Threshold};
 use log::{Log, Span, at};
 use serde_json::Value as Json;
 use time::{FOREVER, Period};
@@ -248,7 +248,7 @@ impl Run<'_> {
             }
             let reviewed = match limit {
                 Some((subject, key)) => {
-                    let limit = Limit {
+                    let limit = Threshold {
                         log: self.log,
                         faults: self.faults,
                         entry,
@@ -256,7 +256,7 @@ impl Run<'_> {
                         key,
                         is_lenient: true,
                     };
-                    self.review_limit(limit, result, review)
+                    self.review_threshold(limit, result, review)
                 }
                 None => self.review_always(entry, result, review),
             };
@@ -278,12 +278,12 @@ impl Run<'_> {
                     .any(|it| !it["run"]["repairs"].is_null() || !it["skew-clock"].is_null()))
     }
 
-    fn review_limit(&self, limit: Limit<'_>, result: &Json, review: &mut Review) -> Option<()> {
+    fn review_threshold(&self, limit: Threshold<'_>, result: &Json, review: &mut Review) -> Option<()> {
         if self.has_unrecorded_faults() {
             return None;
         }
         let low = limit.measure()?;
-        let high = Limit {
+        let high = Threshold {
             is_lenient: false,
             ..limit
         }

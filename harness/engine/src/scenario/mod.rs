@@ -233,11 +233,11 @@ impl Scenario {
     /// The applications that limits and checks are about, without duplicates.
     pub fn apps(&self) -> BTreeSet<&App> {
         let checked = self.checks().flat_map(|(_, check)| check.spec().apps);
-        self.limited_apps().chain(checked).collect()
+        self.apps_with_thresholds().chain(checked).collect()
     }
 
     /// The applications that limits are about. Their clients start with the observers.
-    pub fn limited_apps(&self) -> impl Iterator<Item = &App> {
+    pub fn apps_with_thresholds(&self) -> impl Iterator<Item = &App> {
         self.always.iter().flat_map(|it| it.invariant.apps())
     }
 
@@ -264,7 +264,7 @@ impl Scenario {
     pub fn subjects(&self) -> ObserverTargets<'_> {
         ObserverTargets {
             cluster: &self.cluster,
-            apps: self.limited_apps().collect(),
+            apps: self.apps_with_thresholds().collect(),
             leases: self.has_unknown_steps()
                 || self
                     .checks()

@@ -220,7 +220,7 @@ impl<'a> FakeCluster<'a> {
             begun: Cell::default(),
             faults: RefCell::default(),
             steps: RefCell::default(),
-            apps: RefCell::new(scenario.limited_apps().chain(reused).collect()),
+            apps: RefCell::new(scenario.apps_with_thresholds().chain(reused).collect()),
             rebooting: RefCell::default(),
             restoring: RefCell::default(),
             disconnected: RefCell::default(),

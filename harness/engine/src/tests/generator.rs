@@ -13,7 +13,7 @@ use crate::Inspection;
 const KNOWN: &str = ", known-failure: 'https://example.com/1'";
 
 /// `#` stands for the number of the limit.
-pub(super) const LIMITS: [&str; 28] = [
+pub(super) const THRESHOLDS: [&str; 28] = [
     "api: { outage-below: #s }",
     "api: { outage-below: #s, connection: reused }",
     "api: { outage-below: #s, from: worker1 }",
@@ -192,7 +192,7 @@ impl Generator {
     fn entry(&mut self) -> Entry {
         let is_check = self.one_in(6);
         let mut text = self
-            .pick(if is_check { &TRUE_CHECKS } else { &LIMITS })
+            .pick(if is_check { &TRUE_CHECKS } else { &THRESHOLDS })
             .to_owned();
         if is_check && self.one_in(4) {
             text += ", except: { during: start-up }";

@@ -17,7 +17,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::events;
-use super::generator::{Case, Generator, LIMITS, Step};
+use super::generator::{Case, Generator, THRESHOLDS, Step};
 use super::fake_cluster::Anomaly;
 use crate::scenario::{Scenario, load_text};
 
@@ -290,13 +290,13 @@ fn the_second_judge_and_the_generator_know_every_limit() {
         limits.extend(keys.map(|key| (subject, key.as_str())));
     }
     limits.retain(|(_, key)| !quorate_judge::CLIENT_KEYS.contains(key));
-    let known = quorate_judge::LIMITS
+    let known = quorate_judge::THRESHOLDS
         .iter()
         .flat_map(|(subject, keys)| keys.iter().map(|key| (*subject, *key)));
     assert_eq!(limits, known.collect(), "add the limit to tests/judge");
     for (_, key) in limits {
         assert!(
-            LIMITS.iter().any(|it| it.contains(key)),
+            THRESHOLDS.iter().any(|it| it.contains(key)),
             "add `{key}` to generator.rs"
         );
     }

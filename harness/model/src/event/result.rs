@@ -84,7 +84,7 @@ pub struct Measurement {
     /// The number.
     pub value: f64,
     /// The number must be below this. A count must be 0, so its limit is 1.
-    pub limit: f64,
+    pub threshold: f64,
     /// Whether the number was still growing when the run ended.
     pub is_cut_short: bool,
 }
@@ -110,7 +110,7 @@ impl Measurement {
     /// Whether the number has reached its limit.
     pub fn is_violation(&self) -> bool {
         // A limit of zero allows only zero.
-        self.value >= self.limit && self.value > 0.0
+        self.value >= self.threshold && self.value > 0.0
     }
 
     /// The number with its unit, such as `at least 6.9 s`.
@@ -118,7 +118,7 @@ impl Measurement {
         let at_least = if self.is_cut_short { "at least " } else { "" };
         let short = self.unit.short(self.value);
         // A number below its limit must not look the same as the limit.
-        if !self.is_violation() && short == self.unit.short(self.limit) {
+        if !self.is_violation() && short == self.unit.short(self.threshold) {
             let unit = if self.unit == Unit::Percent { "%" } else { "s" };
             return format!("{at_least}{:.4} {unit}", self.value);
         }
@@ -141,14 +141,14 @@ impl Unit {
 
 impl fmt::Display for Measurement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let limit = match self.unit {
+        let threshold = match self.unit {
             Unit::Count => return write!(f, "{} {}", self.amount(), self.name),
-            Unit::Percent => format!("{} %", self.limit),
+            Unit::Percent => format!("{} %", self.threshold),
             Unit::Seconds | Unit::Latency | Unit::Staleness => {
-                format_duration(Duration::try_from_secs_f64(self.limit).unwrap_or_default())
+                format_duration(Duration::try_from_secs_f64(self.threshold).unwrap_or_default())
             }
         };
-        write!(f, "{} {} (limit {limit})", self.name, self.amount())
+        write!(f, "{} {} (limit {threshold})", self.name, self.amount())
     }
 }
 
@@ -167,7 +167,7 @@ mod tests {
                 name: "longest pause".to_owned(),
                 unit: Unit::Seconds,
                 value,
-                limit: 8.0,
+                threshold: 8.0,
                 is_cut_short,
             };
             assert_eq!(measurement.to_string(), expected);

@@ -91,7 +91,7 @@ mod tests {
                 name: "longest pause".to_owned(),
                 unit: Unit::Seconds,
                 value: 6.9,
-                limit: 8.0,
+                threshold: 8.0,
                 is_cut_short: false,
             }),
             excluded: vec![Exclusion {

@@ -100,7 +100,7 @@ pub(super) struct Shape {
     /// Those of its check. The first is the one whose value can stand for the whole mapping.
     pub(super) check: Table,
     /// Those of its limits.
-    pub(super) limits: Table,
+    pub(super) thresholds: Table,
 }
 
 pub(super) static API: Shape = Shape {
@@ -123,7 +123,7 @@ pub(super) static API: Shape = Shape {
             CONNECTION,
         ],
     },
-    limits: Table {
+    thresholds: Table {
         what: "`api`",
         fields: &[OUTAGE, ERROR_RATE, LATENCY, FROM, RATE, CONNECTION],
     },
@@ -139,7 +139,7 @@ pub(super) static HTTP: Shape = Shape {
         what: "`http`",
         fields: &[URL, IS, FROM, RATE, CONNECTION, HEADERS],
     },
-    limits: Table {
+    thresholds: Table {
         what: "`http`",
         fields: &[
             URL,
@@ -161,7 +161,7 @@ pub(super) static TCP: Shape = Shape {
         what: "`tcp`",
         fields: &[ADDRESS, IS, FROM, RATE],
     },
-    limits: Table {
+    thresholds: Table {
         what: "`tcp`",
         fields: &[ADDRESS, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE],
     },
@@ -173,7 +173,7 @@ pub(super) static LOOKUP: Shape = Shape {
         what: "`lookup`",
         fields: &[NAME, IS, FROM, RATE],
     },
-    limits: Table {
+    thresholds: Table {
         what: "`lookup`",
         fields: &[NAME, OUTAGE, ERROR_RATE, LATENCY, FROM, RATE],
     },
@@ -203,7 +203,7 @@ pub(super) static WRITES: Shape = Shape {
             WRITERS,
         ],
     },
-    limits: Table {
+    thresholds: Table {
         what: "`writes`",
         fields: &[
             NONE_LOST,
@@ -262,7 +262,7 @@ impl Shape {
     ) -> Option<T> {
         let node = given.get(given.key)?.or_value_of(self.check.fields[0].name);
         let mut entries = node.entries()?.iter();
-        if let Some(limit) = entries.find(|it| self.limits.has(&it.key) && !self.check.has(&it.key))
+        if let Some(limit) = entries.find(|it| self.thresholds.has(&it.key) && !self.check.has(&it.key))
         {
             problems
                 .error(
@@ -293,7 +293,7 @@ pub(super) fn check_nesting(node: &Node, problems: &mut Problems) -> Option<()> 
     {
         "from".clone_into(&mut entry.key);
     }
-    beside.retain(|it| shape.check.has(&it.key) || shape.limits.has(&it.key));
+    beside.retain(|it| shape.check.has(&it.key) || shape.thresholds.has(&it.key));
     let Some(first) = beside.first() else {
         return Some(());
     };

@@ -227,7 +227,7 @@ impl constructors::Check {
     }
 }
 
-impl constructors::Limit<constructors::Containers> {
+impl constructors::Threshold<constructors::Containers> {
     /// Leaves out the containers with these names, where and when the exception applies.
     pub fn except_containers(self, names: &[&str], mut exception: constructors::Except) -> Self {
         exception.0["containers"] = json!(names);
@@ -235,7 +235,7 @@ impl constructors::Limit<constructors::Containers> {
     }
 }
 
-impl<K> constructors::Limit<K> {
+impl<K> constructors::Threshold<K> {
     /// Leaves out some clients or some time. Call it again to leave out more. It never excuses a
     /// lost write.
     pub fn except(mut self, exception: constructors::Except) -> Self {

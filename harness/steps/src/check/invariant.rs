@@ -174,48 +174,48 @@ static CONTAINERS: Table = Table {
 };
 
 /// The keys whose values are limits. Those of clients can also be checks.
-static LIMITS: [Field; 7] = [
+static THRESHOLDS: [Field; 7] = [
     Field::required(
         "api: { outage-below: 1m }",
         "Limits on requests to the API, over both new and reused connections",
-        || limits_schema(&clients::API.limits),
+        || thresholds_schema(&clients::API.thresholds),
     ),
     Field::required(
         "writes: { none-lost: true }",
         "Guarantees for writes to the API or to an application",
-        || limits_schema(&clients::WRITES.limits),
+        || thresholds_schema(&clients::WRITES.thresholds),
     ),
     Field::required(
         "watch: { none-missed: true }",
         "Guarantees for a long-lived watch through the balancer",
-        || limits_schema(&WATCH),
+        || thresholds_schema(&WATCH),
     ),
     Field::required(
         "containers: { none-crashed: true }",
         "Guarantees for the containers of pods",
-        || limits_schema(&CONTAINERS),
+        || thresholds_schema(&CONTAINERS),
     ),
     Field::required(
         "http: { url: \"http://shop.example.com/health\", outage-below: 10s }",
         "Requests to an application",
-        || limits_schema(&clients::HTTP.limits),
+        || thresholds_schema(&clients::HTTP.thresholds),
     ),
     Field::required(
         "tcp: { address: \"db.example.com:5432\", outage-below: 10s }",
         "TCP connections to an application",
-        || limits_schema(&clients::TCP.limits),
+        || thresholds_schema(&clients::TCP.thresholds),
     ),
     Field::required(
         "lookup: { name: shop.example.com, outage-below: 10s }",
         "DNS lookups of a name",
-        || limits_schema(&clients::LOOKUP.limits),
+        || thresholds_schema(&clients::LOOKUP.thresholds),
     ),
 ];
 
 /// The keys within one of these keys.
 fn table(key: &Field) -> &'static Table {
     match Shape::of(key.name) {
-        Some(shape) => &shape.limits,
+        Some(shape) => &shape.thresholds,
         None if key.name == "watch" => &WATCH,
         None => &CONTAINERS,
     }
@@ -225,7 +225,7 @@ fn table(key: &Field) -> &'static Table {
 /// and over a reused connection.
 pub fn examples() -> Vec<String> {
     let mut examples = Vec::new();
-    for key in &LIMITS {
+    for key in &THRESHOLDS {
         let table = table(key);
         let required = table.fields.iter().filter(|it| it.required);
         let required: String = required.map(|it| format!("{}, ", it.example)).collect();
@@ -237,7 +237,7 @@ pub fn examples() -> Vec<String> {
             .map(|it| format!("{}, ", it.example))
             .chain([String::new()])
         {
-            for limit in limits(table)
+            for limit in thresholds(table)
                 .filter(|it| key.name != "writes" || !OF_APPLICATIONS.contains(&it.name))
             {
                 examples.push(format!(
@@ -259,7 +259,7 @@ fn mapping(key: &'static Field) -> Table {
 }
 
 /// The keys that are limits, and do not say what the limits are about.
-fn limits(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
+fn thresholds(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
     table.fields.iter().filter(|field| {
         !field.required
             && !["connection", "from", "headers", "namespace", "of", "rate"].contains(&field.name)
@@ -267,9 +267,9 @@ fn limits(table: &Table) -> impl Iterator<Item = &'static Field> + Clone {
 }
 
 /// The schema of a mapping with at least one limit.
-fn limits_schema(table: &Table) -> Json {
+fn thresholds_schema(table: &Table) -> Json {
     let mut schema = table.schema();
-    schema["anyOf"] = limits(table)
+    schema["anyOf"] = thresholds(table)
         .map(|limit| json!({ "required": [limit.name] }))
         .collect();
     schema
@@ -315,7 +315,7 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         except: Vec::new(),
     };
     clients::check_nesting(node, problems)?;
-    let key = LIMITS.iter().find(|key| {
+    let key = THRESHOLDS.iter().find(|key| {
         node.get(key.name)
             .is_some_and(|value| !Shape::of(key.name).is_some_and(|it| it.is_check(value)))
     });
@@ -341,17 +341,17 @@ fn decode_one(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Vec
         // reported.
         _ => decode_probes(table, &fields, scope, problems).unwrap_or(Traffic::Api),
     };
-    let given = limits(table).filter_map(|limit| Some((limit.name, fields.get(limit.name)?)));
+    let given = thresholds(table).filter_map(|limit| Some((limit.name, fields.get(limit.name)?)));
     if given.clone().next().is_none() && value.entries()?.iter().all(|entry| table.has(&entry.key))
     {
-        let examples = listed(limits(table).map(|limit| limit.example));
+        let examples = listed(thresholds(table).map(|limit| limit.example));
         problems
             .error(&value.place, format!("{} has no limit", table.what))
             .fix(format!("add one of {examples}"));
     }
     let each = given.filter_map(|(name, node)| {
         Some(always(
-            decode_limit(on.clone(), &fields, name, node, problems)?,
+            decode_threshold(on.clone(), &fields, name, node, problems)?,
             node,
         ))
     });
@@ -483,7 +483,7 @@ fn refuse(
     }
 }
 
-fn decode_limit(
+fn decode_threshold(
     on: Traffic,
     fields: &Fields<'_>,
     name: &str,
@@ -561,8 +561,8 @@ fn decode_limit(
 
 /// The schema of `always`.
 pub fn schema() -> Json {
-    let limits = LIMITS.iter().map(|key| mapping(key).schema());
-    let all: Vec<_> = limits.chain([syntax::INVARIANT.schema()]).collect();
+    let thresholds = THRESHOLDS.iter().map(|key| mapping(key).schema());
+    let all: Vec<_> = thresholds.chain([syntax::INVARIANT.schema()]).collect();
     let entry = common_keys::allowed_in(json!({ "anyOf": all }), except::KEY, &except::schema());
     json!({ "type": "array", "items": known_failure::allowed_in(entry) })
 }

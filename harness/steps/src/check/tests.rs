@@ -19,7 +19,7 @@ use crate::check::{Check, Invariant, VirtualIpHeld};
 use crate::fault::testing::action;
 
 mod doubts;
-mod limits;
+mod thresholds;
 mod liveness;
 mod observed;
 pub(super) mod history_builder;

@@ -7,7 +7,7 @@ use quorate_model::text::format_duration;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use super::{Check, Limit, Rate, Percentage, Target, kind, with_parameter};
+use super::{Check, Threshold, Rate, Percentage, Target, kind, with_parameter};
 
 /// A request that Quorate sends again and again. End with a check or a limit.
 ///
@@ -61,8 +61,8 @@ pub enum Watch {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Containers {}
 
-fn limit<K>(clients: Json, key: &str, value: impl Serialize) -> Limit<K> {
-    Limit(with_parameter(clients, key, value), PhantomData)
+fn threshold<K>(clients: Json, key: &str, value: impl Serialize) -> Threshold<K> {
+    Threshold(with_parameter(clients, key, value), PhantomData)
 }
 
 fn check(clients: Json, state: &str) -> Check {
@@ -167,22 +167,22 @@ impl<K> Requests<K> {
     /// if that is longer.
     ///
     /// YAML: `api: { outage-below: 2s }`
-    pub fn outage_below(self, time: Duration) -> Limit {
-        limit(self.0, "outage-below", format_duration(time))
+    pub fn outage_below(self, time: Duration) -> Threshold {
+        threshold(self.0, "outage-below", format_duration(time))
     }
 
     /// Less than this share of the requests of each client fail. With 0 %, no request fails.
     ///
     /// YAML: `api: { error-rate-below: 5% }`
-    pub fn error_rate_below(self, share: Percentage) -> Limit {
-        limit(self.0, "error-rate-below", share)
+    pub fn error_rate_below(self, share: Percentage) -> Threshold {
+        threshold(self.0, "error-rate-below", share)
     }
 
     /// The p99 latency of the successful requests is lower than this.
     ///
     /// YAML: `api: { latency-p99-below: 2s }`
-    pub fn latency_p99_below(self, time: Duration) -> Limit {
-        limit(self.0, "latency-p99-below", format_duration(time))
+    pub fn latency_p99_below(self, time: Duration) -> Threshold {
+        threshold(self.0, "latency-p99-below", format_duration(time))
     }
 }
 
@@ -197,8 +197,8 @@ impl Writes<kind::Api> {
     /// The p99 latency of the acknowledged writes is lower than this.
     ///
     /// YAML: `writes: { latency-p99-below: 2s }`
-    pub fn latency_p99_below(self, time: Duration) -> Limit {
-        limit(self.0, "latency-p99-below", format_duration(time))
+    pub fn latency_p99_below(self, time: Duration) -> Threshold {
+        threshold(self.0, "latency-p99-below", format_duration(time))
     }
 }
 
@@ -220,29 +220,29 @@ impl Writes<kind::Application> {
     /// The application has stored no write that it has refused.
     ///
     /// YAML: `writes: { of: db, refused-absent: true }`
-    pub fn refused_absent(self) -> Limit {
-        limit(self.0, "refused-absent", true)
+    pub fn refused_absent(self) -> Threshold {
+        threshold(self.0, "refused-absent", true)
     }
 
     /// The application has stored no write more than once.
     ///
     /// YAML: `writes: { of: db, none-repeated: true }`
-    pub fn none_repeated(self) -> Limit {
-        limit(self.0, "none-repeated", true)
+    pub fn none_repeated(self) -> Threshold {
+        threshold(self.0, "none-repeated", true)
     }
 
     /// Two primaries never acknowledge writes at the same time. This needs several clients.
     ///
     /// YAML: `writes: { of: db, one-primary: true }`
-    pub fn one_primary(self) -> Limit {
-        limit(self.0, "one-primary", true)
+    pub fn one_primary(self) -> Threshold {
+        threshold(self.0, "one-primary", true)
     }
 
     /// No read misses a write that was acknowledged this long before the read began.
     ///
     /// YAML: `writes: { of: db, staleness-below: 2s }`
-    pub fn staleness_below(self, time: Duration) -> Limit {
-        limit(self.0, "staleness-below", format_duration(time))
+    pub fn staleness_below(self, time: Duration) -> Threshold {
+        threshold(self.0, "staleness-below", format_duration(time))
     }
 }
 
@@ -250,8 +250,8 @@ impl<K: kind::AllWrites> Writes<K> {
     /// All acknowledged writes can be read back at the end.
     ///
     /// YAML: `writes: { none-lost: true }`
-    pub fn none_lost(self) -> Limit {
-        limit(self.0, "none-lost", true)
+    pub fn none_lost(self) -> Threshold {
+        threshold(self.0, "none-lost", true)
     }
 
     /// All acknowledged writes can be read back now. This cannot be an invariant.
@@ -281,8 +281,8 @@ impl<K> Writes<K> {
     /// Every time in which a client cannot write is shorter than this. The lowest limit is 500 ms.
     ///
     /// YAML: `writes: { outage-below: 2s }`
-    pub fn outage_below(self, time: Duration) -> Limit {
-        limit(self.0, "outage-below", format_duration(time))
+    pub fn outage_below(self, time: Duration) -> Threshold {
+        threshold(self.0, "outage-below", format_duration(time))
     }
 }
 
@@ -290,23 +290,23 @@ impl Watch {
     /// It delivers every acknowledged write.
     ///
     /// YAML: `watch: { none-missed: true }`
-    pub fn none_missed() -> Limit {
-        limit(json!({ "watch": {} }), "none-missed", true)
+    pub fn none_missed() -> Threshold {
+        threshold(json!({ "watch": {} }), "none-missed", true)
     }
 
     /// It delivers nothing twice.
     ///
     /// YAML: `watch: { none-repeated: true }`
-    pub fn none_repeated() -> Limit {
-        limit(json!({ "watch": {} }), "none-repeated", true)
+    pub fn none_repeated() -> Threshold {
+        threshold(json!({ "watch": {} }), "none-repeated", true)
     }
 
     /// Every interruption or delay is shorter than this. An outage of the API counts too. The
     /// lowest limit is 1 s.
     ///
     /// YAML: `watch: { outage-below: 2s }`
-    pub fn outage_below(time: Duration) -> Limit {
-        limit(
+    pub fn outage_below(time: Duration) -> Threshold {
+        threshold(
             json!({ "watch": {} }),
             "outage-below",
             format_duration(time),
@@ -318,15 +318,15 @@ impl Containers {
     /// No container ends and is restarted.
     ///
     /// YAML: `containers: { none-crashed: true }`
-    pub fn none_crashed() -> Limit<Self> {
-        limit(json!({ "containers": {} }), "none-crashed", true)
+    pub fn none_crashed() -> Threshold<Self> {
+        threshold(json!({ "containers": {} }), "none-crashed", true)
     }
 
     /// Like [`none_crashed`](Self::none_crashed), but only for the pods in one namespace.
     ///
     /// YAML: `containers: { none-crashed: true, namespace: shop }`
-    pub fn none_crashed_in(namespace: &str) -> Limit<Self> {
-        limit(
+    pub fn none_crashed_in(namespace: &str) -> Threshold<Self> {
+        threshold(
             json!({ "containers": { "namespace": namespace } }),
             "none-crashed",
             true,

@@ -49,7 +49,7 @@ impl Written for Sample {
     }
 }
 
-impl<K> Written for Limit<K> {
+impl<K> Written for Threshold<K> {
     fn in_scenario(&self) -> (&'static str, Json) {
         ("always", json!([self]))
     }

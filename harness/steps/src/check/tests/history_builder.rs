@@ -11,7 +11,7 @@ use quorate_model::{
     Cluster, Doubt, FaultAction, Judgement, MachineName, Moment, Placement, State,
 };
 
-use crate::check::{Always, Check, DaemonSet, Invariant, Limit, judge};
+use crate::check::{Always, Check, DaemonSet, Invariant, Threshold, judge};
 
 pub(in crate::check) const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
 
@@ -42,7 +42,7 @@ pub(super) fn violation(
         .map(|check| judge(check, cluster, history, Moment::from_secs(since)))
     {
         Some(Judgement::False(mismatch)) => Some(mismatch.reason),
-        _ => with_limit(invariant, history, since, history.now, |it| {
+        _ => with_threshold(invariant, history, since, history.now, |it| {
             it.violation_since(Moment::from_secs(since))
         })
         .map(|violation| violation.message),
@@ -55,7 +55,7 @@ pub(super) fn final_violation(
     history: &History,
     since: f64,
 ) -> Option<String> {
-    with_limit(invariant, history, since, history.now, |it| {
+    with_threshold(invariant, history, since, history.now, |it| {
         it.measure()?.violation
     })
     .map(|violation| violation.message)
@@ -63,18 +63,18 @@ pub(super) fn final_violation(
 
 /// When a violation began.
 pub(super) fn began(invariant: &Invariant, history: &History, since: f64) -> Option<f64> {
-    with_limit(invariant, history, since, history.now, |it| {
+    with_threshold(invariant, history, since, history.now, |it| {
         it.measure()?.violation?.began.map(Moment::since_start)
     })
 }
 
 /// Asks a limit that has no exceptions. It applies from `from` until now.
-pub(super) fn with_limit<T>(
+pub(super) fn with_threshold<T>(
     invariant: &Invariant,
     history: &History,
     from: f64,
     steps_ended: Moment,
-    ask: impl FnOnce(Limit<'_>) -> T,
+    ask: impl FnOnce(Threshold<'_>) -> T,
 ) -> T {
     let always = Always {
         invariant: invariant.clone(),
@@ -82,7 +82,7 @@ pub(super) fn with_limit<T>(
         known_failure: None,
         except: Vec::new(),
     };
-    ask(Limit {
+    ask(Threshold {
         always: &always,
         cluster: &cluster(),
         history,

@@ -128,7 +128,7 @@ impl HistoryBuilder {
 
 /// Whether a limit has enough requests.
 fn is_judged(invariant: &Invariant, history: &History, since: f64) -> bool {
-    super::history_builder::with_limit(invariant, history, since, Moment::from_secs(since), |it| {
+    super::history_builder::with_threshold(invariant, history, since, Moment::from_secs(since), |it| {
         it.require_final_observation().is_ok()
     })
 }

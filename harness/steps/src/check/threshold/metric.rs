@@ -11,18 +11,18 @@ use quorate_model::{Subject, Symptom, seconds};
 use quorate_observers::probe::WRITE_INTERVAL;
 use quorate_syntax::percentage::Percentage;
 
-use super::{Client, MIN_REQUESTS, Limit};
+use super::{Client, MIN_REQUESTS, Threshold};
 use crate::check::invariant::{Invariant, Traffic, Violation};
 use crate::check::{TOLERANCE, api, app, containers, writes};
 
 /// The number of a limit.
-pub struct Number {
+pub struct Metric {
     pub measurement: Measurement,
     /// The details, if it has reached the limit.
     pub violation: Option<Violation>,
 }
 
-impl Number {
+impl Metric {
     fn new(measurement: Measurement, explain: impl FnOnce(&str) -> Violation) -> Self {
         Self {
             violation: measurement
@@ -38,19 +38,19 @@ impl Number {
     }
 }
 
-pub(super) fn measurement(name: &str, unit: Unit, value: f64, limit: f64) -> Measurement {
+pub(super) fn measurement(name: &str, unit: Unit, value: f64, threshold: f64) -> Measurement {
     Measurement {
         name: name.to_owned(),
         unit,
         value,
-        limit,
+        threshold,
         is_cut_short: false,
     }
 }
 
-impl Limit<'_> {
+impl Threshold<'_> {
     /// Its number, unless there is too little to measure.
-    pub fn measure(&self) -> Option<Number> {
+    pub fn measure(&self) -> Option<Metric> {
         self.measure_since(self.window.from)
     }
 
@@ -68,7 +68,7 @@ impl Limit<'_> {
     }
 
     /// Its number, without the outages that were over at the time `checked`.
-    fn measure_since(&self, checked: Moment) -> Option<Number> {
+    fn measure_since(&self, checked: Moment) -> Option<Metric> {
         const WATCH: &str = "the watch through the balancer";
         let stream = &self.history.stream;
         match &self.always.invariant {
@@ -87,11 +87,11 @@ impl Limit<'_> {
             Invariant::StalenessBelow(_, bound) => {
                 self.worst(|it| Some(self.staleness(it, *bound, checked)))
             }
-            Invariant::WatchNoneMissed => Some(Number::count(stream.missed, "missed", |count| {
+            Invariant::WatchNoneMissed => Some(Metric::count(stream.missed, "missed", |count| {
                 format!("{WATCH} did not deliver {count} acknowledged writes to the API").into()
             })),
             Invariant::WatchNoneRepeated => {
-                Some(Number::count(stream.repeated, "repeated", |count| {
+                Some(Metric::count(stream.repeated, "repeated", |count| {
                     format!("{WATCH} delivered {count} changes twice").into()
                 }))
             }
@@ -103,7 +103,7 @@ impl Limit<'_> {
                     self.history,
                     self.window,
                 );
-                Some(Number::count(crashes.len() as u64, "crashed", |_| {
+                Some(Metric::count(crashes.len() as u64, "crashed", |_| {
                     crashes[0].clone()
                 }))
             }
@@ -112,7 +112,7 @@ impl Limit<'_> {
     }
 
     /// The number of the client that was worst off.
-    fn worst(&self, measure: impl Fn(&Client<'_>) -> Option<Number>) -> Option<Number> {
+    fn worst(&self, measure: impl Fn(&Client<'_>) -> Option<Metric>) -> Option<Metric> {
         self.clients()
             .iter()
             .rev()
@@ -139,7 +139,7 @@ impl Limit<'_> {
         (audit.at >= self.window.to && audit.acknowledged >= written.max(1)).then_some(audit)
     }
 
-    fn outage(&self, client: &Client<'_>, bound: Duration, checked: Moment) -> Number {
+    fn outage(&self, client: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
         let on = &client.traffic;
         let (name, what) = match on {
             Traffic::Api => (
@@ -160,7 +160,7 @@ impl Limit<'_> {
             self.window.to,
         );
         let (outage, measurement) = client.longest(outages, name, bound);
-        Number::new(measurement, |amount| {
+        Metric::new(measurement, |amount| {
             let why = between(client.requests, outage.start, self.window.to)
                 .rfind(|it| !it.ok && it.sent <= outage.end)
                 .map_or("the requests hung".to_owned(), |it| {
@@ -185,7 +185,7 @@ impl Limit<'_> {
         })
     }
 
-    fn gap(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Number {
+    fn gap(&self, writer: &Client<'_>, bound: Duration, checked: Moment) -> Metric {
         // Look back far enough for a gap of the limit's length, which may be reported late.
         let excluded = writer.excluded.duration_within(self.window.from..checked);
         let recent = bound + TOLERANCE + excluded;
@@ -202,7 +202,7 @@ impl Limit<'_> {
         });
         let (gap, measurement) = writer.longest(gaps, "longest gap", bound);
         let error = self.history.stream.error.as_deref();
-        Number::new(measurement, |amount| Violation {
+        Metric::new(measurement, |amount| Violation {
             message: format!(
                 "the watch through the balancer delivered nothing for {amount} (limit {}); last error: {}",
                 format_duration(bound),
@@ -213,12 +213,12 @@ impl Limit<'_> {
         })
     }
 
-    fn error_rate(&self, client: &Client<'_>, bound: Percentage) -> Option<Number> {
+    fn error_rate(&self, client: &Client<'_>, bound: Percentage) -> Option<Metric> {
         let all = Some(client.counted().count()).filter(|all| *all >= MIN_REQUESTS)?;
         let failures = client.counted().filter(|it| !it.ok);
         let failed = failures.clone().count();
         let share = 100.0 * failed as f64 / all as f64;
-        Some(Number::new(
+        Some(Metric::new(
             measurement("failed requests", Unit::Percent, share, bound.0),
             |amount| {
                 let (what, details) = match &client.traffic {
@@ -281,7 +281,7 @@ fn failed_servers<'a>(requests: impl Iterator<Item = &'a Request>) -> Symptom {
         .collect()
 }
 
-fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
+fn latency(client: &Client<'_>, bound: Duration) -> Option<Metric> {
     let successes = client.counted().filter(|it| it.ok);
     let mut latencies: Vec<_> = successes.clone().map(Request::latency).collect();
     if latencies.len() < MIN_REQUESTS {
@@ -294,7 +294,7 @@ fn latency(client: &Client<'_>, bound: Duration) -> Option<Number> {
             .collect();
     }
     let p99 = percentile(latencies, 0.99)?;
-    Some(Number::new(
+    Some(Metric::new(
         measurement("p99", Unit::Latency, seconds::of(p99), seconds::of(bound)),
         |amount| Violation {
             message: format!(
@@ -320,10 +320,10 @@ fn with_waiting_writes(latency: Duration) -> impl Iterator<Item = Duration> {
     })
 }
 
-fn lost(audit: &WritesAudit) -> Number {
+fn lost(audit: &WritesAudit) -> Metric {
     let wrong = audit.lost + audit.disordered + audit.leftover;
     let what = if wrong == audit.lost { "lost" } else { "wrong" };
-    Number::count(
+    Metric::count(
         wrong as u64,
         &format!("of {} {what}", audit.acknowledged),
         |_| Violation {
@@ -334,8 +334,8 @@ fn lost(audit: &WritesAudit) -> Number {
     )
 }
 
-fn repeated(audit: &WritesAudit) -> Number {
-    Number::count(audit.repeated as u64, "repeated", |count| {
+fn repeated(audit: &WritesAudit) -> Metric {
+    Metric::count(audit.repeated as u64, "repeated", |count| {
         format!(
             "{} has stored {count} of the writes more than once ({})",
             audit.subject(),
@@ -345,8 +345,8 @@ fn repeated(audit: &WritesAudit) -> Number {
     })
 }
 
-fn refused_present(audit: &WritesAudit) -> Number {
-    Number::count(audit.refused_present as u64, "stored", |count| {
+fn refused_present(audit: &WritesAudit) -> Metric {
+    Metric::count(audit.refused_present as u64, "stored", |count| {
         let examples = audit.refused_examples.join(", ");
         format!(
             "{} has stored {count} of the writes that it has refused ({examples})",

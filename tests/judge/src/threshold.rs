@@ -29,7 +29,7 @@ pub(crate) struct Measurement {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Limit<'a> {
+pub(crate) struct Threshold<'a> {
     pub(crate) log: &'a Log,
     pub(crate) faults: &'a Faults<'a>,
     pub(crate) entry: &'a Json,
@@ -46,7 +46,7 @@ struct Traffic {
     excluded: Periods,
 }
 
-impl Limit<'_> {
+impl Threshold<'_> {
     /// The lowest number that violates it.
     pub(crate) fn threshold(&self) -> f64 {
         number(&self.entry[self.subject][self.key]).unwrap_or(1.0)

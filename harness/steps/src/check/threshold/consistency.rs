@@ -8,11 +8,11 @@ use quorate_model::seconds;
 use quorate_model::text::{format_duration, time};
 use quorate_model::{Doubt, Moment, Obstacle};
 
-use super::number::{Number, measurement};
-use super::{Client, Limit};
+use super::metric::{Metric, measurement};
+use super::{Client, Threshold};
 use crate::check::invariant::{Invariant, Traffic, Violation};
 
-impl Limit<'_> {
+impl Threshold<'_> {
     /// The stale reads of a client that have ended at this time or later.
     fn stale_reads(
         &self,
@@ -38,7 +38,7 @@ impl Limit<'_> {
         reader: &Client<'_>,
         bound: Duration,
         checked: Moment,
-    ) -> Number {
+    ) -> Metric {
         let worst = self
             .stale_reads(reader, checked)
             .filter(|it| !reader.excluded.overlaps(it.began, it.at))
@@ -62,7 +62,7 @@ impl Limit<'_> {
                 ),
                 began: Some(read.acknowledged), ..Violation::default()}
         });
-        Number {
+        Metric {
             measurement,
             violation,
         }
@@ -120,7 +120,7 @@ impl Limit<'_> {
         Ok(())
     }
 
-    pub(super) fn split_brains(&self, of: &str) -> Number {
+    pub(super) fn split_brains(&self, of: &str) -> Metric {
         let splits = self
             .history
             .split_brains(of, self.window.from, self.window.to);
@@ -136,7 +136,7 @@ impl Limit<'_> {
             1 => format!("{name} (the clients met 1 primary)"),
             met => format!("{name} (the clients met {met} primaries)"),
         };
-        Number::count(splits.len() as u64, &name, |_| {
+        Metric::count(splits.len() as u64, &name, |_| {
             let SplitBrain {
                 start,
                 end,

@@ -1,10 +1,10 @@
-//! Judges a limit in two parts: `number` measures its one number, and `coverage` says whether a
+//! Judges a limit in two parts: `metric` measures its one number, and `coverage` says whether a
 //! violation could have gone unnoticed. This file says which clients and which times count.
 //! `consistency` has both parts for stale reads and for two primaries.
 
 mod consistency;
 mod coverage;
-mod number;
+mod metric;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -21,7 +21,7 @@ const MIN_REQUESTS: usize = 40;
 
 /// A limit with all that it is judged by.
 #[derive(Clone, Copy)]
-pub struct Limit<'a> {
+pub struct Threshold<'a> {
     /// The invariant, with its exceptions.
     pub always: &'a Always,
     /// The cluster.
@@ -41,7 +41,7 @@ struct Client<'a> {
     window: Window,
 }
 
-impl<'a> Limit<'a> {
+impl<'a> Threshold<'a> {
     fn clients(&self) -> Vec<Client<'a>> {
         let mut clients = Vec::new();
         for traffic in self.always.invariant.clients() {

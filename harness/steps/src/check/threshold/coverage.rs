@@ -9,12 +9,12 @@ use quorate_model::history::{Outage, Periods, MIN_OUTAGE, between, idle, longest
 use quorate_model::slowness::slowness;
 use quorate_model::{Doubt, Judgement, Moment, Obstacle};
 
-use super::{Client, MIN_REQUESTS, Limit};
+use super::{Client, MIN_REQUESTS, Threshold};
 use crate::check::containers;
 use crate::check::observations::TOLERANCE;
 use crate::check::invariant::{Invariant, Traffic};
 
-impl Limit<'_> {
+impl Threshold<'_> {
     /// Whether each client has had a success. False if one has only failed so far.
     pub fn all_clients_succeeded(&self) -> Judgement {
         if self.is_about_watch() && !self.history.stream.begun {
@@ -184,7 +184,7 @@ impl Limit<'_> {
             if is_too_long
                 || self
                     .longest_outage()
-                    .is_some_and(|limit| self.max_hidden_outage(client, &silence) >= limit)
+                    .is_some_and(|threshold| self.max_hidden_outage(client, &silence) >= threshold)
             {
                 let Doubt {
                     obstacle, reason, ..

@@ -6,7 +6,7 @@ use quorate_model::slowness::slowness;
 use quorate_model::{App, Destination, Doubt, Moment, Probe};
 use quorate_syntax::percentage::Percentage;
 
-use super::history_builder::with_limit;
+use super::history_builder::with_threshold;
 use super::*;
 
 const SHARE: Invariant = Invariant::ErrorRateBelow(Traffic::Api, Percentage(5.0));
@@ -22,17 +22,17 @@ fn obstacle(result: Result<(), Doubt>) -> Option<Obstacle> {
 
 impl Invariant {
     fn all_clients_succeeded(&self, story: &HistoryBuilder) -> bool {
-        with_limit(self, &story.0, 0.0, Moment::START, |it| it.all_clients_succeeded()) == Judgement::True
+        with_threshold(self, &story.0, 0.0, Moment::START, |it| it.all_clients_succeeded()) == Judgement::True
     }
 
     fn require_final_observation(&self, story: &HistoryBuilder, ended: f64) -> Result<(), Doubt> {
-        with_limit(self, &story.0, 0.0, Moment::from_secs(ended), |it| {
+        with_threshold(self, &story.0, 0.0, Moment::from_secs(ended), |it| {
             it.require_final_observation()
         })
     }
 
     pub(super) fn was_observed(&self, story: &HistoryBuilder, from: f64) -> Result<(), Doubt> {
-        with_limit(self, &story.0, from, story.0.now, |it| it.was_observed())
+        with_threshold(self, &story.0, from, story.0.now, |it| it.was_observed())
     }
 }
 
