@@ -2,7 +2,7 @@
 # Runs the scenario `upgrade`, and compares its report with two independent sources: the times at which the kernel saw manifests and
 # units change, and curl, which asks each API server ten times a second. Prints the differences in milliseconds.
 #
-# stopwatch-upgrade.sh QUORATE [OPTION...]: options are those of `quorate run`. The measurements stay in the folder of the run.
+# stopwatch-upgrade.sh QUORATE [OPTION...]: options are those of `quorate run`. The measurements stay in the directory of the run.
 set -euo pipefail
 
 said=$(mktemp)
@@ -12,9 +12,9 @@ run=$!
 trap 'kill "$run" 2> /dev/null || true; wait; rm "$said"' EXIT
 is_running() { kill -0 "$run" 2> /dev/null; }
 
-folder=''
-until [[ -n $folder ]] && grep -q '"phase":"scenario"' "$folder/events.jsonl"; do
-  folder=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$said")
+directory=''
+until [[ -n $directory ]] && grep -q '"phase":"scenario"' "$directory/events.jsonl"; do
+  directory=$(sed -n 's#.*--kubeconfig \(.*\)/credentials/kubeconfig.*#\1#p' "$said")
   is_running || { cat "$said" >&2; exit 1; }
   sleep 0.2
 done
@@ -31,13 +31,13 @@ measure() {
     while read -r status; do echo "$status $EPOCHREALTIME"; done
 }
 for master in master{1,2,3}; do
-  awk '/client-(certificate|key)-data/ { print $2 }' "$folder/credentials/kubeconfig" | base64 --decode |
-    docker exec --interactive "quorate-${folder##*/}-$master" bash -c "$(declare -f measure); measure" 2> /dev/null |
-    sed --unbuffered "s/^/$master /" >> "$folder/stopwatch.txt" &
+  awk '/client-(certificate|key)-data/ { print $2 }' "$directory/credentials/kubeconfig" | base64 --decode |
+    docker exec --interactive "quorate-${directory##*/}-$master" bash -c "$(declare -f measure); measure" 2> /dev/null |
+    sed --unbuffered "s/^/$master /" >> "$directory/stopwatch.txt" &
 done
 status=0
 wait "$run" || status=$?
 cat "$said"
-jq --raw-output --slurp --rawfile measured "$folder/stopwatch.txt" --slurpfile report "$folder/report.json" \
-  --from-file "$(dirname "$0")/stopwatch-upgrade.jq" "$folder/events.jsonl"
+jq --raw-output --slurp --rawfile measured "$directory/stopwatch.txt" --slurpfile report "$directory/report.json" \
+  --from-file "$(dirname "$0")/stopwatch-upgrade.jq" "$directory/events.jsonl"
 exit "$status"

@@ -33,10 +33,10 @@ modules() {
 
 # Debian's Vagrant knows VirtualBox up to 7.0. Vagrant 2.4.9 uses almost the same driver for newer versions.
 vagrant() {
-  local folder
-  folder=$(dirname "$(find /usr/lib -path '*/gems/vagrant-2*/version.txt')")
-  sed -i 's/^\( *\)"7.0" => Version_7_0,/&\n\1"7.2" => Version_7_0,/' "$folder/plugins/providers/virtualbox/driver/meta.rb"
-  echo 2.4.9 > "$folder/version.txt"
+  local directory
+  directory=$(dirname "$(find /usr/lib -path '*/gems/vagrant-2*/version.txt')")
+  sed -i 's/^\( *\)"7.0" => Version_7_0,/&\n\1"7.2" => Version_7_0,/' "$directory/plugins/providers/virtualbox/driver/meta.rb"
+  echo 2.4.9 > "$directory/version.txt"
 }
 
 tune() { runuser --user ada -- VBoxManage setextradata global "VBoxInternal/$1" "$2"; }

@@ -8,7 +8,7 @@ use kube::{Api, ResourceExt};
 use quorate::{Check, Cluster, Fault, Target};
 use serde_json::json;
 
-/// This folder, relative to the package.
+/// This directory, relative to the package.
 const HERE: &str = "../examples/operator";
 const LEASE: &str = "operators/greeter";
 const MINUTE: Duration = Duration::from_secs(60);

@@ -48,8 +48,8 @@ pub const NARROW_PHONE: Screen = Screen {
     dark: false,
 };
 
-/// A temporary folder that the browser can use. A snap has its own /tmp, and cannot read hidden folders.
-pub fn readable_folder() -> TempDir {
+/// A temporary directory that the browser can use. A snap has its own /tmp, and cannot read hidden directories.
+pub fn readable_directory() -> TempDir {
     if !crate::host::which("chromium").ends_with("snap/bin/chromium") {
         return tempfile::tempdir().unwrap();
     }
@@ -73,7 +73,7 @@ pub struct Browser {
 impl Browser {
     /// Starts Chromium, which `./quickstart test` installs.
     pub fn start() -> Self {
-        let profile = readable_folder();
+        let profile = readable_directory();
         let (commands, input) = std::io::pipe().unwrap();
         let (answers, answer_writer) = std::io::pipe().unwrap();
         let child = duct::cmd!(
@@ -300,7 +300,7 @@ impl Browser {
 }
 
 impl Drop for Browser {
-    /// Waits until all processes have stopped, because they write to the profile folder.
+    /// Waits until all processes have stopped, because they write to the profile directory.
     fn drop(&mut self) {
         let closed = self
             .input

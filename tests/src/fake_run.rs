@@ -39,7 +39,7 @@ impl FakeRun {
             EventKind::RunStarted {
                 description: None,
                 test: None,
-                folder: None,
+                directory: None,
                 format: FORMAT,
                 run,
                 version,

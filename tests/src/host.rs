@@ -172,7 +172,7 @@ impl Resources {
                 .map(|list| output("VBoxManage", &list))
                 .concat(),
         };
-        // VBoxManage quotes the names of machines, and keeps their disks in folders with these
+        // VBoxManage quotes the names of machines, and keeps their disks in directories with these
         // names.
         let name = |line: &str| {
             line.split([' ', '"', '/'])
@@ -216,14 +216,14 @@ fn volumes(label: &str) -> Vec<String> {
 pub fn which(program: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path)
-        .map(|folder| folder.join(program))
+        .map(|directory| directory.join(program))
         .find(|file| file.is_file());
     found.unwrap_or_else(|| panic!("this test needs {program}, which is not on the PATH"))
 }
 
 /// A PATH on which `program` is a script from `tests/fixtures`.
-pub fn path_with_script(folder: &Path, program: &str, script: &str) -> std::ffi::OsString {
-    let bin = folder.join(script).with_extension("bin");
+pub fn path_with_script(directory: &Path, program: &str, script: &str) -> std::ffi::OsString {
+    let bin = directory.join(script).with_extension("bin");
     std::fs::create_dir(&bin).unwrap();
     let replacement = bin.join(program);
     std::fs::copy(super::fixture(script), &replacement).unwrap();
@@ -233,11 +233,11 @@ pub fn path_with_script(folder: &Path, program: &str, script: &str) -> std::ffi:
 }
 
 /// The host's PATH without one program.
-pub fn path_without(folder: &Path, program: &str) -> std::ffi::OsString {
-    let bin = folder.join(format!("without-{program}"));
+pub fn path_without(directory: &Path, program: &str) -> std::ffi::OsString {
+    let bin = directory.join(format!("without-{program}"));
     std::fs::create_dir(&bin).unwrap();
-    for folder in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {
-        for file in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+    for directory in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {
+        for file in std::fs::read_dir(directory).into_iter().flatten().flatten() {
             if file.file_name() != program {
                 // This fails if the name exists already: the first program on the PATH wins.
                 let _ = symlink(file.path(), bin.join(file.file_name()));
@@ -299,34 +299,34 @@ impl Drop for Foreign {
 /// A small file system in memory. Dropping it unmounts it.
 #[derive(Debug)]
 pub struct SmallDisk {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl SmallDisk {
     /// Mounts it, which needs root.
     pub fn mount(mebibytes: u32) -> Self {
-        let folder = tempfile::Builder::new()
+        let directory = tempfile::Builder::new()
             .prefix("quorate-disk-")
             .tempdir()
             .unwrap();
         let user = rustix::process::geteuid().as_raw();
         let options = format!("size={mebibytes}m,uid={user},mode=700");
-        let path = folder.path().to_str().unwrap();
+        let path = directory.path().to_str().unwrap();
         as_root(&["mount", "-t", "tmpfs", "-o", &options, "quorate-test", path])
             .run()
             .unwrap();
-        Self { folder }
+        Self { directory }
     }
 
     /// The mount point.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Fills the disk to the last byte, and returns the file that does so.
     pub fn fill(&self) -> PathBuf {
         use std::io::Write;
-        let path = self.folder().join("fill");
+        let path = self.directory().join("fill");
         let mut file = std::fs::File::create(&path).unwrap();
         for block in [1 << 16, 1 << 12, 1] {
             while file.write_all(&vec![b'x'; block]).is_ok() {}
@@ -340,7 +340,7 @@ impl Drop for SmallDisk {
         let _ = capture(&as_root(&[
             "umount",
             "--lazy",
-            self.folder().to_str().unwrap(),
+            self.directory().to_str().unwrap(),
         ]));
     }
 }

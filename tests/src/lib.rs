@@ -1,7 +1,7 @@
 //! Helpers for end-to-end tests, which run the real `quorate` command.
 //!
-//! Each [`Bench`] has its own state folder, or that of a [`shared`] cluster. If the test fails, the
-//! folder is kept. Tests do not sleep until a run reaches a phase: they follow its event log.
+//! Each [`Bench`] has its own state directory, or that of a [`shared`] cluster. If the test fails, the
+//! directory is kept. Tests do not sleep until a run reaches a phase: they follow its event log.
 
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
@@ -45,9 +45,9 @@ use tempfile::TempDir;
 const RUN_TIMEOUT: Duration = Duration::from_secs(35 * 60);
 /// How often to check a file or a process.
 const POLL: Duration = Duration::from_millis(50);
-/// What `quorate up` knows about its cluster, in the folder of the run that built it.
+/// What `quorate up` knows about its cluster, in the directory of the run that built it.
 const RECORD_OF_UP: &str = "credentials/up.json";
-/// What `quorate up` has printed, in the state folder.
+/// What `quorate up` has printed, in the state directory.
 const OUTPUT_OF_UP: &str = "up.log";
 
 /// The root of the repository.
@@ -62,20 +62,20 @@ pub fn fixture(name: &str) -> PathBuf {
     workspace().join("tests/fixtures").join(name)
 }
 
-/// The folder that has the state folders of all tests.
+/// The directory that has the state directories of all tests.
 ///
-/// It is not in /tmp: `./quickstart test` cleans all state folders that it finds, and in /tmp any user
+/// It is not in /tmp: `./quickstart test` cleans all state directories that it finds, and in /tmp any user
 /// could create one.
 fn benches() -> PathBuf {
-    let folder = workspace()
+    let directory = workspace()
         .join(quorate_model::paths::state())
         .join("tests");
     std::fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)
-        .create(&folder)
+        .create(&directory)
         .unwrap();
-    folder
+    directory
 }
 
 /// Waits for a future in a test that has no runtime.
@@ -92,7 +92,7 @@ pub fn free_network() -> (Ipv4Net, Reservation) {
     (cluster.network, reservation.expect("a free network"))
 }
 
-/// Runs `quorate` with its own state folder and environment.
+/// Runs `quorate` with its own state directory and environment.
 #[derive(Debug)]
 pub struct Bench {
     binary: PathBuf,
@@ -100,7 +100,7 @@ pub struct Bench {
     runner: Option<PathBuf>,
     temp: Option<TempDir>,
     state: PathBuf,
-    /// The runs that were in the state folder before this test.
+    /// The runs that were in the state directory before this test.
     earlier_runs: BTreeSet<PathBuf>,
     env: Vec<(OsString, OsString)>,
 
@@ -156,7 +156,7 @@ impl Bench {
         self
     }
 
-    /// Uses another state folder.
+    /// Uses another state directory.
     #[must_use]
     pub fn state_in(mut self, state: impl Into<PathBuf>) -> Self {
         self.state = state.into();
@@ -164,12 +164,12 @@ impl Bench {
         self
     }
 
-    /// The folder for temporary files of this bench.
-    pub fn folder(&self) -> &Path {
+    /// The directory for temporary files of this bench.
+    pub fn directory(&self) -> &Path {
         self.temp.as_ref().unwrap().path()
     }
 
-    /// The folders of all runs, oldest first.
+    /// The directories of all runs, oldest first.
     pub fn runs(&self) -> Vec<PathBuf> {
         runs(&self.state).into_iter().collect()
     }
@@ -210,7 +210,7 @@ impl Bench {
         std::fs::read_to_string(self.state.join(OUTPUT_OF_UP)).unwrap()
     }
 
-    /// The folder of the run that built the cluster of `quorate up`, while that is up.
+    /// The directory of the run that built the cluster of `quorate up`, while that is up.
     pub fn standing(&self) -> Option<PathBuf> {
         let mut runs = runs(&self.state).into_iter();
         runs.rfind(|it| it.join(RECORD_OF_UP).exists())
@@ -279,10 +279,10 @@ impl Bench {
 
     /// Starts a scenario on a cluster that somebody else built.
     pub fn run_on(&self, scenario: &Path, cluster: &Path) -> Running<'_> {
-        // A person would run it in the folder of that file.
-        let folder = cluster.parent().unwrap();
+        // A person would run it in the directory of that file.
+        let directory = cluster.parent().unwrap();
         let name = cluster.file_name().unwrap();
-        self.spawn(scenario, folder, &["--cluster".as_ref(), name], &[])
+        self.spawn(scenario, directory, &["--cluster".as_ref(), name], &[])
     }
 
     /// Starts a scenario with additional environment variables.
@@ -303,7 +303,7 @@ impl Bench {
     fn spawn(
         &self,
         scenario: &Path,
-        folder: &Path,
+        directory: &Path,
         args: &[&OsStr],
         env: &[(OsString, OsString)],
     ) -> Running<'_> {
@@ -311,7 +311,7 @@ impl Bench {
         let output = tempfile::Builder::new()
             .prefix("output-")
             .suffix(".log")
-            .tempfile_in(self.folder())
+            .tempfile_in(self.directory())
             .unwrap();
         let (file, output_file) = output.keep().unwrap();
         let run = ["run".as_ref(), scenario.as_os_str(), "--verbose".as_ref()];
@@ -319,7 +319,7 @@ impl Bench {
         environment.extend(env.iter().cloned());
         let program = self.runner.as_ref().unwrap_or(&self.binary);
         let child = duct::cmd(program, run.iter().chain(args))
-            .dir(folder)
+            .dir(directory)
             .full_env(environment)
             .stdin_null()
             .stdout_file(file.try_clone().unwrap())
@@ -331,7 +331,7 @@ impl Bench {
             bench: self,
             child: Some(child),
             before,
-            folder: None,
+            directory: None,
             output_file,
             started: Instant::now(),
         }
@@ -373,10 +373,10 @@ impl Drop for Bench {
         let _ = host::capture(&self.command(&["down"], &[]));
         let clean = self.command(&["clean", "--kept"], &[]);
         let cleaned = host::capture(&clean);
-        let folder = self.temp.take().map(TempDir::keep).unwrap_or_default();
+        let directory = self.temp.take().map(TempDir::keep).unwrap_or_default();
         eprintln!(
             "kept the files of this test in {} (state: {})",
-            folder.display(),
+            directory.display(),
             self.state.display()
         );
         if !cleaned.is_ok_and(|output| output.status.success()) {
@@ -395,31 +395,31 @@ pub struct Running<'a> {
     child: Option<Handle>,
     before: BTreeSet<PathBuf>,
     /// Remembered, because another run may start later.
-    folder: Option<PathBuf>,
+    directory: Option<PathBuf>,
     output_file: PathBuf,
     started: Instant,
 }
 
 impl Running<'_> {
-    /// Waits for the folder of the run.
-    pub fn folder(&mut self) -> PathBuf {
-        if self.folder.is_none() {
+    /// Waits for the directory of the run.
+    pub fn directory(&mut self) -> PathBuf {
+        if self.directory.is_none() {
             let state = self.bench.state.clone();
             let before = self.before.clone();
             let find = move || runs(&state).difference(&before).next().cloned();
-            self.folder = Some(self.wait_for("it created its folder", find));
+            self.directory = Some(self.wait_for("it created its directory", find));
         }
-        self.folder.clone().unwrap()
+        self.directory.clone().unwrap()
     }
 
     /// The label of the containers and networks that the run uses.
     pub fn label(&mut self) -> String {
-        label(&self.bench.standing().unwrap_or_else(|| self.folder()))
+        label(&self.bench.standing().unwrap_or_else(|| self.directory()))
     }
 
     /// Waits for an event.
     pub fn wait_for_event(&mut self, description: &str, matches: impl Fn(&EventKind) -> bool) {
-        let mut log = BufReader::new(File::open(self.folder().join("events.jsonl")).unwrap());
+        let mut log = BufReader::new(File::open(self.directory().join("events.jsonl")).unwrap());
         // The run may be in the middle of a line.
         let mut line = Vec::new();
         self.wait_for(description, move || {
@@ -490,17 +490,17 @@ impl Running<'_> {
                 .next()
                 .cloned()
         };
-        let folder = self.folder.clone().or_else(found);
-        let events = folder
+        let directory = self.directory.clone().or_else(found);
+        let events = directory
             .as_ref()
-            .and_then(|folder| read_log(&folder.join("events.jsonl")).ok());
+            .and_then(|directory| read_log(&directory.join("events.jsonl")).ok());
         for run in runs(&self.bench.state).difference(&self.before) {
             assert_judges_agree(run);
         }
         Finished {
             status,
             output: self.output(),
-            folder,
+            directory,
             events: events.map_or_else(Vec::new, |log| log.events),
         }
     }
@@ -533,17 +533,17 @@ pub struct Finished {
     status: ExitStatus,
     /// What it printed.
     pub output: String,
-    folder: Option<PathBuf>,
+    directory: Option<PathBuf>,
     /// Its event log.
     pub events: Vec<Event>,
 }
 
 impl Finished {
-    /// The run's folder.
-    pub fn folder(&self) -> &Path {
-        self.folder
+    /// The run's directory.
+    pub fn directory(&self) -> &Path {
+        self.directory
             .as_deref()
-            .unwrap_or_else(|| panic!("the run created no folder:\n{}", self.output))
+            .unwrap_or_else(|| panic!("the run created no directory:\n{}", self.output))
     }
 
     /// The summary of its events.
@@ -595,7 +595,7 @@ impl Finished {
             self.status,
             summary.reason,
             failed_step.as_deref().unwrap_or("nothing"),
-            self.folder
+            self.directory
                 .as_deref()
                 .map_or_else(|| "none".into(), Path::to_string_lossy),
             self.output
@@ -625,7 +625,7 @@ impl Finished {
             ),
         }
         let report =
-            std::fs::read(self.folder().join("report.json")).expect("report.json must exist");
+            std::fs::read(self.directory().join("report.json")).expect("report.json must exist");
         let report: serde_json::Value = serde_json::from_slice(&report).unwrap();
         assert_eq!(
             report["summary"]["verdict"],
@@ -675,12 +675,12 @@ impl Finished {
     }
 
     /// Another run of the same command.
-    pub fn other_run(&self, folder: &Path) -> Self {
-        let log = read_log(&folder.join("events.jsonl"));
+    pub fn other_run(&self, directory: &Path) -> Self {
+        let log = read_log(&directory.join("events.jsonl"));
         Self {
             status: self.status,
             output: self.output.clone(),
-            folder: Some(folder.to_owned()),
+            directory: Some(directory.to_owned()),
             events: log.map_or_else(|_| Vec::new(), |log| log.events),
         }
     }
@@ -688,7 +688,7 @@ impl Finished {
     /// Asserts that the run left nothing on the host except its evidence. A cluster that is up may
     /// stay, but without faults.
     pub fn assert_clean(&self, bench: &Bench) {
-        let label = label(self.folder());
+        let label = label(self.directory());
         let left = self.provider().map(|it| host::created_by(it, &label));
         assert_eq!(
             left.unwrap_or_default(),
@@ -746,12 +746,12 @@ impl Finished {
 }
 
 /// Asserts that the second judge agrees with the results of a run.
-fn assert_judges_agree(folder: &Path) {
+fn assert_judges_agree(directory: &Path) {
     // The events do not say by how much the engine has stretched its times.
     if quorate_model::slowness::slowness() > 1 {
         return;
     }
-    let path = folder.join("events.jsonl");
+    let path = directory.join("events.jsonl");
     let events = std::fs::read_to_string(&path).unwrap_or_default();
     let disagreements = quorate_judge::review(&events, quorate_judge::Clock::Real).disagreements;
     assert!(
@@ -762,11 +762,11 @@ fn assert_judges_agree(folder: &Path) {
 }
 
 /// The label of a run's containers and networks.
-pub fn label(folder: &Path) -> String {
-    quorate_providers::machine::site::prefix(&folder.file_name().unwrap().to_string_lossy())
+pub fn label(directory: &Path) -> String {
+    quorate_providers::machine::site::prefix(&directory.file_name().unwrap().to_string_lossy())
 }
 
-/// The folders of all runs that have an event log.
+/// The directories of all runs that have an event log.
 fn runs(state: &Path) -> BTreeSet<PathBuf> {
     let entries = std::fs::read_dir(state.join("runs"))
         .into_iter()

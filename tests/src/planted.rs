@@ -23,9 +23,9 @@ pub fn assert_not_in(what: &str, text: &str) {
     assert!(leak.is_none(), "{what} has a secret: {leak:?}");
 }
 
-/// The same for all files below a folder, including what is in archives.
-pub fn assert_not_below(folder: &Path) {
-    for file in cmd!("find", folder, "-type", "f").read().unwrap().lines() {
+/// The same for all files below a directory, including what is in archives.
+pub fn assert_not_below(directory: &Path) {
+    for file in cmd!("find", directory, "-type", "f").read().unwrap().lines() {
         let content = cmd!("zcat", "--force", file)
             .stdout_capture()
             .run()

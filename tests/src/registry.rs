@@ -19,7 +19,7 @@ const START: Duration = Duration::from_secs(60);
 pub struct Registry {
     address: String,
     process: Handle,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Registry {
@@ -35,18 +35,18 @@ impl Registry {
     }
 
     fn start_with(auth: &serde_json::Value) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr();
         let address = free.unwrap().to_string();
         let mut config = json!({
             "version": "0.1",
-            "storage": { "filesystem": { "rootdirectory": folder.path().join("data") } },
+            "storage": { "filesystem": { "rootdirectory": directory.path().join("data") } },
             "http": { "addr": address },
         });
         if !auth.is_null() {
             config["auth"] = auth.clone();
         }
-        let file = folder.path().join("config.yml");
+        let file = directory.path().join("config.yml");
         std::fs::write(&file, config.to_string()).unwrap();
         let process = cmd!(
             "setpriv",
@@ -57,14 +57,14 @@ impl Registry {
             file
         )
         .stderr_to_stdout()
-        .stdout_path(folder.path().join("log"))
+        .stdout_path(directory.path().join("log"))
         .unchecked()
         .start()
         .unwrap();
         let registry = Self {
             address,
             process,
-            folder,
+            directory,
         };
         let started = Instant::now();
         while !registry.log().contains("listening on") {
@@ -88,7 +88,7 @@ impl Registry {
 
     /// The same with more options for `skopeo copy`.
     pub fn push_with(&self, archive: &Path, name: &str, options: &[&str]) -> String {
-        let digest = self.folder.path().join("digest");
+        let digest = self.directory.path().join("digest");
         let file = format!("--digestfile={}", digest.display());
         let from = format!("docker-archive:{}", archive.display());
         let to = format!("docker://{}/{name}", self.address);
@@ -101,7 +101,7 @@ impl Registry {
 
     /// Pushes [`busybox`] with the page `hello`, and returns its digest.
     pub fn push_busybox(&self, name: &str) -> String {
-        self.push(&busybox(self.folder.path(), name, "hello"), name)
+        self.push(&busybox(self.directory.path(), name, "hello"), name)
     }
 
     /// How many layers and configurations it has sent.
@@ -111,7 +111,7 @@ impl Registry {
     }
 
     fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("log")).unwrap()
+        std::fs::read_to_string(self.directory.path().join("log")).unwrap()
     }
 }
 
@@ -122,20 +122,20 @@ impl Drop for Registry {
     }
 }
 
-/// Writes `busybox.tar` to a folder, in the format of `docker save`. The image has all programs of
+/// Writes `busybox.tar` to a directory, in the format of `docker save`. The image has all programs of
 /// busybox, and answers HTTP on port 8080 with `page`.
-pub fn busybox(folder: &Path, name: &str, page: &str) -> PathBuf {
-    build(folder, &[name, page, "httpd -f -p 8080 -h /www"])
+pub fn busybox(directory: &Path, name: &str, page: &str) -> PathBuf {
+    build(directory, &[name, page, "httpd -f -p 8080 -h /www"])
 }
 
 /// The same for an image that runs `command`, and has more programs of this host. Each is written
 /// as `NAME-IN-THE-IMAGE=PROGRAM`.
-pub fn image(folder: &Path, name: &str, command: &str, programs: &[&str]) -> PathBuf {
-    build(folder, &[&[name, "", command], programs].concat())
+pub fn image(directory: &Path, name: &str, command: &str, programs: &[&str]) -> PathBuf {
+    build(directory, &[&[name, "", command], programs].concat())
 }
 
-fn build(folder: &Path, args: &[&str]) -> PathBuf {
-    let archive = folder.join("busybox.tar");
+fn build(directory: &Path, args: &[&str]) -> PathBuf {
+    let archive = directory.join("busybox.tar");
     let path = archive.display().to_string();
     let script = ["-c", include_str!("busybox.sh"), "busybox.sh", &path];
     cmd("bash", [&script, args].concat()).run().unwrap();

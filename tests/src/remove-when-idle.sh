@@ -1,21 +1,21 @@
 #!/usr/bin/env bash
-# Removes a shared cluster, unless another test borrows it soon after this one: remove-when-idle.sh QUORATE FOLDER LOCK BORROWER
+# Removes a shared cluster, unless another test borrows it soon after this one: remove-when-idle.sh QUORATE DIRECTORY LOCK BORROWER
 set -euo pipefail
-quorate=$1 folder=$2 lock=$3 borrower=$4
+quorate=$1 directory=$2 lock=$3 borrower=$4
 
 # The test holds the lock until it ends, however it ends.
 flock "$lock" true
 sleep 5
 exec 9< "$lock"
 flock 9
-[[ -d $folder && $(< "$folder/borrower") == "$borrower" ]] || exit 0
+[[ -d $directory && $(< "$directory/borrower") == "$borrower" ]] || exit 0
 
-export QUORATE_STATE=$folder/state
+export QUORATE_STATE=$directory/state
 # `runs --machines` prints a line that starts with the ID of each run that still has machines.
 if ! left=$("$quorate" down 2>&1 9<&- && "$quorate" runs --machines 2>&1 9<&-) ||
   grep --quiet --extended-regexp '^[0-9]{8}-[0-9a-z-]+  ' <<< "$left"; then
-  printf 'the shared cluster in %s was not removed:\n%s\n' "$folder" "$left" >&2
+  printf 'the shared cluster in %s was not removed:\n%s\n' "$directory" "$left" >&2
   exec "$quorate" clean --kept 9<&-
 fi
 # Keep the evidence of failed tests.
-[[ -e $folder/unfinished || -e $folder/failed ]] || rm -rf "$folder"
+[[ -e $directory/unfinished || -e $directory/failed ]] || rm -rf "$directory"

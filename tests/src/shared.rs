@@ -79,15 +79,15 @@ impl Cluster {
     fn lend(self, bench: Bench, test: impl FnOnce(Bench)) {
         let lock = File::create(self.lock_file()).unwrap();
         lock.lock().unwrap();
-        let folder = self.folder();
-        std::fs::create_dir_all(&folder).unwrap();
-        let mut bench = bench.state_in(folder.join("state"));
+        let directory = self.directory();
+        std::fs::create_dir_all(&directory).unwrap();
+        let mut bench = bench.state_in(directory.join("state"));
         self.remove_when_idle(&bench);
 
         // This file stays if the test fails or is killed.
-        let unfinished = folder.join("unfinished");
+        let unfinished = directory.join("unfinished");
         if unfinished.exists() {
-            std::fs::rename(&unfinished, folder.join("failed")).unwrap();
+            std::fs::rename(&unfinished, directory.join("failed")).unwrap();
             bench.succeed(&["down"]);
             bench.succeed(&["clean", "--kept"]);
         }
@@ -115,20 +115,20 @@ impl Cluster {
         std::fs::remove_file(unfinished).unwrap();
     }
 
-    /// It is outside of the cluster's folder, which is deleted while the lock is held.
+    /// It is outside of the cluster's directory, which is deleted while the lock is held.
     fn lock_file(self) -> PathBuf {
         benches().join(format!("{}.lock", self.name()))
     }
 
     /// Each `cargo nextest run` or `cargo test` has its own.
-    fn folder(self) -> PathBuf {
+    fn directory(self) -> PathBuf {
         let id = std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string());
         benches().join(format!("{}-{id:.8}", self.name()))
     }
 
     fn remove_when_idle(self, bench: &Bench) {
-        let borrower = bench.folder().to_str().unwrap();
-        std::fs::write(self.folder().join("borrower"), borrower).unwrap();
+        let borrower = bench.directory().to_str().unwrap();
+        std::fs::write(self.directory().join("borrower"), borrower).unwrap();
         // `tests/run` waits for the lock, and fails if there are errors.
         let errors = File::options()
             .create(true)
@@ -143,7 +143,7 @@ impl Cluster {
             benches().join("removals.lock"),
             crate::workspace().join("tests/src/remove-when-idle.sh"),
             &bench.binary,
-            self.folder(),
+            self.directory(),
             self.lock_file(),
             borrower
         )

@@ -15,14 +15,14 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Debug)]
 pub struct Terminal {
     /// Has the socket of tmux, which needs a short path.
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Terminal {
-    /// Opens a shell in the folder of the bench.
+    /// Opens a shell in the directory of the bench.
     pub fn open(bench: &Bench) -> Self {
         let terminal = Self {
-            folder: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap(),
         };
         let start = terminal.tmux(&[
             "-f",
@@ -39,7 +39,7 @@ impl Terminal {
         environment.insert("TERMINAL".into(), terminal.socket().into());
         environment.insert("QUORATE".into(), bench.binary.clone().into());
         start
-            .dir(bench.folder())
+            .dir(bench.directory())
             .full_env(environment)
             .run()
             .unwrap();
@@ -49,7 +49,7 @@ impl Terminal {
     }
 
     fn socket(&self) -> PathBuf {
-        self.folder.path().join("tmux")
+        self.directory.path().join("tmux")
     }
 
     fn tmux(&self, args: &[&str]) -> duct::Expression {

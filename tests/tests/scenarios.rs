@@ -46,7 +46,7 @@ async fn main() {
 fn scenarios() -> Vec<PathBuf> {
     let entries = ["scenarios", "tests/scenarios"]
         .into_iter()
-        .flat_map(|folder| std::fs::read_dir(workspace().join(folder)).unwrap())
+        .flat_map(|directory| std::fs::read_dir(workspace().join(directory)).unwrap())
         .map(|entry| entry.unwrap().path());
     let mut files: Vec<PathBuf> = entries
         .filter(|path| path.extension().is_some_and(|end| end == "yaml"))

@@ -40,16 +40,16 @@ fn main() {
 struct Vm {
     name: String,
     site: MachineSite,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Vm {
     fn create() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let site = MachineSite {
             run: format!("vboxmanage-{}", std::process::id()),
-            folder: folder.path().to_owned(),
-            log: folder.path().join("log"),
+            directory: directory.path().to_owned(),
+            log: directory.path().join("log"),
             network: "172.27.11.0/24".parse().unwrap(),
             vm_box: VmBox::default(),
         };
@@ -58,7 +58,7 @@ impl Vm {
         let vm = Self {
             name,
             site,
-            _folder: folder,
+            _directory: directory,
         };
         // Host-only networks need the kernel module. An internal network is enough to test the
         // cable.

@@ -23,8 +23,8 @@ const DEPTH: usize = 6;
 ///
 /// # Errors
 /// If a directory has neither, or if the batches compare or explore different things.
-pub fn merge(folders: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
-    let (mut ledgers, mut loose_runs) = find(folders)?;
+pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
+    let (mut ledgers, mut loose_runs) = find(directories)?;
     let plan = ledgers.last().map(|newest| newest.plan.clone());
     let mut results = Results::new(plan.unwrap_or_else(|| Plan::new(Goal::List(Vec::new()))));
     let parts = results.plan.partition.of;
@@ -46,8 +46,8 @@ pub fn merge(folders: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
     }
     // Runs outside of a batch, such as those of nextest, can only join a list.
     if let Goal::List(names) = &mut results.plan.goal {
-        for folder in loose_runs {
-            let run = Finished::read(&folder)?;
+        for directory in loose_runs {
+            let run = Finished::read(&directory)?;
             names.push(run.summary.run.scenario.clone());
             let task = Task::Listed;
             results.done.push(CompletedTask { task, run });
@@ -59,36 +59,36 @@ pub fn merge(folders: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
 }
 
 /// Finds the batches, oldest first, and the runs that belong to none of them.
-fn find(folders: &[PathBuf]) -> Result<(Vec<Ledger>, Vec<PathBuf>), Box<dyn Error>> {
+fn find(directories: &[PathBuf]) -> Result<(Vec<Ledger>, Vec<PathBuf>), Box<dyn Error>> {
     let mut found = BTreeSet::new();
-    for folder in folders {
-        let path = folder.canonicalize();
-        let path = path.map_err(|error| format!("{}: {error}", folder.display()))?;
+    for directory in directories {
+        let path = directory.canonicalize();
+        let path = path.map_err(|error| format!("{}: {error}", directory.display()))?;
         let below = search(&path, DEPTH);
         if below.is_empty() {
-            let problem = format!("there is no run and no batch in {}", folder.display());
-            return Err(Problem::new(problem, "name a state folder, or a copy of one").into());
+            let problem = format!("there is no run and no batch in {}", directory.display());
+            return Err(Problem::new(problem, "name a state directory, or a copy of one").into());
         }
         found.extend(below);
     }
     let (batches, mut runs): (Vec<_>, Vec<_>) = found
         .into_iter()
-        .partition(|folder| folder.join(LEDGER).is_file());
-    let ledgers = batches.iter().map(|folder| Ledger::read(folder));
+        .partition(|directory| directory.join(LEDGER).is_file());
+    let ledgers = batches.iter().map(|directory| Ledger::read(directory));
     let mut ledgers = ledgers.collect::<Result<Vec<_>, _>>()?;
-    let in_batches: BTreeSet<_> = ledgers.iter().flat_map(Ledger::run_folders).collect();
+    let in_batches: BTreeSet<_> = ledgers.iter().flat_map(Ledger::run_directories).collect();
     runs.retain(|run| !in_batches.contains(run));
     // Of several copies of a batch, keep the one with the most runs.
-    ledgers.sort_by_key(|ledger| (id(&ledger.folder), Reverse(ledger.runs.len())));
-    ledgers.dedup_by_key(|ledger| id(&ledger.folder));
+    ledgers.sort_by_key(|ledger| (id(&ledger.directory), Reverse(ledger.runs.len())));
+    ledgers.dedup_by_key(|ledger| id(&ledger.directory));
     Ok((ledgers, runs))
 }
 
-fn search(folder: &Path, depth: usize) -> Vec<PathBuf> {
-    if folder.join(LEDGER).is_file() || folder.join(EVENTS).is_file() {
-        return vec![folder.to_owned()];
+fn search(directory: &Path, depth: usize) -> Vec<PathBuf> {
+    if directory.join(LEDGER).is_file() || directory.join(EVENTS).is_file() {
+        return vec![directory.to_owned()];
     }
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     entries
         .filter(|entry| depth > 0 && entry.file_type().is_ok_and(|kind| kind.is_dir()))
         .flat_map(|entry| search(&entry.path(), depth - 1))
@@ -111,9 +111,9 @@ fn select_parts(ledgers: &mut Vec<Ledger>, loose_runs: &[PathBuf], parts: usize)
     }
     let excluded = ledgers
         .iter()
-        .map(|ledger| &ledger.folder)
+        .map(|ledger| &ledger.directory)
         .chain(loose_runs);
-    let excluded = Vec::from_iter(excluded.map(|folder| id(folder))).join(", ");
+    let excluded = Vec::from_iter(excluded.map(|directory| id(directory))).join(", ");
     if !excluded.is_empty() {
         notes.push(format!(
             "This page has the newest batch of each part. Left out: {excluded}."
@@ -138,7 +138,7 @@ fn add_batch(results: &mut Results, ledger: Ledger) -> Result<(), Problem> {
     if let without @ 1.. = ledger.runs.len() - done.len() {
         results.notes.push(format!(
             "Left out {without} of the runs of batch {}: they ended without a result, or their logs are missing.",
-            id(&ledger.folder)
+            id(&ledger.directory)
         ));
     }
     results.plan.skipped.extend(ledger.plan.skipped);

@@ -73,7 +73,7 @@ impl Results {
 
     /// Writes a JUnit report with one test suite for each run. Fails if writing fails.
     pub fn junit(&self, to: impl Write) -> Result<(), Box<dyn Error>> {
-        let runs = Vec::from_iter(self.runs().map(|run| (&run.summary, run.folder.as_path())));
+        let runs = Vec::from_iter(self.runs().map(|run| (&run.summary, run.directory.as_path())));
         let missing = self.missing().len();
         Ok(junit::write_batch(&runs, &self.plan.skipped, missing, to)?)
     }

@@ -24,7 +24,7 @@ pub(crate) const LEDGER: &str = "batch.json";
 pub(crate) struct Ledger {
     /// The batch's directory.
     #[serde(skip)]
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
     pub(crate) plan: Plan,
     /// The ID of each run, with its task.
     pub(crate) runs: Vec<(String, Task)>,
@@ -32,14 +32,14 @@ pub(crate) struct Ledger {
 
 impl Ledger {
     /// Reads the ledger in the directory of a batch. Fails if it is damaged.
-    pub(crate) fn read(folder: &Path) -> Result<Self, String> {
-        let path = folder.join(LEDGER);
+    pub(crate) fn read(directory: &Path) -> Result<Self, String> {
+        let path = directory.join(LEDGER);
         let read = || -> Result<Self, Box<dyn Error>> {
             let mut ledger: Self = serde_json::from_slice(&std::fs::read(&path)?)?;
             if !ledger.plan.is_possible() {
                 return Err("it is damaged".into());
             }
-            folder.clone_into(&mut ledger.folder);
+            directory.clone_into(&mut ledger.directory);
             Ok(ledger)
         };
         read().map_err(|error| format!("cannot read {}: {error}", path.display()))
@@ -47,8 +47,8 @@ impl Ledger {
 
     /// The directories of the runs. They are relative to the batch, so a copy of the state
     /// directory works too.
-    pub(crate) fn run_folders(&self) -> impl Iterator<Item = PathBuf> {
-        let state = self.folder.ancestors().nth(2).unwrap_or(&self.folder);
+    pub(crate) fn run_directories(&self) -> impl Iterator<Item = PathBuf> {
+        let state = self.directory.ancestors().nth(2).unwrap_or(&self.directory);
         self.runs
             .iter()
             .map(move |(id, _)| state.join("runs").join(id))
@@ -56,9 +56,9 @@ impl Ledger {
 
     /// The runs that have a result. The others were interrupted, killed or deleted.
     pub(crate) fn done(&self) -> Vec<CompletedTask> {
-        let runs = self.run_folders().zip(&self.runs);
-        let done = runs.filter_map(|(folder, (_, task))| {
-            let run = Finished::read(&folder).ok()?;
+        let runs = self.run_directories().zip(&self.runs);
+        let done = runs.filter_map(|(directory, (_, task))| {
+            let run = Finished::read(&directory).ok()?;
             let task = task.clone();
             (run.summary.verdict != Verdict::Interrupted).then_some(CompletedTask { task, run })
         });
@@ -76,16 +76,16 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn create(plan: &Plan) -> Result<Self, Box<dyn Error>> {
         let started = Timestamp::now().strftime("%Y%m%d-%H%M%S");
-        let folder = root().join(format!("{started}-{:04x}", rand::random::<u16>()));
+        let directory = root().join(format!("{started}-{:04x}", rand::random::<u16>()));
         std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
-            .create(&folder)
-            .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+            .create(&directory)
+            .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
         let store = Self {
-            _lock: lock(&folder)?,
+            _lock: lock(&directory)?,
             ledger: Ledger {
-                folder,
+                directory,
                 plan: plan.clone(),
                 runs: Vec::new(),
             },
@@ -94,19 +94,19 @@ impl Store {
         Ok(store)
     }
 
-    pub(crate) fn folder(&self) -> &Path {
-        &self.ledger.folder
+    pub(crate) fn directory(&self) -> &Path {
+        &self.ledger.directory
     }
 
-    /// Adds the run in `folder` to the ledger, and returns its number, from 1.
-    pub(crate) fn add_run(&mut self, folder: &Path, task: &Task) -> Result<usize, String> {
-        self.ledger.runs.push((id(folder), task.clone()));
+    /// Adds the run in `directory` to the ledger, and returns its number, from 1.
+    pub(crate) fn add_run(&mut self, directory: &Path, task: &Task) -> Result<usize, String> {
+        self.ledger.runs.push((id(directory), task.clone()));
         self.save().map(|()| self.ledger.runs.len())
     }
 
     /// Replaces the ledger. It is on disk when this returns, and never half written.
     fn save(&self) -> Result<(), String> {
-        let path = self.folder().join(LEDGER);
+        let path = self.directory().join(LEDGER);
         let write = || -> std::io::Result<()> {
             let new = path.with_extension("new");
             let mut file = File::create(&new)?;
@@ -118,8 +118,8 @@ impl Store {
     }
 }
 
-fn lock(folder: &Path) -> std::io::Result<File> {
-    let lock = File::create(folder.join("lock"))?;
+fn lock(directory: &Path) -> std::io::Result<File> {
+    let lock = File::create(directory.join("lock"))?;
     lock.try_lock()?;
     Ok(lock)
 }
@@ -129,26 +129,26 @@ fn root() -> PathBuf {
 }
 
 /// The ID of the batch or run in a directory. It begins with the start time.
-pub fn id(folder: &Path) -> String {
-    folder.file_name().unwrap_or_default().display().to_string()
+pub fn id(directory: &Path) -> String {
+    directory.file_name().unwrap_or_default().display().to_string()
 }
 
 /// The directories of all batches on this host, oldest first.
 pub fn all() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(root()).into_iter().flatten().flatten();
-    let mut folders: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    folders.retain(|folder| folder.join(LEDGER).is_file());
-    folders.sort();
-    folders
+    let mut directories: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    directories.retain(|directory| directory.join(LEDGER).is_file());
+    directories.sort();
+    directories
 }
 
 /// Deletes the batches whose runs have all been deleted.
 pub fn tidy() -> std::io::Result<()> {
-    for folder in all() {
-        let is_empty = Ledger::read(&folder)
-            .is_ok_and(|ledger| !ledger.run_folders().any(|run| run.join(EVENTS).exists()));
-        if is_empty && let Ok(_lock) = lock(&folder) {
-            std::fs::remove_dir_all(&folder)?;
+    for directory in all() {
+        let is_empty = Ledger::read(&directory)
+            .is_ok_and(|ledger| !ledger.run_directories().any(|run| run.join(EVENTS).exists()));
+        if is_empty && let Ok(_lock) = lock(&directory) {
+            std::fs::remove_dir_all(&directory)?;
         }
     }
     Ok(())

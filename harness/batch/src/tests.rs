@@ -21,8 +21,8 @@ use crate::weakness::Severity;
 
 fn finished(events: &[Event]) -> Finished {
     let summary = Summary::of(events);
-    let folder = Path::new("/state/runs").join(&summary.run.id);
-    Finished { folder, summary }
+    let directory = Path::new("/state/runs").join(&summary.run.id);
+    Finished { directory, summary }
 }
 
 fn page(goal: Goal, runs: Vec<(Task, Vec<Event>)>) -> Page {
@@ -140,12 +140,12 @@ fn runs_that_are_missing_or_broken_are_no_good_news() {
     }
 }
 
-/// Writes the state folder of a host that has begun to run a part of a list.
-fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
-    let batch = folder.join("batches").join(id);
+/// Writes the state directory of a host that has begun to run a part of a list.
+fn host(directory: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
+    let batch = directory.join("batches").join(id);
     let names = logs.iter().map(|log| Summary::of(log).run.scenario);
     let mut ledger = Ledger {
-        folder: batch.clone(),
+        directory: batch.clone(),
         plan: Plan {
             partition: partition.parse().unwrap(),
             ..Plan::new(Goal::List(names.collect()))
@@ -153,7 +153,7 @@ fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
         runs: Vec::new(),
     };
     for (index, events) in logs.iter().enumerate() {
-        let run = folder.join(format!("runs/{index}"));
+        let run = directory.join(format!("runs/{index}"));
         std::fs::create_dir_all(&run).unwrap();
         std::fs::write(run.join(EVENTS), jsonl(events)).unwrap();
         ledger.runs.push((index.to_string(), Task::Listed));
@@ -162,14 +162,14 @@ fn host(folder: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
     std::fs::write(batch.join(LEDGER), json!(ledger).to_string()).unwrap();
 }
 
-fn merged(folder: &Path) -> Page {
-    Page::of(&merge(&[folder.to_owned()]).unwrap(), folder)
+fn merged(directory: &Path) -> Page {
+    Page::of(&merge(&[directory.to_owned()]).unwrap(), directory)
 }
 
 #[test]
 fn parts_are_merged_and_what_is_missing_is_said() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path().canonicalize().unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path().canonicalize().unwrap();
     let passed = recorded("passed");
     let killed = &passed[..passed.len() / 2];
     host(&root.join("a"), "1", "1/3", &[&passed, killed]);
@@ -189,8 +189,8 @@ fn parts_are_merged_and_what_is_missing_is_said() {
 
 #[test]
 fn merged_summaries_explain_failed_runs_and_count_missing_ones() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path();
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
     host(&root.join("a"), "1", "1/3", &[&recorded("passed")]);
     host(
         &root.join("b"),
@@ -221,8 +221,8 @@ fn merged_summaries_explain_failed_runs_and_count_missing_ones() {
 
 #[test]
 fn older_batches_and_older_copies_are_not_mixed_into_the_parts() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path();
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
     let passed = recorded("passed");
     host(&root.join("whole"), "1", "1/1", &[&recorded("failed")]);
     host(&root.join("yesterday"), "2", "1/2", &[&recorded("failed")]);
@@ -240,8 +240,8 @@ fn older_batches_and_older_copies_are_not_mixed_into_the_parts() {
 
 #[test]
 fn an_old_split_batch_hides_no_newer_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path();
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
     host(&root.join("old"), "1", "1/2", &[&recorded("passed")]);
     host(&root.join("new"), "2", "1/1", &[&recorded("failed")]);
     let page = merged(root);
@@ -250,10 +250,10 @@ fn an_old_split_batch_hides_no_newer_one() {
 
 #[test]
 fn ledger_counts_broken_runs_but_not_interrupted_ones() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let logs: [&[Event]; 2] = [&recorded("broken"), &recorded("interrupted")];
-    host(folder.path(), "1", "1/1", &logs);
-    let batch = folder.path().join("batches/1");
+    host(directory.path(), "1", "1/1", &logs);
+    let batch = directory.path().join("batches/1");
     let done = Ledger::read(&batch).unwrap().done();
     let tasks = Vec::from_iter(done.into_iter().map(|completed| completed.task));
     assert_eq!(tasks, [Task::Listed]);
@@ -261,8 +261,8 @@ fn ledger_counts_broken_runs_but_not_interrupted_ones() {
 
 #[test]
 fn runs_without_a_batch_are_merged_too() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = [folder.path().to_owned()];
+    let directory = tempfile::tempdir().unwrap();
+    let root = [directory.path().to_owned()];
     assert!(merge(&root).is_err());
     host(
         &root[0],
@@ -295,7 +295,7 @@ fn the_worst_run_decides() {
 
 #[test]
 fn a_damaged_ledger_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let plan = Plan::new(Goal::List(vec!["a".to_owned()]));
     let good = serde_json::json!({ "plan": plan, "runs": [["a", "listed"]] }).to_string();
     for (from, to) in [
@@ -306,7 +306,7 @@ fn a_damaged_ledger_is_refused() {
             r#""variants":{"scenario":"a","names":[]}"#,
         ),
     ] {
-        std::fs::write(folder.path().join("batch.json"), good.replace(from, to)).unwrap();
-        assert_eq!(Ledger::read(folder.path()).is_ok(), to.is_empty(), "{to}");
+        std::fs::write(directory.path().join("batch.json"), good.replace(from, to)).unwrap();
+        assert_eq!(Ledger::read(directory.path()).is_ok(), to.is_empty(), "{to}");
     }
 }

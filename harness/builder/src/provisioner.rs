@@ -37,7 +37,7 @@ pub struct Provisioner {
     pub in_containers: bool,
     /// The software for the machines.
     pub image: NodeImage,
-    /// The folder for the credentials of the cluster.
+    /// The directory for the credentials of the cluster.
     pub access: Access,
     /// What machines need to join the cluster.
     pub secrets: Secrets,
@@ -45,8 +45,8 @@ pub struct Provisioner {
     pub recorder: Recorder,
     /// Stops the work when the run is interrupted.
     pub cancel: CancellationToken,
-    /// The run's folder.
-    pub folder: PathBuf,
+    /// The run's directory.
+    pub directory: PathBuf,
 }
 
 /// The secrets that the machines share to form a cluster.
@@ -146,7 +146,7 @@ impl Provisioner {
     }
 
     /// Runs a script on a machine, and returns its output, which also goes to
-    /// `logs/MACHINE/NAME.log` in the run's folder.
+    /// `logs/MACHINE/NAME.log` in the run's directory.
     pub(super) async fn script(
         &self,
         machine: &Machine,
@@ -223,7 +223,7 @@ impl Provisioner {
         let command = command
             .label(format!("{name}.sh on {}", machine.name))
             .deadline(Duration::MAX);
-        Ok(command.log(self.folder.join(log)).output().await?.stdout)
+        Ok(command.log(self.directory.join(log)).output().await?.stdout)
     }
 
     /// Keeps a copy of a file without the secrets: people share evidence, perhaps while the cluster
@@ -233,7 +233,7 @@ impl Provisioner {
         let content = secret::mask(content);
         self.recorder
             .config_file(&relative, Some(machine.name.as_str()), &content);
-        save(&self.folder.join(relative), &content)
+        save(&self.directory.join(relative), &content)
     }
 }
 
@@ -277,15 +277,15 @@ mod tests {
 
     #[test]
     fn evidence_contains_configuration_files_without_secrets() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let mut provisioner = testing::provisioner("stacked-3", "1.31.0");
-        provisioner.folder = folder.path().to_owned();
+        provisioner.directory = directory.path().to_owned();
         let mut recorded = provisioner.recorder.follow();
         let machine = provisioner.cluster.masters().next().unwrap();
         let config = config::init(&provisioner, machine, "systemd").unwrap();
         provisioner.keep(machine, "kubeadm.yaml", &config).unwrap();
         let kept =
-            std::fs::read_to_string(folder.path().join("rendered/master1/kubeadm.yaml")).unwrap();
+            std::fs::read_to_string(directory.path().join("rendered/master1/kubeadm.yaml")).unwrap();
         assert!(
             kept.contains("token: (secret)\n") && kept.contains("certificateKey: (secret)\n"),
             "{kept}"

@@ -45,7 +45,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     let recorder = Recorder::unwritten();
     let site = MachineSite {
         run: "20260102-030405-abcd".into(),
-        folder: "/the-run".into(),
+        directory: "/the-run".into(),
         log: "/the-run/logs/vagrant.log".into(),
         network: cluster.network,
         vm_box: VmBox::default(),
@@ -56,7 +56,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
     let binaries = |version: &str| Binaries {
         version: version.parse().expect("the test names a version"),
         source: "a test".into(),
-        folder: None,
+        directory: None,
         sha256: BTreeMap::new(),
     };
     let software = Software {
@@ -89,7 +89,7 @@ pub(super) fn provisioner(name: &str, version: &str) -> Provisioner {
         access: Access::new("/the-run/credentials".into(), API_PORT),
         recorder,
         cancel: CancellationToken::new(),
-        folder: "/the-run".into(),
+        directory: "/the-run".into(),
         secrets: Secrets {
             token: "abcdef.0123456789abcdef".into(),
             certificate_key: "0123456789abcdef".repeat(4),

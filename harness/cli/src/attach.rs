@@ -14,16 +14,16 @@ use crate::Exit;
 
 /// Describe your own cluster in a file, so that scenarios can run on it
 ///
-/// Looks at the machines of the Vagrantfile in this folder, changes nothing, and writes what it
+/// Looks at the machines of the Vagrantfile in this directory, changes nothing, and writes what it
 /// finds to a cluster file for `quorate run --cluster`. Quorate injects no faults until you set
 /// `allow-disruption: true` there.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Folder with the Vagrantfile of the cluster
-    #[arg(value_name = "FOLDER", default_value = ".")]
-    folder: PathBuf,
+    /// Directory with the Vagrantfile of the cluster
+    #[arg(value_name = "DIRECTORY", default_value = ".")]
+    directory: PathBuf,
     /// Log in to these machines instead, for example root@10.0.0.11,root@10.0.0.12
-    #[arg(long, value_name = "DESTINATION", value_delimiter = ',', num_args = 1.., conflicts_with = "folder")]
+    #[arg(long, value_name = "DESTINATION", value_delimiter = ',', num_args = 1.., conflicts_with = "directory")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     ssh: Vec<String>,
     /// Kubeconfig of an administrator [default: the one on a master]
@@ -35,20 +35,20 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let found = attach::look(&args.folder, &args.ssh, args.kubeconfig.as_deref()).await;
+    let found = attach::look(&args.directory, &args.ssh, args.kubeconfig.as_deref()).await;
     let mut found = found.map_err(|error| error.to_string())?;
     let here = |path: &Path| {
         std::path::absolute(path)
             .and_then(std::fs::canonicalize)
             .ok()
     };
-    let own_folder = std::path::absolute(&args.output)
+    let own_directory = std::path::absolute(&args.output)
         .ok()
         .and_then(|path| here(path.parent()?));
-    found.folder = found
-        .folder
-        .and_then(|folder| here(&folder))
-        .filter(|folder| Some(folder) != own_folder.as_ref());
+    found.directory = found
+        .directory
+        .and_then(|directory| here(&directory))
+        .filter(|directory| Some(directory) != own_directory.as_ref());
     found.kubeconfig = found.kubeconfig.and_then(|path| here(&path));
     let path = args.output.display();
     // An existing file may have been corrected by hand.
@@ -71,16 +71,16 @@ pub(crate) async fn run(args: Args) -> Exit {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The cluster gets the name of the folder that its file is in.
+/// The cluster gets the name of the directory that its file is in.
 fn name(path: &Path) -> String {
     let path = std::path::absolute(path).unwrap_or_default();
-    let folder = path
+    let directory = path
         .parent()
         .and_then(Path::file_name)
         .unwrap_or_default()
         .to_string_lossy()
         .to_lowercase();
-    let name: String = folder
+    let name: String = directory
         .chars()
         .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
         .collect();

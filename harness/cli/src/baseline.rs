@@ -14,7 +14,7 @@ use quorate_reports::report::Summary;
 
 use crate::{Exit, which};
 
-/// `path` is a file, or a folder that gets one for each scenario.
+/// `path` is a file, or a directory that gets one for each scenario.
 pub(crate) fn save(path: &Path, runs: &[String]) -> Exit {
     if !path.is_dir() && !path.to_string_lossy().ends_with('/') {
         return save_file(path, runs);

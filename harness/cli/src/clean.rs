@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use quorate_model::output;
 use quorate_model::problem::Problem;
 use quorate_runner::cluster::persistent::Standing;
-use quorate_runner::state::{Owner, RunFolder, StoreError};
+use quorate_runner::state::{Owner, RunDirectory, StoreError};
 
 use crate::{Exit, fail};
 
@@ -25,11 +25,11 @@ pub(crate) struct Args {
 
 /// Continues after errors of single runs, and reports them in the exit code.
 pub(crate) async fn run(args: Args) -> Exit {
-    let folders = RunFolder::all()?;
+    let directories = RunDirectory::all()?;
     if let Some(unknown) = args
         .runs
         .iter()
-        .find(|run| !folders.iter().any(|folder| folder.run() == *run))
+        .find(|run| !directories.iter().any(|directory| directory.run() == *run))
     {
         let fix = "`quorate runs --machines` lists the runs that left something behind";
         return Err(Problem::new(format!("no run `{unknown}`"), fix).into());
@@ -37,8 +37,8 @@ pub(crate) async fn run(args: Args) -> Exit {
     let mut out = output::stdout();
     let mut code = ExitCode::SUCCESS;
     let mut is_clean = true;
-    for folder in &folders {
-        match remove_machines(&args, folder, &mut out).await {
+    for directory in &directories {
+        match remove_machines(&args, directory, &mut out).await {
             Ok(removed) => is_clean &= !removed,
             Err(error) => (is_clean, code) = (false, fail(error)),
         }
@@ -58,14 +58,14 @@ pub(crate) async fn run(args: Args) -> Exit {
 /// Removes the machines of a run if it has any and the arguments select it. Returns whether it did.
 async fn remove_machines(
     args: &Args,
-    folder: &RunFolder,
+    directory: &RunDirectory,
     out: &mut impl Write,
 ) -> Result<bool, StoreError> {
-    let named = args.runs.iter().any(|run| run == folder.run());
+    let named = args.runs.iter().any(|run| run == directory.run());
     if !named && !args.runs.is_empty() {
         return Ok(false);
     }
-    let remove = match folder.owner()? {
+    let remove = match directory.owner()? {
         Owner::Nothing => false,
         Owner::Orphaned => true,
         Owner::Up | Owner::Left => named || args.kept,
@@ -73,8 +73,8 @@ async fn remove_machines(
         Owner::Alive => named,
     };
     if remove {
-        let _ = writeln!(out, "cleaning up after run {}", folder.run());
-        for note in folder.remove_orphan().await? {
+        let _ = writeln!(out, "cleaning up after run {}", directory.run());
+        for note in directory.remove_orphan().await? {
             let _ = writeln!(out, "  {note}");
         }
     }

@@ -132,7 +132,7 @@ impl Subject {
         let loaded = quorate_console::load(file, &load)?;
         print_problems(&loaded.warnings);
         let mut options = subject.build.options(&load, ending)?;
-        // A later command may run in another folder.
+        // A later command may run in another directory.
         let file = if file.is_file() {
             &std::path::absolute(file)?
         } else {

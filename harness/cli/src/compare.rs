@@ -24,13 +24,13 @@ pub(crate) struct Args {
     /// Baseline file (.yaml), or earlier runs separated by commas
     #[arg(value_name = "BASELINE")]
     before: String,
-    /// New runs, separated by commas: ids or their beginnings, `last`, or folders
+    /// New runs, separated by commas: ids or their beginnings, `last`, or directories
     #[arg(value_name = "RUN", required = true, value_delimiter = ',')]
     after: Vec<String>,
     /// Save the numbers of the runs in the file BASELINE, instead of comparing them
     ///
     /// If the file exists, its samples are replaced and its limits are kept. If BASELINE ends with `/`, it is a
-    /// folder, and gets a file for each scenario.
+    /// directory, and gets a file for each scenario.
     #[arg(long)]
     save: bool,
 }

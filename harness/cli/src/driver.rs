@@ -89,9 +89,9 @@ impl Args {
     /// Runs a batch. `selection` holds the arguments that select its scenarios.
     pub(super) async fn run(&self, batch: Batch, selection: &[String]) -> Exit {
         let files = self.summary.iter().chain(&self.junit);
-        for folder in files.filter_map(|file| file.parent()) {
-            std::fs::create_dir_all(folder)
-                .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        for directory in files.filter_map(|file| file.parent()) {
+            std::fs::create_dir_all(directory)
+                .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
         }
         let output = Output {
             mode: self.mode(),

@@ -80,10 +80,10 @@ fn base(file: Option<&Path>, load: &LoadOptions) -> Result<LoadedScenario, Probl
     if let Some(file) = file {
         return plan::load(file, load);
     }
-    let folder = Path::new("<shipped>");
+    let directory = Path::new("<shipped>");
     // `single` fits every cluster. `stacked-3` would reject smaller ones.
     let is_replaced = load.cluster.is_some() || load.topology.is_some();
     let topology = if is_replaced { "single" } else { "stacked-3" };
     let text = format!("topology: {topology}\n{DEFAULT}");
-    scenario::load_text(&text, &folder.join("explore.yaml"), folder, load)
+    scenario::load_text(&text, &directory.join("explore.yaml"), directory, load)
 }

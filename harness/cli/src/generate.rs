@@ -24,8 +24,8 @@ pub(crate) enum Output {
     },
     /// Write a manual page for each command
     Manual {
-        /// The folder for the pages, such as ~/.local/share/man/man1
-        folder: PathBuf,
+        /// The directory for the pages, such as ~/.local/share/man/man1
+        directory: PathBuf,
     },
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn run(output: &Output) -> Exit {
     match output {
         Output::Schema { kind } => crate::print_text(&format!("{:#}\n", kind.schema())),
         Output::Completions { shell } => print_completions(*shell),
-        Output::Manual { folder } => write_manual(folder),
+        Output::Manual { directory } => write_manual(directory),
     }
 }
 
@@ -51,11 +51,11 @@ fn without_hidden_options(command: clap::Command) -> clap::Command {
         .mut_subcommands(without_hidden_options)
 }
 
-fn write_manual(folder: &Path) -> Exit {
+fn write_manual(directory: &Path) -> Exit {
     let cli = without_hidden_options(Cli::command());
-    std::fs::create_dir_all(folder)
-        .and_then(|()| clap_mangen::generate_to(cli, folder))
-        .map_err(|error| format!("cannot write to {}: {error}", folder.display()))?;
+    std::fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(cli, directory))
+        .map_err(|error| format!("cannot write to {}: {error}", directory.display()))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -65,8 +65,8 @@ mod tests {
 
     #[test]
     fn the_manual_describes_every_command_and_its_rare_options() {
-        let folder = tempfile::tempdir().unwrap();
-        let pages = folder.path().join("man1");
+        let directory = tempfile::tempdir().unwrap();
+        let pages = directory.path().join("man1");
         write_manual(&pages).unwrap();
         let overview = std::fs::read_to_string(pages.join("quorate.1")).unwrap();
         assert!(overview.contains("survives failures"), "{overview}");
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_cannot_be_created_is_named() {
+    fn a_directory_that_cannot_be_created_is_named() {
         let error = write_manual(Path::new("/dev/null/man1")).unwrap_err();
         assert!(error.to_string().contains("/dev/null/man1"), "{error}");
     }

@@ -28,9 +28,9 @@ const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 /// every push and every night. If one of the files exists, nothing is written.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Folder of the repository
-    #[arg(value_name = "FOLDER", default_value = ".")]
-    folder: PathBuf,
+    /// Directory of the repository
+    #[arg(value_name = "DIRECTORY", default_value = ".")]
+    directory: PathBuf,
     /// The https:// URL of the Quorate release that the workflow installs
     #[arg(long, value_name = "URL")]
     from: Option<String>,
@@ -50,7 +50,7 @@ fn file(path: &str, text: &str) -> File {
 
 pub(crate) fn run(args: &Args) -> Exit {
     let release = args.from.as_deref().map(release_url).transpose()?;
-    let only_adds_rust = args.rust.is_some() && args.folder.join(TOPOLOGY).is_file();
+    let only_adds_rust = args.rust.is_some() && args.directory.join(TOPOLOGY).is_file();
     if only_adds_rust && release.is_some() {
         return Err(Problem::new(
             "`--from` has no effect, because `--rust` only adds tests to an initialized repository",
@@ -64,19 +64,19 @@ pub(crate) fn run(args: &Args) -> Exit {
         files.push(workflow(release.unwrap_or(&default_release())));
     }
     if let Some(checkout) = &args.rust {
-        files.extend(package(&library(checkout, &args.folder)?));
+        files.extend(package(&library(checkout, &args.directory)?));
     }
-    create_all(&args.folder, &files)?;
+    create_all(&args.directory, &files)?;
     let mut out = output::stdout();
     for (path, _) in &files {
-        let _ = writeln!(out, "{}", args.folder.join(path).display());
+        let _ = writeln!(out, "{}", args.directory.join(path).display());
     }
     let _ = write!(out, "\n{}", next_steps(args, only_adds_rust));
     Ok(ExitCode::SUCCESS)
 }
 
 fn next_steps(args: &Args, only_adds_rust: bool) -> String {
-    let failover = args.folder.join("failover").display().to_string();
+    let failover = args.directory.join("failover").display().to_string();
     let enter = shlex::try_join(["cd", &failover]).unwrap_or_default();
     if only_adds_rust {
         return format!("Next steps:\n  {enter}\n  cargo nextest run\n");
@@ -148,7 +148,7 @@ fn workflow(release: &str) -> File {
 
 /// A Rust package with tests of its own, which also runs the scenarios.
 fn package(library: &Path) -> Vec<File> {
-    // Cargo would treat the folder of a `Cargo.toml` as a package.
+    // Cargo would treat the directory of a `Cargo.toml` as a package.
     let manifest =
         include_str!("init/Cargo.toml.txt").replace("LIBRARY", &quoted(&library.to_string_lossy()));
     let tests =
@@ -173,14 +173,14 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// The folder of the crate `quorate` in a checkout. If the checkout is in the repository, the path
+/// The directory of the crate `quorate` in a checkout. If the checkout is in the repository, the path
 /// is relative to the package, so that it works on other hosts too.
 fn library(checkout: &Path, repository: &Path) -> Result<PathBuf, Problem> {
-    let folder = checkout.join("harness/quorate");
-    let library = folder.canonicalize().map_err(|error| {
+    let directory = checkout.join("harness/quorate");
+    let library = directory.canonicalize().map_err(|error| {
         Problem::new(
-            format!("cannot find the library in {}: {error}", folder.display()),
-            "clone Quorate, and name that folder with `--rust`",
+            format!("cannot find the library in {}: {error}", directory.display()),
+            "clone Quorate, and name that directory with `--rust`",
         )
     })?;
     let repository = repository.canonicalize().ok();
@@ -189,15 +189,15 @@ fn library(checkout: &Path, repository: &Path) -> Result<PathBuf, Problem> {
 }
 
 /// Creates all files, or none if one of them exists.
-fn create_all(folder: &Path, files: &[File]) -> Result<(), String> {
+fn create_all(directory: &Path, files: &[File]) -> Result<(), String> {
     for (name, _) in files {
-        let path = folder.join(name);
+        let path = directory.join(name);
         let problem = match path.parent().map_or(Ok(()), std::fs::create_dir_all) {
             Err(error) => error.to_string(),
             Ok(()) if path.exists() => "File exists".to_owned(),
             Ok(()) => continue,
         };
-        let fix = "move it away, or name another folder";
+        let fix = "move it away, or name another directory";
         return Err(Problem::new(
             format!(
                 "cannot create {}, so nothing was written: {problem}",
@@ -208,7 +208,7 @@ fn create_all(folder: &Path, files: &[File]) -> Result<(), String> {
         .into());
     }
     for (name, text) in files {
-        let path = folder.join(name);
+        let path = directory.join(name);
         std::fs::write(&path, text)
             .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     }

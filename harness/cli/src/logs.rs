@@ -27,7 +27,7 @@ pub(crate) struct Args {
     /// Show only errors and warnings
     #[arg(long)]
     errors: bool,
-    /// Run: its id or the beginning of it, `last`, the name of its scenario, its folder, or its
+    /// Run: its id or the beginning of it, `last`, the name of its scenario, its directory, or its
     /// events.jsonl
     #[arg(long, value_name = "RUN", default_value = "last")]
     run: String,
@@ -41,8 +41,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let folder = which::find(&args.run)?;
-    let log = log::read(&folder.join(EVENTS))?;
+    let directory = which::find(&args.run)?;
+    let log = log::read(&directory.join(EVENTS))?;
     let clock = StepClock::of(&log.events);
     let failure = || {
         Summary::of(&log.events).failure.map(|failure| {
@@ -66,8 +66,8 @@ pub(crate) fn run(args: &Args) -> Exit {
     };
     let window = window(&log, around, args.margin.unwrap_or(usual))?;
     let mut lines = match &args.machine {
-        Some(machine) => read(&log, &folder, machine, &window)?,
-        None => read_all(&log, &folder, &window)?,
+        Some(machine) => read(&log, &directory, machine, &window)?,
+        None => read_all(&log, &directory, &window)?,
     };
     lines.retain(|it| {
         (!args.errors || it.is_error())

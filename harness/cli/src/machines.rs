@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use jiff::Timestamp;
 use quorate_model::{output, text};
 use quorate_providers::machine::providers;
-use quorate_runner::state::{Owner, RunFolder};
+use quorate_runner::state::{Owner, RunDirectory};
 
 use crate::Exit;
 
@@ -15,8 +15,8 @@ pub(crate) async fn list() -> Exit {
     let mut out = output::stdout();
     let mut empty = true;
     let mut code = ExitCode::SUCCESS;
-    for folder in RunFolder::all()? {
-        let owner = folder.owner();
+    for directory in RunDirectory::all()? {
+        let owner = directory.owner();
         if matches!(owner, Ok(Owner::Nothing)) {
             continue;
         }
@@ -24,16 +24,16 @@ pub(crate) async fn list() -> Exit {
         let state = owner
             .as_ref()
             .map_or_else(|_| "unknown".to_owned(), Owner::to_string);
-        let age = Timestamp::now().duration_since(folder.started().unwrap_or_else(Timestamp::now));
-        let scenario = folder.scenario().unwrap_or("unknown scenario".to_owned());
+        let age = Timestamp::now().duration_since(directory.started().unwrap_or_else(Timestamp::now));
+        let scenario = directory.scenario().unwrap_or("unknown scenario".to_owned());
         let age = text::time(age.try_into().unwrap_or_default());
         let _ = writeln!(
             out,
             "{}  {state:<9} {scenario}, started {age} ago",
-            folder.run()
+            directory.run()
         );
         let remains = match owner {
-            Ok(_) => folder.remains().await,
+            Ok(_) => directory.remains().await,
             Err(error) => Err(error),
         };
         match remains {

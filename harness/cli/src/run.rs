@@ -71,7 +71,7 @@ pub(crate) struct Args {
     jobs: Option<NonZeroUsize>,
     /// Compare the runs with this baseline, which `quorate compare --save` creates
     ///
-    /// For several scenarios, name a folder with a file SCENARIO.yaml for each.
+    /// For several scenarios, name a directory with a file SCENARIO.yaml for each.
     #[arg(long, value_name = "PATH", conflicts_with = "partition", help_heading = BATCH)]
     baseline: Option<PathBuf>,
     /// Compare variants that differ in one value of the topology or workload, such as load-balancer.fall=3,1

@@ -42,14 +42,14 @@ pub(crate) fn run(Args { limit, machines }: &Args) -> Exit {
         "{}",
         line("RUN", "VERDICT", "TIME", "OUTAGE", "SCENARIO")
     )?;
-    for folder in runs.iter().take(*limit) {
-        match log::read(&folder.path().join(EVENTS)) {
-            Ok(log) => writeln!(out, "{}", cut(row(folder.run(), &Summary::of(&log.events))))?,
+    for directory in runs.iter().take(*limit) {
+        match log::read(&directory.path().join(EVENTS)) {
+            Ok(log) => writeln!(out, "{}", cut(row(directory.run(), &Summary::of(&log.events))))?,
             Err(error) => writeln!(
                 out,
                 "{}",
                 cut(line(
-                    folder.run(),
+                    directory.run(),
                     "unreadable",
                     "-",
                     "-",

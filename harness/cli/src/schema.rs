@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn checked_in_schemas_are_current() {
         for kind in SchemaKind::value_variants() {
-            let folder = if matches!(
+            let directory = if matches!(
                 kind,
                 SchemaKind::Scenario | SchemaKind::Topology | SchemaKind::Cluster
             ) {
@@ -84,7 +84,7 @@ mod tests {
             };
             let name = kind.to_possible_value().unwrap();
             assert_current(
-                &format!("{folder}/schema/{}.json", name.get_name()),
+                &format!("{directory}/schema/{}.json", name.get_name()),
                 &format!("{:#}\n", kind.schema()),
             );
         }

@@ -16,7 +16,7 @@ pub(super) struct SoftwareArgs {
     /// Get software from here, such as kubernetes=upstream or etcd=cache,debian
     ///
     /// NAME is kubernetes, etcd, containerd, coredns, crictl or calico. A SOURCE is cache, upstream,
-    /// mirror:URL, folder:PATH, conda-forge or debian. Quorate uses the first one that has the
+    /// mirror:URL, directory:PATH, conda-forge or debian. Quorate uses the first one that has the
     /// version. The variable QUORATE_SOURCE sets the default.
     #[arg(long, value_name = "NAME=SOURCE,…", hide_short_help = true)]
     source: Vec<String>,

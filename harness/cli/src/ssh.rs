@@ -2,7 +2,7 @@
 
 use quorate_model::problem::Problem;
 use quorate_remote::process::Command;
-use quorate_runner::state::{Owner, RunFolder};
+use quorate_runner::state::{Owner, RunDirectory};
 
 use crate::Exit;
 
@@ -25,30 +25,30 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Exit {
-    let is_meant = |folder: &RunFolder| match &args.run {
-        Some(run) => run == folder.run(),
-        None => !folder.logins().is_empty(),
+    let is_meant = |directory: &RunDirectory| match &args.run {
+        Some(run) => run == directory.run(),
+        None => !directory.logins().is_empty(),
     };
     // `quorate runs --machines` reports runs that cannot be read.
     let has_machines =
-        |folder: &RunFolder| folder.owner().is_ok_and(|owner| owner != Owner::Nothing);
-    let mut folders = RunFolder::all()?.into_iter().rev();
-    let folder = folders
-        .find(|folder| is_meant(folder) && has_machines(folder))
+        |directory: &RunDirectory| directory.owner().is_ok_and(|owner| owner != Owner::Nothing);
+    let mut directories = RunDirectory::all()?.into_iter().rev();
+    let directory = directories
+        .find(|directory| is_meant(directory) && has_machines(directory))
         .ok_or_else(|| {
             Problem::new(
                 "there are no machines to log in to",
                 "build a cluster with `quorate up`",
             )
         })?;
-    let config = folder
+    let config = directory
         .path()
         .join("ssh")
         .join(format!("{}.conf", args.machine));
     if !config.is_file() {
         let machine = &args.machine;
-        let run = folder.run();
-        let known = folder.logins().join(", ");
+        let run = directory.run();
+        let known = directory.logins().join(", ");
         return Err(Problem::new(
             format!("run {run} has no machine `{machine}`"),
             format!("use one of these: {known}"),

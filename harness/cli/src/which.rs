@@ -11,35 +11,35 @@ use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
-use quorate_runner::state::{RunFolder, StoreError};
+use quorate_runner::state::{RunDirectory, StoreError};
 
-/// Finds the folder of a run, or of the newest run of a scenario.
+/// Finds the directory of a run, or of the newest run of a scenario.
 pub(super) fn find(run: &str) -> Result<PathBuf, Box<dyn Error>> {
     if let Ok(path) = Path::new(run).canonicalize() {
-        let folder = if path.is_file() {
+        let directory = if path.is_file() {
             path.parent().unwrap_or(&path)
         } else {
             &path
         };
-        if has_log(folder) {
-            return Ok(folder.to_owned());
+        if has_log(directory) {
+            return Ok(directory.to_owned());
         }
     }
-    let folders = all()?;
-    let ids: Vec<&str> = folders.iter().map(RunFolder::run).collect();
+    let directories = all()?;
+    let ids: Vec<&str> = directories.iter().map(RunDirectory::run).collect();
     let is_of_scenario =
-        |folder: &RunFolder| folder.scenario().is_some_and(|scenario| scenario == run);
+        |directory: &RunDirectory| directory.scenario().is_some_and(|scenario| scenario == run);
     let found =
-        choose(&ids, run).or_else(|error| folders.iter().position(is_of_scenario).ok_or(error))?;
-    Ok(folders[found].path().to_owned())
+        choose(&ids, run).or_else(|error| directories.iter().position(is_of_scenario).ok_or(error))?;
+    Ok(directories[found].path().to_owned())
 }
 
 /// All runs with an event log, newest first.
-pub(super) fn all() -> Result<Vec<RunFolder>, StoreError> {
-    Ok(RunFolder::all()?
+pub(super) fn all() -> Result<Vec<RunDirectory>, StoreError> {
+    Ok(RunDirectory::all()?
         .into_iter()
         .rev()
-        .filter(|folder| has_log(folder.path()))
+        .filter(|directory| has_log(directory.path()))
         .collect())
 }
 
@@ -69,8 +69,8 @@ pub(super) fn baseline<'a>(
     Ok(Baseline::of(&summaries)?)
 }
 
-fn has_log(folder: &Path) -> bool {
-    folder.join(EVENTS).is_file()
+fn has_log(directory: &Path) -> bool {
+    directory.join(EVENTS).is_file()
 }
 
 /// The index of the run that `run` refers to. The ids are sorted, newest first.

@@ -27,7 +27,7 @@ pub(crate) enum Command {
 
 impl Command {
     /// Reads a line. An error is ready to be shown.
-    pub(crate) fn parse(line: &str, folder: &Path) -> Result<Self, String> {
+    pub(crate) fn parse(line: &str, directory: &Path) -> Result<Self, String> {
         let line = line.trim();
         let command = line.split(" #").next().unwrap_or(line);
         let (word, rest) = command.split_once(' ').unwrap_or((command, ""));
@@ -42,12 +42,12 @@ impl Command {
                 let fix = format!("use another terminal, or write `run: {{ command: {line} }}`");
                 return Err(error("this is not a shell", &fix));
             }
-            _ => return Self::of_yaml(line, folder),
+            _ => return Self::of_yaml(line, directory),
         })
     }
 
-    fn of_yaml(line: &str, folder: &Path) -> Result<Self, String> {
-        let node = yaml(line, folder)?;
+    fn of_yaml(line: &str, directory: &Path) -> Result<Self, String> {
+        let node = yaml(line, directory)?;
         let Some([first, ..]) = node.entries() else {
             return Err(error(
                 "this is neither a step nor a command",
@@ -66,7 +66,7 @@ impl Command {
                 let client = flow::item(&node);
                 Self::Probe(yaml(
                     &format!("expect: {{ {client}, within: 30s }}"),
-                    folder,
+                    directory,
                 )?)
             }
             _ => Self::Step(node),
@@ -84,8 +84,8 @@ fn path(text: &str) -> PathBuf {
 }
 
 /// Reads one line of YAML.
-pub(crate) fn yaml(line: &str, folder: &Path) -> Result<Node, String> {
-    parse_line(line, folder).map_err(|problems| problems.render(Rendering::Fancy))
+pub(crate) fn yaml(line: &str, directory: &Path) -> Result<Node, String> {
+    parse_line(line, directory).map_err(|problems| problems.render(Rendering::Fancy))
 }
 
 /// A mistake as the console shows it.

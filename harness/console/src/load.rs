@@ -52,9 +52,9 @@ fn decode(subject: &Path, resolver: &dyn Resolver, problems: &mut Problems) -> O
         .unwrap_or_default()
         .display()
         .to_string();
-    let source = overrides::command_line(&file).in_folder(bare.folder());
-    // Commands run in the current folder.
-    let mut node = yaml::parse(&bare.in_folder(Path::new("")), problems)?;
+    let source = overrides::command_line(&file).in_directory(bare.directory());
+    // Commands run in the current directory.
+    let mut node = yaml::parse(&bare.in_directory(Path::new("")), problems)?;
     *node.get_mut("topology")? = Node {
         place: source.line(0),
         value: Value::Scalar(file),
@@ -68,9 +68,9 @@ fn decode(subject: &Path, resolver: &dyn Resolver, problems: &mut Problems) -> O
 }
 
 /// Reads a line of the console. It may be copied from a file, with its dash. Its paths are relative
-/// to `folder`.
-pub(crate) fn parse_line(line: &str, folder: &Path) -> Result<Node, Problems> {
+/// to `directory`.
+pub(crate) fn parse_line(line: &str, directory: &Path) -> Result<Node, Problems> {
     let line = line.strip_prefix("- ").unwrap_or(line);
-    let source = Source::new(Path::new("<console>"), line).in_folder(folder);
+    let source = Source::new(Path::new("<console>"), line).in_directory(directory);
     Ok(finish(|problems| yaml::parse(&source, problems))?.0)
 }

@@ -141,7 +141,7 @@ impl<'a> Session<'a> {
     }
 
     async fn follow(&mut self, line: &str) -> Result<(), Rejection> {
-        match Command::parse(line, self.controls.scenario.folder())? {
+        match Command::parse(line, self.controls.scenario.directory())? {
             Command::Nothing => {}
             Command::Help => self.frontend.say(include_str!("help.txt").trim_end()),
             Command::Quit => self.is_over = true,

@@ -100,8 +100,8 @@ fn cluster() -> Scenario {
 
 /// The scenario that is saved a minute after these lines, and the output of the console.
 fn saved(lines: &[(u64, &str)], timeline: &Timeline) -> (Scenario, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("My Test.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("My Test.yaml");
     let typist = ScriptedFrontend::new(&[lines, &[(60, &format!("save {}", file.display()))]].concat());
     typist.works_on(&cluster(), timeline);
     assert!(
@@ -165,8 +165,8 @@ fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
 
 #[test]
 fn steps_after_a_failure_run_but_the_run_stays_failed() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("a.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("a.yaml");
     let text = "name: a\ntopology: stacked-3\nsteps:\n- kill: one-master\n- expect: { node: chosen, is: not-ready, within: 20s }\n- start: chosen";
     std::fs::write(&file, text).unwrap();
     let mut scenario = plan::load(&file, &LoadOptions::default()).unwrap().scenario;

@@ -19,7 +19,7 @@ pub struct Attachment {
     pub api: Option<String>,
     /// An administrator's kubeconfig. By default, Quorate reads the one on the first master.
     pub kubeconfig: Option<PathBuf>,
-    /// The folder with the user's Vagrantfile.
+    /// The directory with the user's Vagrantfile.
     pub vagrant: PathBuf,
     /// How to log in to each machine, and how to switch it.
     pub handles: IndexMap<MachineName, MachineAccess>,
@@ -46,8 +46,8 @@ pub enum Login {
 /// The commands that switch a machine on this host's shell.
 #[derive(Debug, Clone)]
 pub struct PowerCommands {
-    /// Where they run: the folder of the cluster file.
-    pub folder: PathBuf,
+    /// Where they run: the directory of the cluster file.
+    pub directory: PathBuf,
     /// Cuts its power.
     pub off: String,
     /// Switches it on.

@@ -7,11 +7,11 @@ use crate::{Service, Supervisor};
 pub struct Layout {
     /// Its name in cluster files.
     pub name: &'static str,
-    /// The folder with the manifests of static pods.
+    /// The directory with the manifests of static pods.
     pub manifests: &'static str,
     /// An administrator's kubeconfig on every master.
     pub kubeconfig: &'static str,
-    /// The folder with the certificate of etcd's authority, and with the certificate and the key
+    /// The directory with the certificate of etcd's authority, and with the certificate and the key
     /// of a client. `HOST` stands for the machine's host name.
     pub etcd: (&'static str, [&'static str; 3]),
     /// The services that do not run as kubeadm runs them.

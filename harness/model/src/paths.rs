@@ -1,4 +1,4 @@
-//! The folders of Quorate on this host: the cache, which can be deleted, and the state, which must
+//! The directories of Quorate on this host: the cache, which can be deleted, and the state, which must
 //! be kept.
 
 use std::path::PathBuf;
@@ -7,15 +7,15 @@ use crate::problem::Problem;
 
 /// The cache for downloads and images: `QUORATE_CACHE`, or the user's cache directory.
 pub fn cache() -> PathBuf {
-    folder("QUORATE_CACHE", dirs::cache_dir(), ".cache")
+    directory("QUORATE_CACHE", dirs::cache_dir(), ".cache")
 }
 
-/// The state folder with all runs: `QUORATE_STATE`, or the user's state directory.
+/// The state directory with all runs: `QUORATE_STATE`, or the user's state directory.
 pub fn state() -> PathBuf {
-    folder("QUORATE_STATE", dirs::state_dir(), ".local/state")
+    directory("QUORATE_STATE", dirs::state_dir(), ".local/state")
 }
 
-fn folder(variable: &str, base: Option<PathBuf>, fallback: &str) -> PathBuf {
+fn directory(variable: &str, base: Option<PathBuf>, fallback: &str) -> PathBuf {
     std::env::var_os(variable)
         .filter(|value| !value.is_empty())
         .map(PathBuf::from)
@@ -25,9 +25,9 @@ fn folder(variable: &str, base: Option<PathBuf>, fallback: &str) -> PathBuf {
         })
 }
 
-/// The message of an error in the state folder, with the fix if the disk is full.
+/// The message of an error in the state directory, with the fix if the disk is full.
 pub fn explain(error: &std::io::Error) -> String {
-    let fix = "free some disk space, or set QUORATE_STATE to a folder on another disk";
+    let fix = "free some disk space, or set QUORATE_STATE to a directory on another disk";
     if error.kind() == std::io::ErrorKind::StorageFull {
         Problem::new(error, fix).into()
     } else {

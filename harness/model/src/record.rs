@@ -17,7 +17,7 @@ use crate::event::{Event, EventKind, FileRole, Phase, SpanId, Stage, Verdict};
 use crate::secret;
 use crate::text::format_duration;
 
-/// The event log, in the folder of a run.
+/// The event log, in the directory of a run.
 pub const EVENTS: &str = "events.jsonl";
 
 /// Records events. Clones write to the same log.
@@ -120,7 +120,7 @@ impl Recorder {
         });
     }
 
-    /// Records a log file at `path` in the run's folder.
+    /// Records a log file at `path` in the run's directory.
     pub fn log_file(&self, path: impl Into<String>, role: FileRole, machine: Option<&str>) {
         let path = path.into();
         let machine = machine.map(str::to_owned);
@@ -132,7 +132,7 @@ impl Recorder {
         });
     }
 
-    /// Records a configuration file at `path` in the run's folder.
+    /// Records a configuration file at `path` in the run's directory.
     pub fn config_file(&self, path: impl Into<String>, machine: Option<&str>, text: &str) {
         let machine = machine.map(str::to_owned);
         let text = Some(text.to_owned());
@@ -303,8 +303,8 @@ mod tests {
 
     #[test]
     fn every_event_is_written_and_sent_at_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("events.jsonl");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("events.jsonl");
         let recorder = Recorder::create(&path).unwrap();
         let mut followed = recorder.follow();
         for number in 1..=3 {
@@ -336,8 +336,8 @@ mod tests {
 
     #[test]
     fn an_existing_log_is_never_overwritten() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("events.jsonl");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("events.jsonl");
         let _recorder = Recorder::create(&path).unwrap();
         assert_eq!(
             Recorder::create(&path).unwrap_err().kind(),

@@ -27,7 +27,7 @@ pub struct Source {
     /// Whether it contains keys, so that messages must not show its lines.
     pub is_secret: bool,
     /// Paths in the file are relative to this.
-    folder: PathBuf,
+    directory: PathBuf,
     /// The byte offset of each line.
     line_starts: Vec<usize>,
 }
@@ -42,7 +42,7 @@ impl Source {
             .collect();
         Arc::new(Self {
             path: path.to_owned(),
-            folder: path.parent().unwrap_or(Path::new("")).to_owned(),
+            directory: path.parent().unwrap_or(Path::new("")).to_owned(),
             is_secret: has_secret_object(&text),
             text,
             line_starts,
@@ -57,36 +57,36 @@ impl Source {
         })
     }
 
-    /// The same file, with paths that are relative to another folder.
-    pub fn in_folder(self: Arc<Self>, folder: &Path) -> Arc<Self> {
+    /// The same file, with paths that are relative to another directory.
+    pub fn in_directory(self: Arc<Self>, directory: &Path) -> Arc<Self> {
         Arc::new(Self {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             ..Arc::unwrap_or_clone(self)
         })
     }
 
-    /// The Rust file of a location. Paths in it are relative to the current folder, which is that
+    /// The Rust file of a location. Paths in it are relative to the current directory, which is that
     /// of the package in a test. If the file is not on this host, it has empty lines.
     pub fn of_code(at: &Location<'_>) -> Arc<Self> {
         // The compiler names files from the root of the workspace.
         let current = std::env::current_dir().unwrap_or_default();
-        let read = |folder: &Path| std::fs::read_to_string(folder.join(at.file())).ok();
+        let read = |directory: &Path| std::fs::read_to_string(directory.join(at.file())).ok();
         let text = current.ancestors().find_map(read);
         let text = text.unwrap_or_else(|| "\n".repeat(at.line() as usize));
-        Self::new(Path::new(at.file()), &text).in_folder(&current)
+        Self::new(Path::new(at.file()), &text).in_directory(&current)
     }
 
-    /// Reads a file that something in `folder` refers to.
-    pub fn open(path: &Path, folder: &Path) -> io::Result<Arc<Self>> {
-        Self::open_up_to(path, folder, MAX_BYTES)
+    /// Reads a file that something in `directory` refers to.
+    pub fn open(path: &Path, directory: &Path) -> io::Result<Arc<Self>> {
+        Self::open_up_to(path, directory, MAX_BYTES)
     }
 
     /// The same for a file of at most `most` bytes.
-    pub fn open_up_to(path: &Path, folder: &Path, most: u64) -> io::Result<Arc<Self>> {
-        let problem = if !may_read(path, folder) {
-            "this is outside the repository or folder, or a link that leads there; copy it into the folder"
+    pub fn open_up_to(path: &Path, directory: &Path, most: u64) -> io::Result<Arc<Self>> {
+        let problem = if !may_read(path, directory) {
+            "this is outside the repository or directory, or a link that leads there; copy it into the directory"
         } else if path.is_dir() {
-            "this is a folder"
+            "this is a directory"
         } else if !path.is_file() {
             "there is no file with this path"
         } else {
@@ -105,9 +105,9 @@ impl Source {
         Err(io::Error::other(problem))
     }
 
-    /// The folder of the file. Paths in the file are relative to it.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    /// The directory of the file. Paths in the file are relative to it.
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// A line, counted from 0.
@@ -173,30 +173,30 @@ impl SourceCode for Source {
     }
 }
 
-/// Whether a file in `folder` may refer to the file at `path`: if both are in the same Git
-/// repository, or, outside of one, if it is in that folder or below.
+/// Whether a file in `directory` may refer to the file at `path`: if both are in the same Git
+/// repository, or, outside of one, if it is in that directory or below.
 ///
 /// Scenarios may come from strangers, and messages quote the files that they name. So links are
 /// followed first, and `.git`, where CI systems keep credentials, is excluded. A missing file may
 /// be read, which gives the better message.
-pub fn may_read(path: &Path, folder: &Path) -> bool {
-    let Ok(folder) = std::path::absolute(Path::new(".").join(folder)) else {
+pub fn may_read(path: &Path, directory: &Path) -> bool {
+    let Ok(directory) = std::path::absolute(Path::new(".").join(directory)) else {
         return false;
     };
-    let folder = folder
+    let directory = directory
         .components()
-        .fold(PathBuf::new(), |mut folder, part| {
+        .fold(PathBuf::new(), |mut directory, part| {
             if part == Component::ParentDir {
-                _ = folder.pop();
+                _ = directory.pop();
             } else {
-                folder.push(part);
+                directory.push(part);
             }
-            folder
+            directory
         });
-    let root = folder
+    let root = directory
         .ancestors()
-        .find(|folder| folder.join(".git").exists())
-        .unwrap_or(&folder);
+        .find(|directory| directory.join(".git").exists())
+        .unwrap_or(&directory);
     let Ok(path) = path.canonicalize() else {
         return true;
     };

@@ -1,4 +1,4 @@
-//! What runs on a cluster besides Kubernetes: manifests, Kustomize folders, Helm charts and
+//! What runs on a cluster besides Kubernetes: manifests, Kustomize directories, Helm charts and
 //! commands.
 
 use std::fmt;
@@ -66,9 +66,9 @@ impl fmt::Debug for WorkloadPart {
 pub enum WorkloadSource {
     /// A manifest that ships with Quorate. All machines have its image.
     Shipped(Manifest),
-    /// A manifest of the user's, or a folder of them.
+    /// A manifest of the user's, or a directory of them.
     Manifest(Manifest),
-    /// A folder with a `kustomization.yaml`.
+    /// A directory with a `kustomization.yaml`.
     Kustomization(PathBuf),
     /// The address of a manifest.
     Url(String),
@@ -79,7 +79,7 @@ pub enum WorkloadSource {
         /// The commands.
         command: String,
         /// Their working directory.
-        folder: PathBuf,
+        directory: PathBuf,
     },
 }
 

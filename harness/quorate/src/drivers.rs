@@ -40,8 +40,8 @@ mod tests {
 
     fn redis_scenario() -> LoadedScenario {
         let text = "name: cache\ntopology: single\nclients: { db: { redis: 'redis://master1' } }\nsteps: [hold: 1s]\n";
-        let (path, folder) = (Path::new("cache.yaml"), Path::new(""));
-        load_text(text, path, folder, &LoadOptions::default()).unwrap()
+        let (path, directory) = (Path::new("cache.yaml"), Path::new(""));
+        load_text(text, path, directory, &LoadOptions::default()).unwrap()
     }
 
     #[test]

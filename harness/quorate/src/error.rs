@@ -45,7 +45,7 @@ impl Error {
         &self.0.reason
     }
 
-    /// The report for browsers, if the run has begun. Its folder has the events and the logs.
+    /// The report for browsers, if the run has begun. Its directory has the events and the logs.
     pub fn report(&self) -> Option<&Path> {
         self.0.report.as_deref()
     }

@@ -15,7 +15,7 @@ use quorate_reports::report::regression;
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_runner::cluster::clean_up_runs;
 use quorate_runner::results::{Baselines, Conclusion, Finished};
-use quorate_runner::state::{Owner, RunFolder};
+use quorate_runner::state::{Owner, RunDirectory};
 use quorate_runner::{Ending, Link, Options, Session, jobs};
 use quorate_syntax::{Problems, Rendering};
 use tokio::sync::oneshot;
@@ -141,7 +141,7 @@ impl Job {
             )
             .await
         };
-        let own = Vec::from_iter(runs.into_iter().map(|run| run.folder));
+        let own = Vec::from_iter(runs.into_iter().map(|run| run.directory));
         if let Err(error) = self.environment.retention.apply(&own) {
             say(&format!("warning: cannot delete old runs: {error}"));
         }
@@ -224,15 +224,15 @@ impl Job {
             Conclusion::NotPassed {
                 verdict,
                 reason,
-                folder,
-            } => Err(Error::new(verdict, reason).with_report(folder.join(PAGE))),
+                directory,
+            } => Err(Error::new(verdict, reason).with_report(directory.join(PAGE))),
         }
     }
 }
 
 /// Removes what earlier tests with this owner have left: machines, faults and objects.
 async fn clean_up(owner: Owner, message: &str) -> Result {
-    clean_up_runs(RunFolder::is_test, owner, message)
+    clean_up_runs(RunDirectory::is_test, owner, message)
         .await
         .map_err(Error::broken)
 }

@@ -36,10 +36,10 @@ fn name_of(file: &Path) -> String {
     file.file_stem().unwrap_or_default().display().to_string()
 }
 
-/// Runs every `*.yaml` in a folder as a test of its own, with [`scenario`]. Needs the feature
+/// Runs every `*.yaml` in a directory as a test of its own, with [`scenario`]. Needs the feature
 /// `scenarios`.
 ///
-/// It is the whole `main` of a test with `harness = false` in `Cargo.toml`. `folder` is relative to
+/// It is the whole `main` of a test with `harness = false` in `Cargo.toml`. `directory` is relative to
 /// your package. If it has no scenario, a test fails.
 ///
 /// ```no_run
@@ -48,11 +48,11 @@ fn name_of(file: &Path) -> String {
 /// }
 /// ```
 #[cfg(feature = "scenarios")]
-pub fn scenarios(folder: impl AsRef<Path>) -> std::process::ExitCode {
+pub fn scenarios(directory: impl AsRef<Path>) -> std::process::ExitCode {
     use libtest_mimic::{Arguments, Trial};
 
-    let folder = folder.as_ref();
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let directory = directory.as_ref();
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let mut files: Vec<_> = entries.map(|entry| entry.path()).collect();
     files.retain(|file| {
         file.extension()
@@ -68,7 +68,7 @@ pub fn scenarios(folder: impl AsRef<Path>) -> std::process::ExitCode {
         }));
     }
     if trials.is_empty() {
-        let problem = format!("there is no scenario in {}", folder.display());
+        let problem = format!("there is no scenario in {}", directory.display());
         trials.push(Trial::test("scenarios", || Err(problem.into())));
     }
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()

@@ -80,7 +80,7 @@ impl Test {
         self
     }
 
-    /// Installs a manifest, a Kustomize folder or a Helm chart before the test begins, and waits until
+    /// Installs a manifest, a Kustomize directory or a Helm chart before the test begins, and waits until
     /// it is ready. Quorate removes it at the end, from your own cluster too.
     ///
     /// `path` is relative to your package. Several calls install their parts in order.

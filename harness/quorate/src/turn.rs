@@ -1,7 +1,7 @@
 //! Limits how many tests run at a time, also across processes, and tells the last test to remove
 //! the clusters.
 //!
-//! Both use lock files in the state folder. The kernel releases them even if a test is killed.
+//! Both use lock files in the state directory. The kernel releases them even if a test is killed.
 
 use std::fs::{File, TryLockError};
 use std::io;

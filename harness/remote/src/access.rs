@@ -142,25 +142,25 @@ impl Recipient {
     }
 }
 
-/// The credentials of a cluster, in a folder.
+/// The credentials of a cluster, in a directory.
 #[derive(Debug, Clone)]
 pub struct Access {
-    folder: PathBuf,
+    directory: PathBuf,
     api_port: u16,
 }
 
 impl Access {
-    /// The credentials in `folder`, which need not exist yet. The API servers listen on `api_port`.
-    pub fn new(folder: PathBuf, api_port: u16) -> Self {
+    /// The credentials in `directory`, which need not exist yet. The API servers listen on `api_port`.
+    pub fn new(directory: PathBuf, api_port: u16) -> Self {
         // All TLS to a cluster, and to what runs on it, begins here.
         quorate_connector::choose_crypto_provider();
-        Self { folder, api_port }
+        Self { directory, api_port }
     }
 
     /// The address and the certificates of the cluster. No other program gets this file: a login to
     /// another cluster would overwrite it, and Quorate would follow.
     pub fn identity(&self) -> PathBuf {
-        self.folder.join("identity")
+        self.directory.join("identity")
     }
 
     /// Writes a new kubeconfig for others, and returns its path. Quorate never connects with it.
@@ -170,8 +170,8 @@ impl Access {
 
     /// Replaces a file at once, because a command may be reading it. Only its owner can read it.
     fn write(&self, name: &str, text: &str) -> Result<PathBuf, AccessError> {
-        let path = self.folder.join(name);
-        let mut file = NamedTempFile::new_in(&self.folder)?;
+        let path = self.directory.join(name);
+        let mut file = NamedTempFile::new_in(&self.directory)?;
         file.write_all(text.as_bytes())?;
         file.persist(&path).map_err(|it| it.error)?;
         Ok(path)
@@ -226,7 +226,7 @@ impl Access {
         let path = self.identity();
         let old = format!("server: {}\n", Self::server(&path)?);
         let new = format!("server: https://{address}\n");
-        let copy = self.folder.join(Recipient::Person.file());
+        let copy = self.directory.join(Recipient::Person.file());
         for path in [path, copy].iter().filter(|it| it.exists()) {
             std::fs::write(path, std::fs::read_to_string(path)?.replace(&old, &new))?;
         }
@@ -235,7 +235,7 @@ impl Access {
 
     /// A file of etcd's client credentials: `ca.crt`, `client.crt` or `client.key`.
     pub fn etcd(&self, file: &str) -> PathBuf {
-        self.folder.join("etcd").join(file)
+        self.directory.join("etcd").join(file)
     }
 
     /// A client that goes through the balancer, like any client of the cluster. It never retries.
@@ -464,7 +464,7 @@ users:
 
     #[test]
     fn a_kubeconfig_with_several_clusters_means_its_current_context() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let names = ["production", "staging"];
         let [production, staging] = names.map(|current| {
             let kubeconfig = json!({
@@ -473,12 +473,12 @@ users:
                 "contexts": names.map(|it| json!({ "name": it, "context": { "cluster": it, "user": it } })),
                 "current-context": current,
             });
-            let path = folder.path().join(current);
+            let path = directory.path().join(current);
             std::fs::write(&path, kubeconfig.to_string()).unwrap();
             path
         });
         assert_eq!(Access::server(&staging).unwrap(), "staging");
-        let access = Access::new(folder.path().to_owned(), 6443);
+        let access = Access::new(directory.path().to_owned(), 6443);
         access.use_kubeconfig(&staging, "https://a").unwrap();
         let copy = std::fs::read_to_string(access.identity()).unwrap();
         assert!(!copy.contains("production"), "{copy}");

@@ -29,7 +29,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(150);
 pub struct Fleet {
     power: Box<dyn Power>,
     cluster: Cluster,
-    /// The folder for the OpenSSH configurations.
+    /// The directory for the OpenSSH configurations.
     logins: PathBuf,
     sockets: PathBuf,
     connections: Mutex<BTreeMap<MachineName, Ssh>>,
@@ -84,7 +84,7 @@ impl Fleet {
         address.filter(|_| balancers.all(|balancer| machines.contains(&balancer.name)))
     }
 
-    /// The folder with the OpenSSH configuration of each machine, `NAME.conf`.
+    /// The directory with the OpenSSH configuration of each machine, `NAME.conf`.
     pub fn logins(&self) -> &Path {
         &self.logins
     }

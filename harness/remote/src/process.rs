@@ -420,8 +420,8 @@ fn in_memory(bytes: &[u8]) -> std::io::Result<File> {
 }
 
 fn append(path: &Path) -> std::io::Result<File> {
-    if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder)?;
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory)?;
     }
     File::options().create(true).append(true).open(path)
 }
@@ -458,7 +458,7 @@ impl fmt::Debug for Command {
 /// Whether a program of this name is on the PATH.
 pub fn is_on_path(program: &str) -> bool {
     std::env::var_os("PATH").is_some_and(|path| {
-        std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+        std::env::split_paths(&path).any(|directory| directory.join(program).is_file())
     })
 }
 

@@ -51,10 +51,10 @@ pub struct Ssh {
 }
 
 impl Ssh {
-    /// The connection to a machine whose OpenSSH configuration is in `folder`. The path of
+    /// The connection to a machine whose OpenSSH configuration is in `directory`. The path of
     /// `sockets` must be short: the path of a socket has at most 108 bytes.
-    pub fn new(machine: &str, folder: &Path, sockets: &Path) -> Self {
-        let config = folder.join(format!("{machine}.conf"));
+    pub fn new(machine: &str, directory: &Path, sockets: &Path) -> Self {
+        let config = directory.join(format!("{machine}.conf"));
         Self {
             machine: machine.to_owned(),
             config,

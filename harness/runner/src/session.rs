@@ -15,7 +15,7 @@ use quorate_model::slowness::slowness;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{self, Context, HeldCluster, Outcome};
-use crate::state::{RunFolder, StoreError};
+use crate::state::{RunDirectory, StoreError};
 use crate::{Link, Options};
 
 /// A run of a scenario.
@@ -27,21 +27,21 @@ pub struct Session {
 }
 
 impl Session {
-    /// Creates the run's folder and log.
+    /// Creates the run's directory and log.
     pub fn open(
         scenario: Scenario,
         options: Options,
         cancel: CancellationToken,
     ) -> Result<Self, StoreError> {
-        let (folder, alive) = RunFolder::create()?;
+        let (directory, alive) = RunDirectory::create()?;
         if options.test.is_some() {
-            folder.mark_as_test()?;
+            directory.mark_as_test()?;
         }
-        let log = folder.path().join(EVENTS);
+        let log = directory.path().join(EVENTS);
         let recorder = Recorder::create(&log).map_err(StoreError::file(&log))?;
         Ok(Self {
             recorder: recorder.clone(),
-            context: Context::new(scenario, options, folder, alive, recorder, cancel),
+            context: Context::new(scenario, options, directory, alive, recorder, cancel),
         })
     }
 
@@ -59,9 +59,9 @@ impl Session {
         self
     }
 
-    /// The run's folder.
+    /// The run's directory.
     pub fn path(&self) -> &Path {
-        self.context.folder().path()
+        self.context.directory().path()
     }
 
     /// Runs to the end. When cancelled, the run stops, collects logs and removes the machines.
@@ -97,7 +97,7 @@ impl Session {
         } = &self.context;
         self.recorder.record(EventKind::RunStarted {
             format: FORMAT,
-            run: self.context.folder().run().to_owned(),
+            run: self.context.directory().run().to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             scenario: scenario.name.clone(),
             description: scenario.description().map(str::to_owned),
@@ -110,7 +110,7 @@ impl Session {
                 .map(|it| it.file.display().to_string()),
             options: options.as_written.clone(),
             test: options.test.clone(),
-            folder: scenario.external_base_dir().map(|it| it.display().to_string()),
+            directory: scenario.external_base_dir().map(|it| it.display().to_string()),
         });
         if let times @ 2.. = slowness() {
             let notice = format!(

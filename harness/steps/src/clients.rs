@@ -96,7 +96,7 @@ static CLIENTS: LazyLock<TableUnion> = LazyLock::new(|| {
     );
     let command = Field::required(
         "command: ./client.py",
-        "Your own client, which runs on this host in the folder of the scenario",
+        "Your own client, which runs on this host in the directory of the scenario",
         text_schema,
     );
     let kinds: [&[Field]; 3] = [&[postgres], &[redis, sentinel], &[command, ADDRESS]];
@@ -215,7 +215,7 @@ fn decode_kind(
         _ => {
             let kind = Kind::Command(
                 command::decode(node, CommandLocation::OnHost, problems)?,
-                node.place.source.folder().to_owned(),
+                node.place.source.directory().to_owned(),
             );
             return match fields.get("address") {
                 Some(address) => Some((kind, Some(decode_address(address, problems)?))),

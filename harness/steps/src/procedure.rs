@@ -79,7 +79,7 @@ pub static PROCEDURE: Table = Table {
     fields: &[
         Field::required(
             "command: ./replace-master.sh",
-            "Commands for `bash -euo pipefail`. On `host`, it runs in the folder of this file. `./NAME` is a file in that folder, also for commands on machines",
+            "Commands for `bash -euo pipefail`. On `host`, it runs in the directory of this file. `./NAME` is a file in that directory, also for commands on machines",
             text_schema,
         ),
         Field::optional("within: 2m", "Time limit. Default: 10m", duration::schema),

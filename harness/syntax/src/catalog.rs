@@ -14,8 +14,8 @@ use crate::{Problems, did_you_mean, file, listed};
 pub struct Catalog {
     /// What it is called in messages.
     pub what: &'static str,
-    /// The folder with these files, next to the file that refers to them.
-    pub folder: &'static str,
+    /// The directory with these files, next to the file that refers to them.
+    pub directory: &'static str,
     /// The size of the largest one that is read, in bytes.
     pub max_bytes: u64,
     /// The names and texts of those that ship with Quorate.
@@ -25,14 +25,14 @@ pub struct Catalog {
 impl Catalog {
     /// Reads the file with this name or path, which `by` refers to.
     pub fn find(&self, name: &str, by: &Place, problems: &mut Problems) -> Option<Arc<Source>> {
-        let folder = by.source.folder();
-        let own = self.own(folder);
+        let directory = by.source.directory();
+        let own = self.own(directory);
         let is_path = name.contains('/')
             || [".yaml", ".yml", ".json"]
                 .iter()
                 .any(|end| name.ends_with(end));
         let path = if is_path {
-            Some(folder.join(name))
+            Some(directory.join(name))
         } else {
             own.get(name).cloned()
         };
@@ -63,19 +63,19 @@ impl Catalog {
     /// The shipped file with this name, if there is one.
     pub fn shipped(&self, name: &str) -> Option<Arc<Source>> {
         let (name, text) = self.shipped.iter().find(|(known, _)| *known == name)?;
-        Some(Source::new(&shipped_path(self.folder, name), text))
+        Some(Source::new(&shipped_path(self.directory, name), text))
     }
 
-    /// The user's own files by name: those in the folder of this kind below `folder`, or in
-    /// `folder` itself if that is its name.
-    fn own(&self, folder: &Path) -> BTreeMap<String, PathBuf> {
-        let itself = folder
+    /// The user's own files by name: those in the directory of this kind below `directory`, or in
+    /// `directory` itself if that is its name.
+    fn own(&self, directory: &Path) -> BTreeMap<String, PathBuf> {
+        let itself = directory
             .file_name()
-            .is_some_and(|name| name == self.folder)
-            .then(|| folder.to_owned());
-        let folders = itself.into_iter().chain([folder.join(self.folder)]);
-        let files = folders
-            .filter_map(|folder| folder.read_dir().ok())
+            .is_some_and(|name| name == self.directory)
+            .then(|| directory.to_owned());
+        let directories = itself.into_iter().chain([directory.join(self.directory)]);
+        let files = directories
+            .filter_map(|directory| directory.read_dir().ok())
             .flatten()
             .flatten()
             .map(|file| file.path());
@@ -93,8 +93,8 @@ impl Catalog {
 }
 
 /// The path of a file that ships with Quorate and exists only in the command.
-pub fn shipped_path(folder: &str, name: &str) -> PathBuf {
+pub fn shipped_path(directory: &str, name: &str) -> PathBuf {
     Path::new("<shipped>")
-        .join(folder)
+        .join(directory)
         .join(format!("{name}.yaml"))
 }

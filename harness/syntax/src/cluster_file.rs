@@ -61,7 +61,7 @@ pub static CLUSTER: Table = Table {
         ),
         Field::optional(
             "vagrant: .",
-            "Folder with the Vagrantfile, relative to this file. Default: the folder of this file",
+            "Directory with the Vagrantfile, relative to this file. Default: the directory of this file",
             text_schema,
         ),
         Field::required(
@@ -161,12 +161,12 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         .unwrap_or(API_PORT);
     let network = fields.read("network", problems, |n, p| network::decode(n, 31, p));
     let file = std::path::absolute(&node.place.source.path).unwrap_or_default();
-    let folder = file.parent().map(Path::to_owned).unwrap_or_default();
-    let path = |n: &Node, p: &mut Problems| Some(folder.join(text(n, p)?));
+    let directory = file.parent().map(Path::to_owned).unwrap_or_default();
+    let path = |n: &Node, p: &mut Problems| Some(directory.join(text(n, p)?));
     let kubeconfig = fields.read("kubeconfig", problems, path);
     let vagrant = fields
         .read("vagrant", problems, path)
-        .unwrap_or(folder.clone());
+        .unwrap_or(directory.clone());
     let machines = fields.read("machines", problems, |n, p| {
         machine::decode(n, network, None, true, scope, p)
     });
@@ -260,7 +260,7 @@ fn decode_power(node: &Node, problems: &mut Problems) -> Option<PowerCommands> {
     let on = command("on");
     let state = command("state");
     Some(PowerCommands {
-        folder: Path::new(".").join(node.place.source.folder()),
+        directory: Path::new(".").join(node.place.source.directory()),
         off: off?,
         on: on?,
         state: state?,

@@ -45,25 +45,25 @@ pub fn read_up_to(
             .error(by, problem)
             .fix("check the path, which is relative to this file");
     };
-    Source::open_up_to(path, by.source.folder(), most)
+    Source::open_up_to(path, by.source.directory(), most)
         .map_err(report)
         .ok()
 }
 
-/// The absolute path of a file or folder that a node names, if it exists and may be read.
+/// The absolute path of a file or directory that a node names, if it exists and may be read.
 pub fn existing(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
-    let from = node.place.source.folder();
+    let from = node.place.source.directory();
     let path = Path::new(".").join(from).join(text(node, problems)?);
     let Ok(found) = path.canonicalize() else {
         problems
-            .error(&node.place, "there is no file or folder with this path")
+            .error(&node.place, "there is no file or directory with this path")
             .fix("check the path, which is relative to this file");
         return None;
     };
     if !may_read(&found, from) {
         problems
-            .error(&node.place, "this is outside the repository or folder")
-            .fix("copy it into the folder of this file");
+            .error(&node.place, "this is outside the repository or directory")
+            .fix("copy it into the directory of this file");
         return None;
     }
     Some(found)

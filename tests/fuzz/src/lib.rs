@@ -10,17 +10,17 @@ use quorate_engine::scenario::validate;
 use quorate_runner::outline::Outline;
 use quorate_syntax::Rendering;
 
-/// The folder of this process. Files in it cannot name files outside of it, unless it is in a Git repository.
-static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {
-    let folder = std::env::temp_dir().join(format!("quorate-fuzz-{}", std::process::id()));
-    fs::create_dir_all(&folder).expect("the temporary folder is writable");
-    folder
+/// The directory of this process. Files in it cannot name files outside of it, unless it is in a Git repository.
+static DIRECTORY: LazyLock<PathBuf> = LazyLock::new(|| {
+    let directory = std::env::temp_dir().join(format!("quorate-fuzz-{}", std::process::id()));
+    fs::create_dir_all(&directory).expect("the temporary directory is writable");
+    directory
 });
 
 /// Writes a file, and returns its path.
 pub fn write(name: &str, content: &[u8]) -> PathBuf {
-    let path = FOLDER.join(name);
-    fs::write(&path, content).expect("the temporary folder is writable");
+    let path = DIRECTORY.join(name);
+    fs::write(&path, content).expect("the temporary directory is writable");
     path
 }
 

@@ -36,7 +36,7 @@ async fn observe(rig: &Rig, findings: &mut Findings) -> Result<(), String> {
     let recorder = Recorder::unwritten();
     let active = FaultTracker::default();
     let layout = Layout::KUBEADM;
-    let access = Access::new(rig.site.folder.clone(), 6443);
+    let access = Access::new(rig.site.directory.clone(), 6443);
     let faults = FaultContext {
         fleet: &rig.fleet,
         access: &access,

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Checks what is left of what prepare.sh created: inspect.sh TEXT
-folder=/var/lib/quorate-contract
-places=("$folder" /opt/quorate-contract /var/quorate-contract-volume)
+directory=/var/lib/quorate-contract
+places=("$directory" /opt/quorate-contract /var/quorate-contract-volume)
 echo "synced=$(grep -lsxF "$1" "${places[@]/%//kept}" | wc -l) of 3"
 echo "unsynced=$(grep -lsxF "$1" "${places[@]/%//unsynced}" | wc -l) of 3"
-if [[ $(cat "$folder/boot") == "$(cat /proc/sys/kernel/random/boot_id)" ]]; then echo id=same; else echo id=new; fi
-if [[ -e $folder/stopped-cleanly ]]; then echo stopped=cleanly; else echo stopped=abruptly; fi
+if [[ $(cat "$directory/boot") == "$(cat /proc/sys/kernel/random/boot_id)" ]]; then echo id=same; else echo id=new; fi
+if [[ -e $directory/stopped-cleanly ]]; then echo stopped=cleanly; else echo stopped=abruptly; fi
 if [[ -e /run/quorate-contract ]]; then echo boot=same; else echo boot=new; fi

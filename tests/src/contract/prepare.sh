@@ -2,19 +2,19 @@
 # Prepares a machine for a power failure: a synced and an unsynced file on each kind of disk, the id of this boot, and a service that
 # creates a file when it is stopped cleanly.
 set -euo pipefail
-folder=/var/lib/quorate-contract
-places=("$folder" /opt/quorate-contract /var/quorate-contract-volume)
+directory=/var/lib/quorate-contract
+places=("$directory" /opt/quorate-contract /var/quorate-contract-volume)
 quorate-disk add contract 16M "${places[2]}" 700
 for place in "${places[@]}"; do
   mkdir -p "$place"
   rm -f "$place"/*
 done
-cat /proc/sys/kernel/random/boot_id > "$folder/boot"
+cat /proc/sys/kernel/random/boot_id > "$directory/boot"
 echo "$1" > /run/quorate-contract
 systemctl stop quorate-contract.service 2> /dev/null || true
-rm -f "$folder/stopped-cleanly"
+rm -f "$directory/stopped-cleanly"
 systemd-run --quiet --unit quorate-contract --property Type=oneshot --property RemainAfterExit=yes \
-  --property "ExecStop=/bin/sh -c 'touch $folder/stopped-cleanly; sync $folder'" true
+  --property "ExecStop=/bin/sh -c 'touch $directory/stopped-cleanly; sync $directory'" true
 sync --file-system "${places[@]}"
 for place in "${places[@]}"; do
   echo "$1" > "$place/kept"

@@ -140,7 +140,7 @@ async fn kill_vagrant(rig: &Rig, resources: &Resources) -> Result<Vec<String>, S
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let variable = format!("VAGRANT_CWD={}", rig.vagrant_folder().display());
+    let variable = format!("VAGRANT_CWD={}", rig.vagrant_directory().display());
     // Vagrant may start more processes in the meantime.
     while let processes = host::processes_with(&variable)
         && !processes.is_empty()

@@ -21,7 +21,7 @@ use quorate_remote::error::MachineError;
 use quorate_remote::fleet::Fleet;
 use quorate_remote::process::{Command, ProcessError};
 use quorate_remote::ssh::Ssh;
-use quorate_runner::state::{Entry, RunFolder, RunLock};
+use quorate_runner::state::{Entry, RunDirectory, RunLock};
 use quorate_syntax::Rendering;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -49,7 +49,7 @@ pub(super) struct Rig {
     pub(super) cancel: CancellationToken,
     cluster: Cluster,
     /// If the test is killed, `quorate runs --machines` and `quorate clean` find the machines by this run.
-    run: RunFolder,
+    run: RunDirectory,
     _alive: RunLock,
     _reservation: Option<Reservation>,
     _sockets: TempDir,
@@ -63,12 +63,12 @@ impl Rig {
         cancel: &CancellationToken,
     ) -> Result<Self, String> {
         let real_provider = named(provider);
-        let (run, alive) = RunFolder::create().map_err(message)?;
+        let (run, alive) = RunDirectory::create().map_err(message)?;
         run.enter(&Entry::Machines {
             provider: provider.to_owned(),
         })
         .map_err(message)?;
-        let folder = run.path();
+        let directory = run.path();
         let sockets = tempfile::Builder::new()
             .prefix("quorate-ssh-")
             .tempdir()
@@ -84,14 +84,14 @@ impl Rig {
             .map_err(message)?;
         let site = MachineSite {
             run: run.run().to_owned(),
-            folder: folder.to_owned(),
-            log: folder.join("logs/vagrant.log"),
+            directory: directory.to_owned(),
+            log: directory.join("logs/vagrant.log"),
             network: cluster.network,
             vm_box: VmBox::new(None, &image),
         };
         let vagrantfile =
             render_vagrantfile(&cluster, &site, real_provider.name()).map_err(message)?;
-        std::fs::write(folder.join("vagrant/Vagrantfile"), vagrantfile).map_err(message)?;
+        std::fs::write(directory.join("vagrant/Vagrantfile"), vagrantfile).map_err(message)?;
         let tested = match lies {
             Some(lies) => Box::new(Liar::new(named(provider), lies)),
             None => named(provider),
@@ -155,14 +155,14 @@ impl Rig {
         id.ok_or_else(|| "Vagrant has not created it".to_owned())
     }
 
-    /// The folder of the Vagrantfile.
-    pub(super) fn vagrant_folder(&self) -> PathBuf {
-        self.site.folder.join("vagrant")
+    /// The directory of the Vagrantfile.
+    pub(super) fn vagrant_directory(&self) -> PathBuf {
+        self.site.directory.join("vagrant")
     }
 
     fn vagrant(&self) -> Vagrant {
         Vagrant::new(
-            self.site.folder.join("vagrant"),
+            self.site.directory.join("vagrant"),
             self.real_provider.name(),
             self.site.log.clone(),
         )
@@ -273,8 +273,8 @@ impl Rig {
 
     /// Removes the machines like a run does, with the given provider.
     pub(super) async fn remove_with(&self, provider: &dyn Provider) -> Result<(), MachineError> {
-        let log = self.site.folder.join(REMOVAL_LOG);
-        quorate_providers::machine::remove(provider, &self.site.run, &self.site.folder, &log).await
+        let log = self.site.directory.join(REMOVAL_LOG);
+        quorate_providers::machine::remove(provider, &self.site.run, &self.site.directory, &log).await
     }
 
     /// Removes the machines and stops everything.

@@ -38,10 +38,10 @@ crate::case::cases! {
     Attached, OwnLarge: services_are_found_where_other_distributions_have_them;
 }
 
-/// The cluster of the tutorial, in a folder of its own.
+/// The cluster of the tutorial, in a directory of its own.
 struct Tutorial {
     _cleanup: Cleanup,
-    folder: TempDir,
+    directory: TempDir,
     env: [(&'static str, String); 2],
     _reservation: Reservation,
 }
@@ -62,23 +62,23 @@ impl Tutorial {
             .strip_suffix(".0")
             .unwrap()
             .to_owned();
-        let folder = tempfile::Builder::new()
+        let directory = tempfile::Builder::new()
             .prefix("tutorial-")
             .tempdir()
             .unwrap();
-        cmd!("cp", "-r", "Vagrantfile", "provision", folder.path())
+        cmd!("cp", "-r", "Vagrantfile", "provision", directory.path())
             .dir(workspace().join("examples/tutorial"))
             .run()
             .unwrap();
         let common = File::options()
             .append(true)
-            .open(folder.path().join("provision/common.sh"));
+            .open(directory.path().join("provision/common.sh"));
         let fence = std::fs::read(fixture("fence-tutorial.sh")).unwrap();
         common.unwrap().write_all(&fence).unwrap();
         let env = [("IMAGE", image), ("NETWORK", prefix)];
         let tutorial = Self {
-            _cleanup: Cleanup::new(folder.path(), network),
-            folder,
+            _cleanup: Cleanup::new(directory.path(), network),
+            directory,
             env,
             _reservation: reservation,
         };
@@ -110,7 +110,7 @@ impl Tutorial {
     }
 
     fn path(&self) -> &Path {
-        self.folder.path()
+        self.directory.path()
     }
 
     fn vagrant(&self, args: &[&str]) -> String {
@@ -177,12 +177,12 @@ struct Cleanup {
 }
 
 impl Cleanup {
-    fn new(folder: &Path, network: Ipv4Net) -> Self {
+    fn new(directory: &Path, network: Ipv4Net) -> Self {
         let (empty_network, _reservation) = free_network();
         let site = MachineSite {
             run: format!("tutorial-{}", std::process::id()),
-            folder: folder.to_owned(),
-            log: folder.join("cleanup.log"),
+            directory: directory.to_owned(),
+            log: directory.join("cleanup.log"),
             network: empty_network,
             vm_box: VmBox::default(),
         };
@@ -191,7 +191,7 @@ impl Cleanup {
         let script = cmd!(
             "setsid",
             fixture("remove-tutorial.sh"),
-            folder,
+            directory,
             network,
             format!("{}-login", site.prefix()),
             format!("{}-private", site.prefix())
@@ -241,7 +241,7 @@ fn text(output: &Output) -> String {
 /// The machines of a shared cluster stand in for the tutorial, which takes minutes to build.
 fn an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run(bench: Bench) {
     let vagrant = bench.standing().unwrap().join("vagrant");
-    let file = bench.folder().join("cluster.yaml");
+    let file = bench.directory().join("cluster.yaml");
     let [from, to] = [&vagrant, &file].map(|it| it.to_str().unwrap());
     bench.succeed(&["attach", from, "--output", to]);
     let scenario = fixture("attached-for-a-moment.yaml");
@@ -271,7 +271,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     let bench = tutorial.configure(bench);
     let containers = tutorial.containers();
     let file = tutorial.path().join("cluster.yaml");
-    let folder = tutorial.path().to_str().unwrap();
+    let directory = tutorial.path().to_str().unwrap();
     let cluster = file.to_str().unwrap();
 
     // A master asks for a command to be run on this host.
@@ -293,7 +293,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
             "/etc/kubernetes/admin.conf",
         ],
     );
-    let attached = bench.quorate(&["attach", folder, "--output", cluster]);
+    let attached = bench.quorate(&["attach", directory, "--output", cluster]);
     assert!(!owned.exists(), "the command in admin.conf was run");
     host::output(
         "docker",
@@ -479,23 +479,23 @@ impl Drop for Agent {
     }
 }
 
-/// A PATH on which `ssh` reads the known hosts from the tutorial's folder. It ignores HOME, and
+/// A PATH on which `ssh` reads the known hosts from the tutorial's directory. It ignores HOME, and
 /// a later `-F` wins.
 fn path_with_own_known_hosts(tutorial: &Tutorial) -> String {
-    let folder = tutorial.path().display();
+    let directory = tutorial.path().display();
     std::fs::write(
         tutorial.path().join("ssh_config"),
-        format!("UserKnownHostsFile {folder}/known_hosts\n"),
+        format!("UserKnownHostsFile {directory}/known_hosts\n"),
     )
     .unwrap();
     let ssh = tutorial.path().join("ssh");
     std::fs::write(
         &ssh,
-        format!("#!/bin/sh\nexec /usr/bin/ssh -F {folder}/ssh_config \"$@\"\n"),
+        format!("#!/bin/sh\nexec /usr/bin/ssh -F {directory}/ssh_config \"$@\"\n"),
     )
     .unwrap();
     std::fs::set_permissions(&ssh, Permissions::from_mode(0o755)).unwrap();
-    format!("{folder}:{}", std::env::var("PATH").unwrap())
+    format!("{directory}:{}", std::env::var("PATH").unwrap())
 }
 
 /// The cluster file for the same machines, but Quorate knows nothing of Vagrant: the user logs
@@ -620,9 +620,9 @@ fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands(bench: B
 /// Writes the cluster file, and allows Quorate to break the cluster.
 fn attach(tutorial: &Tutorial, bench: &Bench) -> PathBuf {
     let file = tutorial.path().join("cluster.yaml");
-    let folder = tutorial.path().to_str().unwrap();
+    let directory = tutorial.path().to_str().unwrap();
     let cluster = file.to_str().unwrap();
-    let attached = bench.quorate(&["attach", folder, "--output", cluster]);
+    let attached = bench.quorate(&["attach", directory, "--output", cluster]);
     assert!(attached.status.success(), "{}", text(&attached));
     let found = std::fs::read_to_string(&file).unwrap();
     std::fs::write(
@@ -740,7 +740,7 @@ fn faults_end_by_themselves_if_this_host_loses_its_network(bench: Bench) {
     run.wait_for_event("master2 is cut off", partitioned);
     let unplugged = Unplugged::from(&tutorial);
     std::thread::sleep(LEASE + Duration::from_secs(20));
-    // Only Quorate removes its namespace, its lock, which has expired, and the folder that
+    // Only Quorate removes its namespace, its lock, which has expired, and the directory that
     // knows what to revert.
     let left = [
         "namespace/quorate-writes\n",

@@ -24,11 +24,11 @@ fn kube_vip_is_recognized_and_keeps_the_address_at_a_stopped_api_server_until_it
     bench: Bench,
 ) {
     let program = std::env::var("QUORATE_TEST_KUBE_VIP").unwrap();
-    std::fs::copy(program, bench.folder().join("kube-vip")).unwrap();
+    std::fs::copy(program, bench.directory().join("kube-vip")).unwrap();
     let shipped =
         std::fs::read_to_string(workspace().join("scenarios/balancers-on-masters.yaml")).unwrap();
     let [scenario, cluster] =
-        ["scenario.yaml", "cluster.yaml"].map(|name| bench.folder().join(name));
+        ["scenario.yaml", "cluster.yaml"].map(|name| bench.directory().join(name));
     let topology = "{ extends: stacked-3-vip-on-masters, load-balancer: { kube-vip: kube-vip } }";
     std::fs::write(
         &scenario,
@@ -78,11 +78,11 @@ fn nginx_and_keepalived_templates_fail_over(bench: Bench) {
 
 /// Runs the shipped scenario `two-balancers` with a configuration of keepalived.
 fn two_balancers(bench: &Bench, name: &str) -> Finished {
-    let file = bench.folder().join("keepalived.conf");
+    let file = bench.directory().join("keepalived.conf");
     std::fs::copy(fixture(&format!("balancers/{name}")), file).unwrap();
     let shipped = std::fs::read_to_string(workspace().join("scenarios/two-balancers.yaml"));
     let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
-    let scenario = bench.folder().join("scenario.yaml");
+    let scenario = bench.directory().join("scenario.yaml");
     std::fs::write(
         &scenario,
         shipped.unwrap().replace("stacked-3-vip", topology),
@@ -121,7 +121,7 @@ fn keepalived_alone_survives_a_dead_master_but_not_a_stopped_api_server(bench: B
 }
 
 fn keepalived_alone_passes_if_it_watches_the_api_server(bench: Bench) {
-    let [scenario, file] = ["scenario.yaml", "watching.conf"].map(|it| bench.folder().join(it));
+    let [scenario, file] = ["scenario.yaml", "watching.conf"].map(|it| bench.directory().join(it));
     std::fs::copy(fixture("balancers/watching-api.conf"), file).unwrap();
     let text = std::fs::read_to_string(fixture("balancers/keepalived-alone.yaml")).unwrap();
     std::fs::write(&scenario, text.replace("unwatched", "watching")).unwrap();

@@ -48,7 +48,7 @@ fn parallel_jobs_get_separate_clusters_and_reuse_them(bench: Bench) {
     let scenario = fixture("no-write-is-lost.yaml");
     let again = scenario.to_str().unwrap();
     let batch = bench.run(&scenario, &[again, again, "--jobs", "2"]);
-    let runs = Vec::from_iter(bench.runs().iter().map(|folder| batch.other_run(folder)));
+    let runs = Vec::from_iter(bench.runs().iter().map(|directory| batch.other_run(directory)));
     for run in &runs {
         run.assert(Verdict::Passed).assert_clean(&bench);
     }
@@ -76,7 +76,7 @@ fn variants_get_their_own_settings(bench: Bench) {
 }
 
 fn an_exploration_writes_a_scenario_that_fails_again(bench: Bench) {
-    let strict = bench.folder().join("strict.yaml");
+    let strict = bench.directory().join("strict.yaml");
     let text = "name: strict\ntopology: stacked-3\nalways: [{ api: { error-rate-below: 1% } }]\nsteps: [{ hold: 1s }]";
     std::fs::write(&strict, text).unwrap();
     let explored = bench.quorate(&["explore", strict.to_str().unwrap(), "--for", "1s"]);

@@ -32,7 +32,7 @@ fn assert_broken(bench: &Bench, reason: &[&str]) {
 }
 
 fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
-    let missing_socket = format!("unix://{}", bench.folder().join("missing.sock").display());
+    let missing_socket = format!("unix://{}", bench.directory().join("missing.sock").display());
     assert_broken(
         &bench.env("DOCKER_HOST", missing_socket),
         &["the Docker daemon does not answer", "fix: start it"],
@@ -40,7 +40,7 @@ fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
 }
 
 fn without_vagrant_the_fix_is_to_install_it(bench: Bench) {
-    let path = host::path_without(bench.folder(), "vagrant");
+    let path = host::path_without(bench.directory(), "vagrant");
     assert_broken(
         &bench.env("PATH", path),
         &["vagrant is not on the PATH", "fix: install it"],
@@ -74,7 +74,7 @@ fn a_chosen_network_in_use_is_reported_and_not_removed(bench: Bench) {
 fn runs_that_start_at_the_same_time_use_different_networks(bench: Bench) {
     let start = || {
         let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
-        run.folder();
+        run.directory();
         run
     };
     let runs = [start(), start()].map(|mut run| {
@@ -86,7 +86,7 @@ fn runs_that_start_at_the_same_time_use_different_networks(bench: Bench) {
     });
     let addresses = runs.each_ref().map(|run| {
         let vagrantfile =
-            std::fs::read_to_string(run.folder().join("vagrant/Vagrantfile")).unwrap();
+            std::fs::read_to_string(run.directory().join("vagrant/Vagrantfile")).unwrap();
         vagrantfile
             .lines()
             .find_map(|line| line.split_once(" ip: "))
@@ -119,7 +119,7 @@ fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept(bench: Bench
         "{cause}{}",
         run.details()
     );
-    let page = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
+    let page = std::fs::read_to_string(run.directory().join("report.html")).unwrap();
     assert!(
         page.contains(error) && run.output.contains(error),
         "{}",
@@ -135,7 +135,7 @@ fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept(bench: Bench
 }
 
 fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
-    let path = host::path_with_script(bench.folder(), "vagrant", "vagrant-name-taken.sh");
+    let path = host::path_with_script(bench.directory(), "vagrant", "vagrant-name-taken.sh");
     let bench = bench
         .env("PATH", path)
         .env("QUORATE_TEST_VAGRANT", host::which("vagrant"));
@@ -165,7 +165,7 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
         ("report.html", "the logs of master1 are incomplete"),
         ("logs/removal.log", "Deleting the container"),
     ] {
-        let text = std::fs::read_to_string(run.folder().join(file)).unwrap();
+        let text = std::fs::read_to_string(run.directory().join(file)).unwrap();
         assert!(
             text.contains(expected),
             "{file} does not contain `{expected}`{}",
@@ -176,9 +176,9 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
 
 fn a_full_disk_ends_the_run_but_machines_are_still_removed(bench: Bench) {
     let disk = SmallDisk::mount(8);
-    let bench = bench.state_in(disk.folder());
+    let bench = bench.state_in(disk.directory());
     let mut run = bench.start(&fixture("hold-single.yaml"), &[]);
-    let label = label(&run.folder());
+    let label = label(&run.directory());
     run.wait_for_event("a machine started", |what| {
         matches!(what, EventKind::Machine { .. })
     });

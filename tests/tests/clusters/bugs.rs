@@ -11,7 +11,7 @@ crate::case::cases! {
 
 /// Asserts the exit code of `bugs/run`, and the cells that it writes.
 fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
-    let page = bench.folder().join("page.md");
+    let page = bench.directory().join("page.md");
     let output = duct::cmd!(
         workspace().join("bugs/run"),
         "--count",
@@ -22,7 +22,7 @@ fn assert_row(bench: &Bench, quorate: &Path, code: i32, cells: &str) {
     )
     .env("QUORATE_BIN", quorate)
     .env("QUORATE_PROVIDER", "docker")
-    .env("QUORATE_STATE", bench.folder().join("state"))
+    .env("QUORATE_STATE", bench.directory().join("state"))
     .unchecked()
     .run()
     .unwrap();
@@ -43,7 +43,7 @@ fn a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green(bench: Ben
     );
 
     // The same batch again, with another reason.
-    let replay = bench.folder().join("replay");
+    let replay = bench.directory().join("replay");
     let script = r#"#!/bin/sh
         sed -i s/slave,fail/other/g "$QUORATE_STATE"/runs/*/report.json
         echo the page: "$QUORATE_STATE"/batches/*/report.html"#;

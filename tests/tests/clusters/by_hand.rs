@@ -48,15 +48,15 @@ impl Desk {
         for name in ["shop.yaml", "pods.yaml"] {
             std::fs::copy(fixture("by-hand").join(name), desk.file(name)).unwrap();
         }
-        // Only in a repository may a scenario name files outside of its folder.
+        // Only in a repository may a scenario name files outside of its directory.
         std::fs::create_dir(desk.file(".git")).unwrap();
-        busybox(desk.0.folder(), IMAGE, "old");
+        busybox(desk.0.directory(), IMAGE, "old");
         desk.0.up(&desk.file("shop.yaml"));
         desk
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.0.folder().join(name)
+        self.0.directory().join(name)
     }
 
     fn edit(&self, name: &str, old: &str, new: &str) {
@@ -91,7 +91,7 @@ impl Desk {
     }
 
     fn up_renews_images_but_refuses_another_cluster(&self) {
-        busybox(self.0.folder(), IMAGE, "new");
+        busybox(self.0.directory(), IMAGE, "new");
         let up = self.0.quorate(&["up"]);
         for eval in [r#"eval "$(cat)""#, "eval $(cat)"] {
             let shell = duct::cmd!("bash", "-c", format!("{eval} && test -s \"$KUBECONFIG\""));

@@ -46,10 +46,10 @@ impl Client for Redis {
 #[tokio::main]
 async fn a_redis_without_a_disk_loses_its_writes_with_its_pod(_: Bench) {
     // A test can only read files in its repository.
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let programs = ["redis-server=redis-check-rdb"];
-    image(folder.path(), "test/redis:1", "redis-server", &programs);
-    let topology = folder.path().join("topology.yaml");
+    image(directory.path(), "test/redis:1", "redis-server", &programs);
+    let topology = directory.path().join("topology.yaml");
     std::fs::write(&topology, "extends: single\nimages: [./busybox.tar]").unwrap();
 
     let clients = Clients::new("redis.default.svc:6379", Redis)

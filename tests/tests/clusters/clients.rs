@@ -25,7 +25,7 @@ fn with_redis(bench: Bench) -> (Bench, Registry) {
         "redis-cli=redis-cli",
         &client,
     ];
-    let archive = image(bench.folder(), "test/redis:1", "client in-pod", &programs);
+    let archive = image(bench.directory(), "test/redis:1", "client in-pod", &programs);
     registry.push(&archive, "test/redis:1");
     (bench, registry)
 }
@@ -44,7 +44,7 @@ fn a_power_cut_loses_only_unsynced_writes(bench: Bench) {
     run.assert(Verdict::Failed)
         .assert_reason(&["acknowledged writes to careless"])
         .assert_clean(&bench);
-    let events = read_log(&run.folder().join("events.jsonl")).unwrap().events;
+    let events = read_log(&run.directory().join("events.jsonl")).unwrap().events;
     let is_off =
         |it: &Event| matches!(it.what, EventKind::Machine { state, .. } if state == State::Stopped);
     assert!(
@@ -90,7 +90,7 @@ fn each_kind_of_client_survives_its_node_and_one_lost_write_is_found(bench: Benc
         lost.collect::<Vec<_>>(),
         [("built-in", 0), ("in-pod", 0), ("on-host", 1)]
     );
-    let page = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
+    let page = std::fs::read_to_string(run.directory().join("report.html")).unwrap();
     assert!(
         page.contains("the client of built-in on worker1")
             && page.contains("lost by the client of on-host")

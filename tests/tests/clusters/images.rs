@@ -25,26 +25,26 @@ impl AnyImage {
     const BUILT: &str = "quorate-test/built:dev";
 
     fn new(bench: Bench, registry: &Registry) -> Self {
-        let folder = bench.folder().to_owned();
-        let web = busybox(&folder, WEB, "registry");
+        let directory = bench.directory().to_owned();
+        let web = busybox(&directory, WEB, "registry");
         let digest = registry.push_with(&web, "shop/web:1", &["--dest-creds=ada:secret"]);
-        let built = busybox(&folder, Self::BUILT, "docker");
+        let built = busybox(&directory, Self::BUILT, "docker");
         cmd!("docker", "load", "--input", built).run().unwrap();
-        busybox(&folder, "shop/archived:dev", "archive");
+        busybox(&directory, "shop/archived:dev", "archive");
         for name in ["any-image.yaml", "pods.yaml"] {
             let text = std::fs::read_to_string(fixture("images").join(name)).unwrap();
-            std::fs::write(folder.join(name), text.replace("DIGEST", &digest)).unwrap();
+            std::fs::write(directory.join(name), text.replace("DIGEST", &digest)).unwrap();
         }
         for name in ["workers.yaml", "one-master.yaml"] {
-            std::fs::copy(fixture("shared").join(name), folder.join(name)).unwrap();
+            std::fs::copy(fixture("shared").join(name), directory.join(name)).unwrap();
         }
         // What `docker login` writes for `ada:secret`.
         let url = registry.url();
         let login = json!({ "auths": { url.as_str(): { "auth": "YWRhOnNlY3JldA==" } } });
-        std::fs::write(folder.join("config.json"), login.to_string()).unwrap();
+        std::fs::write(directory.join("config.json"), login.to_string()).unwrap();
         Self {
-            bench: bench.env(MIRROR, url).env("DOCKER_CONFIG", &folder),
-            scenario: folder.join("any-image.yaml"),
+            bench: bench.env(MIRROR, url).env("DOCKER_CONFIG", &directory),
+            scenario: directory.join("any-image.yaml"),
         }
     }
 }

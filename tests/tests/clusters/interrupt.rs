@@ -31,7 +31,7 @@ fn assert_interrupted(bench: Bench, signal: Signal, reach_phase: impl FnOnce(&mu
         .assert_reason(&["the run was interrupted"])
         .assert_clean(&bench);
     assert!(
-        run.folder().join("vagrant/Vagrantfile").is_file(),
+        run.directory().join("vagrant/Vagrantfile").is_file(),
         "the evidence is missing{}",
         run.details()
     );
@@ -85,7 +85,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: 
         .assert_reason(&["the run was interrupted"])
         .assert_clean(&bench);
 
-    let log = read_log(&run.folder().join("events.jsonl")).unwrap();
+    let log = read_log(&run.directory().join("events.jsonl")).unwrap();
     let last_state = log.events.iter().rev().find_map(|event| match &event.what {
         EventKind::Machine { machine, state, .. } if machine == "master1" => Some(*state),
         _ => None,
@@ -98,7 +98,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: 
         run.details()
     );
     assert!(
-        run.folder().join("machines/master1/journal.txt").is_file(),
+        run.directory().join("machines/master1/journal.txt").is_file(),
         "the journal is missing{}",
         run.details()
     );
@@ -113,7 +113,7 @@ fn after_sigint_while_a_machine_restarts_its_state_and_logs_are_recorded(bench: 
 
 fn clean_removes_what_a_killed_run_left_and_nothing_else(bench: Bench) {
     // This run stays in progress: the fixture hangs after the first machine.
-    let path = host::path_with_script(bench.folder(), "vagrant", "vagrant-stands-still.sh");
+    let path = host::path_with_script(bench.directory(), "vagrant", "vagrant-stands-still.sh");
     let env = [
         ("PATH".into(), path),
         (
@@ -128,7 +128,7 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else(bench: Bench) {
     let mut killed = bench.start(&file, &[]);
     killed.wait_for_start("initialize the cluster");
     let label = killed.label();
-    let folder = killed.folder();
+    let directory = killed.directory();
     killed.signal(Signal::KILL);
     let killed = killed.finish();
     assert_eq!(
@@ -138,14 +138,14 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else(bench: Bench) {
         killed.details()
     );
 
-    let vagrantfile = std::fs::read_to_string(folder.join("vagrant/Vagrantfile")).unwrap();
+    let vagrantfile = std::fs::read_to_string(directory.join("vagrant/Vagrantfile")).unwrap();
     let image = vagrantfile
         .lines()
         .find_map(|line| line.trim().strip_prefix("p.image = '")?.strip_suffix('\''));
     let foreign = Foreign::container(image.unwrap());
 
     let listed = bench.ls();
-    let id = folder.file_name().unwrap().to_string_lossy();
+    let id = directory.file_name().unwrap().to_string_lossy();
     let (line, resources) = listed
         .split_once(id.as_ref())
         .unwrap()
@@ -175,7 +175,7 @@ fn clean_removes_what_a_killed_run_left_and_nothing_else(bench: Bench) {
         "`clean` removed the machine of a run that is alive"
     );
     assert!(
-        folder.join("events.jsonl").is_file(),
+        directory.join("events.jsonl").is_file(),
         "`clean` removed the evidence"
     );
 

@@ -34,7 +34,7 @@ fn an_unknown_flag_ends_the_run_with_the_error_of_its_component(bench: Bench) {
 fn a_cluster_has_the_settings_of_a_kubeadm_file(bench: Bench) {
     let run = bench.run(&fixture("kubeadm/settings.yaml"), &[]);
     run.assert(Verdict::Passed).assert_clean(&bench);
-    let read = |name| std::fs::read_to_string(run.folder().join(name)).unwrap();
+    let read = |name| std::fs::read_to_string(run.directory().join(name)).unwrap();
     assert!(read("report.json").contains("node-monitor-grace-period"));
     let encryption_key = "MDEyMzQ1Njc4OWFiY2RlZg";
     for report in ["report.json", "report.html"] {

@@ -74,7 +74,7 @@ fn tests_take_turns_on_one_cluster_and_the_last_one_removes_it(bench: Bench) {
 
 fn without_a_provider_a_test_fails_and_says_what_to_install(bench: Bench) {
     let bench = bench.starting(RUST_TEST);
-    let path = host::path_without(bench.folder(), "vagrant");
+    let path = host::path_without(bench.directory(), "vagrant");
     let bench = bench.env("PATH", path);
     let run = start(&bench, "passes").finish();
     run.assert(Verdict::Broken)
@@ -98,7 +98,7 @@ fn the_next_test_cleans_up_after_one_that_was_killed(bench: Bench) {
     let mut killed = start(&bench, "hangs");
     killed.wait_for_start("hang");
     killed.signal(Signal::KILL);
-    let cluster = label(killed.finish().folder());
+    let cluster = label(killed.finish().directory());
     assert!(!host::containers(&cluster).is_empty());
 
     let next = start(&bench, "passes").finish();

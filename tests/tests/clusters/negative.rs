@@ -142,7 +142,7 @@ fn assert_fails_if_changed(
 ) {
     let scenario =
         std::fs::read_to_string(workspace().join(format!("scenarios/{name}.yaml"))).unwrap();
-    let file = bench.folder().join(format!("{name}.yaml"));
+    let file = bench.directory().join(format!("{name}.yaml"));
     std::fs::write(&file, change(&scenario)).unwrap();
     let run = bench.run(&file, &[]);
     run.assert(Verdict::Failed)
@@ -189,9 +189,9 @@ fn a_killed_master_is_named_and_its_journal_is_linked(bench: Bench) {
     );
     // The journal of the killed machine is part of the evidence, and the report links to it.
     let journal =
-        std::fs::read_to_string(run.folder().join("machines/master2/journal.txt")).unwrap();
+        std::fs::read_to_string(run.directory().join("machines/master2/journal.txt")).unwrap();
     assert!(journal.contains("containerd["), "{journal}");
-    let page = std::fs::read_to_string(run.folder().join("report.html")).unwrap();
+    let page = std::fs::read_to_string(run.directory().join("report.html")).unwrap();
     assert!(
         page.contains("machines&#x2f;master2&#x2f;journal.txt#:~:text="),
         "{}",
@@ -263,7 +263,7 @@ fn pods_count_again_when_their_machine_is_back(bench: Bench) {
 fn a_statefulset_that_does_not_replace_a_pod_is_explained(bench: Bench) {
     let run = assert_fails(&bench, "database-on-a-dead-worker.yaml", &["step 4"]);
     run.assert_cause("a StatefulSet must never run a pod twice");
-    let log = std::fs::read_to_string(run.folder().join("logs/finally-1.log")).unwrap();
+    let log = std::fs::read_to_string(run.directory().join("logs/finally-1.log")).unwrap();
     assert!(log.contains("cleaned up"), "{log}");
 }
 

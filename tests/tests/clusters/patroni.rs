@@ -9,9 +9,9 @@ crate::case::cases! {
 }
 
 fn run(bench: &Bench, scenario: &str, args: &[&str]) -> Finished {
-    let folder = workspace().join("examples/patroni");
-    duct::cmd!(folder.join("image.sh")).run().unwrap();
-    bench.run(&folder.join(scenario), args)
+    let directory = workspace().join("examples/patroni");
+    duct::cmd!(directory.join("image.sh")).run().unwrap();
+    bench.run(&directory.join(scenario), args)
 }
 
 fn asynchronous_replication_loses_commits_as_is_known(bench: Bench) {

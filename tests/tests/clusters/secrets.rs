@@ -24,7 +24,7 @@ fn no_secret_is_in_the_evidence_however_a_run_ends(bench: Bench) {
         );
         planted::assert_not_in("the output", &run.output);
     }
-    // Until then, the folder of its first run has the credentials of the cluster.
+    // Until then, the directory of its first run has the credentials of the cluster.
     bench.down();
     bench
         .runs()

@@ -1,4 +1,4 @@
-//! Installs a chart, a Kustomize folder and a network plugin, and reuses the cluster with them.
+//! Installs a chart, a Kustomize directory and a network plugin, and reuses the cluster with them.
 
 use quorate_model::event::{EventKind, Verdict};
 use quorate_scenarios::registry::{MIRROR, Registry, busybox};
@@ -60,10 +60,10 @@ fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_r
 }
 
 fn a_missing_image_is_found_before_a_machine_starts(bench: Bench) {
-    let folder = tempfile::tempdir().unwrap();
-    let scenario = folder.path().join("scenario.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let scenario = directory.path().join("scenario.yaml");
     let pod = "{ apiVersion: v1, kind: Pod, metadata: { name: a }, spec: { containers: [{ name: a, image: no/such:1 }] } }";
-    std::fs::write(folder.path().join("pod.yaml"), pod).unwrap();
+    std::fs::write(directory.path().join("pod.yaml"), pod).unwrap();
     let text = "name: a\ntopology: single\nworkload: pod.yaml\nsteps: [{ hold: 1s }]\n";
     std::fs::write(&scenario, text).unwrap();
     let run = bench.run(&scenario, &[]);
@@ -76,7 +76,7 @@ fn a_missing_image_is_found_before_a_machine_starts(bench: Bench) {
 fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words(bench: Bench) {
     let (bench, registry) = with_registry(bench);
     let name = "shop/store:1";
-    let push = || _ = registry.push(&busybox(bench.folder(), name, "newer"), name);
+    let push = || _ = registry.push(&busybox(bench.directory(), name, "newer"), name);
     let [first, second] = run(&bench, ["works", "crashes"], push);
     first.assert_verdict(Verdict::Passed);
     second

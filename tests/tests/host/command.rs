@@ -14,8 +14,8 @@ const QUORATE: &str = env!("CARGO_BIN_EXE_quorate-under-test");
 fn no_secret_is_in_a_message_about_a_mistake() {
     let bench = Bench::new(QUORATE);
     let secret = "kind: Secret\nstringData:\n  a: Planted-manifest\n b: c\n";
-    std::fs::write(bench.folder().join("secret.yaml"), secret).unwrap();
-    let file = bench.folder().join("scenario.yaml");
+    std::fs::write(bench.directory().join("secret.yaml"), secret).unwrap();
+    let file = bench.directory().join("scenario.yaml");
     for (workload, mistake) in [
         ("secret.yaml", "secret.yaml:4"),
         (
@@ -57,7 +57,7 @@ fn a_virtual_machine_counts_as_left_behind_but_the_server_of_virtualbox_does_not
             r#"exec -a "/usr/lib/virtualbox/$0" sleep 150"#,
             name
         )
-        .env("QUORATE_STATE", bench.folder().join("state"))
+        .env("QUORATE_STATE", bench.directory().join("state"))
         .unchecked()
         .start()
         .unwrap()

@@ -91,19 +91,19 @@ async fn an_image_that_cannot_be_had_gets_an_error_with_a_fix() {
 #[tokio::main]
 async fn archives_bring_images_by_their_names_and_changes_are_noticed() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = temp.path();
-    let old = bring(folder, &busybox(folder, "shop:dev", "old")).await;
-    let new = bring(folder, &busybox(folder, "shop:dev", "new")).await;
+    let directory = temp.path();
+    let old = bring(directory, &busybox(directory, "shop:dev", "old")).await;
+    let new = bring(directory, &busybox(directory, "shop:dev", "new")).await;
     assert!(old.keys().eq(new.keys()) && old != new, "{old:?} {new:?}");
 }
 
 #[tokio::main]
 async fn an_image_can_be_discarded_once_it_has_been_rebuilt() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = temp.path();
-    let old = bring(folder, &busybox(folder, "shop:dev", "old")).await;
-    let new = bring(folder, &busybox(folder, "shop:dev", "new")).await;
-    let images = Images::at(folder.into(), None, &Recorder::unwritten());
+    let directory = temp.path();
+    let old = bring(directory, &busybox(directory, "shop:dev", "old")).await;
+    let new = bring(directory, &busybox(directory, "shop:dev", "new")).await;
+    let images = Images::at(directory.into(), None, &Recorder::unwritten());
     for (digests, stays) in [(old, false), (new, true)] {
         let digest: String = digests.into_values().collect();
         images.discard(&digest);

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use quorate_model::event::Verdict;
-use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen, readable_folder};
+use quorate_scenarios::browser::{Browser, DESKTOP, NARROW_PHONE, PHONE, Screen, readable_directory};
 use quorate_scenarios::fake_run;
 use quorate_scenarios::fake_run::{jsonl, short};
 use serde_json::{Value, json};
@@ -34,25 +34,25 @@ fn quorate() -> OsString {
     quorate.unwrap_or_else(|| env!("CARGO_BIN_EXE_quorate-under-test").into())
 }
 
-/// Writes the report of an event log into an empty run folder.
+/// Writes the report of an event log into an empty run directory.
 fn write_report(log: &[u8]) -> (TempDir, PathBuf) {
-    let folder = readable_folder();
-    let events = folder.path().join("events.jsonl");
+    let directory = readable_directory();
+    let events = directory.path().join("events.jsonl");
     std::fs::write(&events, log).unwrap();
-    let page = folder.path().join("report.html");
+    let page = directory.path().join("report.html");
     duct::cmd!(quorate(), "report", events, "--format", "html")
         .stdout_path(&page)
         .run()
         .unwrap();
-    (folder, page)
+    (directory, page)
 }
 
-/// Opens the report of a failed run, as `report.html` in the returned folder.
+/// Opens the report of a failed run, as `report.html` in the returned directory.
 fn open_report() -> (TempDir, Browser) {
-    let (folder, page) = write_report(&jsonl(&short(Verdict::Failed).events()));
+    let (directory, page) = write_report(&jsonl(&short(Verdict::Failed).events()));
     let mut browser = Browser::start();
     browser.open(&page, DESKTOP);
-    (folder, browser)
+    (directory, browser)
 }
 
 /// The start and end of elements on the timeline, in seconds of the run. Its first step begins at 19 s,
@@ -83,7 +83,7 @@ fn assert_positions(browser: &mut Browser, selector: &str, expected: &[(f64, f64
 }
 
 fn bars_are_where_the_events_say() {
-    let (_folder, mut browser) = open_report();
+    let (_directory, mut browser) = open_report();
     let lane = |row: &str| format!(".lane[data-machine=master2] .row.{row} .bar");
     assert_positions(
         &mut browser,
@@ -112,7 +112,7 @@ fn bars_are_where_the_events_say() {
 }
 
 fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
-    let (_folder, mut browser) = open_report();
+    let (_directory, mut browser) = open_report();
     assert_eq!(
         browser.eval("document.querySelector('.axis .track span').textContent"),
         "0"
@@ -132,7 +132,7 @@ fn the_timeline_starts_at_zero_with_the_clients_and_has_no_empty_row() {
 }
 
 fn mouse_touch_and_keyboard_show_details() {
-    let (folder, mut browser) = open_report();
+    let (directory, mut browser) = open_report();
     const PANEL: &str = "document.querySelector('.panel').textContent";
     let place = |browser: &mut Browser, selector: &str| -> (f64, f64) {
         let script = format!(
@@ -187,7 +187,7 @@ fn mouse_touch_and_keyboard_show_details() {
         "{focused}"
     );
 
-    browser.open(&folder.path().join("report.html"), PHONE);
+    browser.open(&directory.path().join("report.html"), PHONE);
     let (x, y) = place(&mut browser, stopped);
     browser.tap(x, y);
     assert!(panel(&mut browser).contains("master2 is stopped"));
@@ -236,7 +236,7 @@ fn the_verdict_fits_on_every_screen() {
         log[..log.len() / 2].to_vec(),
     );
     for (expected, log) in logs.into_iter().chain([killed]) {
-        let (_folder, page) = write_report(&log);
+        let (_directory, page) = write_report(&log);
         for screen in [DESKTOP, PHONE, NARROW_PHONE] {
             browser.open(&page, screen);
             let header = "document.querySelector('header')";
@@ -273,9 +273,9 @@ fn wait_for_frame(browser: &mut Browser) {
 }
 
 fn a_click_on_a_time_shows_it_on_the_timeline() {
-    let (folder, mut browser) = open_report();
+    let (directory, mut browser) = open_report();
     for screen in [DESKTOP, PHONE] {
-        browser.open(&folder.path().join("report.html"), screen);
+        browser.open(&directory.path().join("report.html"), screen);
         browser.eval(
             "[...document.querySelectorAll('.events tr')].find((it) => it.textContent.includes('node master2 is NotReady'))
                 .querySelector('a.at').focus()",
@@ -308,12 +308,12 @@ fn a_click_on_a_time_shows_it_on_the_timeline() {
 }
 
 fn labels_are_never_cut() {
-    let (folder, mut browser) = open_report();
+    let (directory, mut browser) = open_report();
     const LABELS: &str = "[...document.querySelectorAll('.bar > span')].map((it) =>
             [it.textContent, it.getBoundingClientRect(), it.parentNode.getBoundingClientRect()])
         .filter(([, label, bar]) => label.top < bar.bottom - 2)";
     for screen in [DESKTOP, PHONE, NARROW_PHONE] {
-        browser.open(&folder.path().join("report.html"), screen);
+        browser.open(&directory.path().join("report.html"), screen);
         browser.eval("document.querySelector('[data-zoom=all]').click()");
         let cut = browser.eval(&format!(
             "{LABELS}.filter(([, label, bar]) => label.right > bar.right + 0.5).map(([it]) => it)"
@@ -325,8 +325,8 @@ fn labels_are_never_cut() {
 }
 
 fn a_rotated_phone_shows_the_same_seconds() {
-    let (folder, mut browser) = open_report();
-    browser.open(&folder.path().join("report.html"), PHONE);
+    let (directory, mut browser) = open_report();
+    browser.open(&directory.path().join("report.html"), PHONE);
     browser.eval("document.querySelector('[data-zoom=at]').click()");
     let in_view = |browser: &mut Browser| -> Vec<f64> {
         wait_for_frame(browser);
@@ -363,7 +363,7 @@ fn a_rotated_phone_shows_the_same_seconds() {
 }
 
 fn the_panel_never_covers_the_focused_bar() {
-    let (_folder, mut browser) = open_report();
+    let (_directory, mut browser) = open_report();
     browser.press("Tab");
     browser.press("Tab");
     assert_eq!(
@@ -385,9 +385,9 @@ fn the_panel_never_covers_the_focused_bar() {
 }
 
 fn times_on_the_axis_do_not_overlap() {
-    let (folder, mut browser) = open_report();
+    let (directory, mut browser) = open_report();
     for (screen, last) in [(DESKTOP, "80"), (PHONE, "60")] {
-        browser.open(&folder.path().join("report.html"), screen);
+        browser.open(&directory.path().join("report.html"), screen);
         browser.eval("document.querySelector('[data-zoom=all]').click()");
         let cut = "(() => { const track = document.querySelector('.axis .track').getBoundingClientRect();
             const ticks = [...document.querySelectorAll('.axis .track span')].map((it) => [it.textContent, it.getBoundingClientRect()]);
@@ -405,7 +405,7 @@ fn times_on_the_axis_do_not_overlap() {
 }
 
 fn a_screen_reader_gets_names_and_roles() {
-    let (_folder, mut browser) = open_report();
+    let (_directory, mut browser) = open_report();
     let elements = browser.accessible_elements();
     let named = |role: &'static str| {
         elements
@@ -435,7 +435,7 @@ fn a_screen_reader_gets_names_and_roles() {
 }
 
 fn the_page_works_on_paper_and_without_its_script() {
-    let (_folder, mut browser) = open_report();
+    let (_directory, mut browser) = open_report();
     assert!(browser.print() > 10_000);
     browser.emulate_media("print", true);
     let background = "getComputedStyle(document.body).backgroundColor";
@@ -446,9 +446,9 @@ fn the_page_works_on_paper_and_without_its_script() {
     );
     let hidden = "getComputedStyle(document.querySelector('nav')).display";
     assert_eq!(browser.eval(hidden), Value::from("none"));
-    let folder = readable_folder();
-    let without_script = folder.path().join("without-script.html");
-    let (_folder, page) = write_report(&jsonl(&short(Verdict::Failed).events()));
+    let directory = readable_directory();
+    let without_script = directory.path().join("without-script.html");
+    let (_directory, page) = write_report(&jsonl(&short(Verdict::Failed).events()));
     let text = std::fs::read_to_string(page).unwrap();
     let (before, _) = text.split_once("<script").unwrap();
     std::fs::write(&without_script, before).unwrap();
@@ -467,7 +467,7 @@ fn the_page_works_on_paper_and_without_its_script() {
 fn a_hundred_thousand_events_fit_on_a_page() {
     let events = fake_run::hour();
     assert_eq!(events.len(), 100_000);
-    let (_folder, page) = write_report(&jsonl(&events));
+    let (_directory, page) = write_report(&jsonl(&events));
     let size = std::fs::metadata(&page).unwrap().len();
     assert!(size < 4_000_000, "{size} bytes");
     let mut browser = Browser::start();
@@ -488,8 +488,8 @@ fn a_link_opens_a_log_at_the_right_time() {
             message: "the logs of this run are made up".to_owned(),
         },
     );
-    let (folder, page) = write_report(&jsonl(&run.events()));
-    let log = folder.path().join("machines/master2/journal.txt");
+    let (directory, page) = write_report(&jsonl(&run.events()));
+    let log = directory.path().join("machines/master2/journal.txt");
     std::fs::create_dir_all(log.parent().unwrap()).unwrap();
     let lines = (0..2000).map(|n| {
         let at = fake_run::wall(f64::from(n) / 10.0 - 100.0);
@@ -513,7 +513,7 @@ fn a_link_opens_a_log_at_the_right_time() {
 
 /// Opens the page of a batch of real runs, each with its task. `goal` is that of its plan.
 fn open_batch(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
-    let state = readable_folder();
+    let state = readable_directory();
     let recorded = quorate_scenarios::workspace().join("harness/reports/src/report/recorded");
     for (name, _) in runs {
         let run = state.path().join("runs").join(name);

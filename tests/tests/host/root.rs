@@ -60,11 +60,11 @@ fn a_program_may_end_at_once() {
 }
 
 fn the_program_ends_when_quorate_is_killed() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = std::fs::File::create(folder.path().join("lock")).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let file = std::fs::File::create(directory.path().join("lock")).unwrap();
     let commands = format!(
         "flock {}/lock bash -c 'echo locked; sleep 600'",
-        folder.path().display()
+        directory.path().display()
     );
     let running = as_root(&commands).reader().unwrap();
     BufReader::new(&running)

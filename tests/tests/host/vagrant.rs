@@ -21,8 +21,8 @@ crate::tests! {
 
 /// All pairs of a topology and a provider.
 fn combinations() -> Vec<(Cluster, Box<dyn Provider>)> {
-    let folder = workspace().join("scenarios/topologies");
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder)
+    let directory = workspace().join("scenarios/topologies");
+    let mut files: Vec<PathBuf> = std::fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
@@ -41,7 +41,7 @@ fn combinations() -> Vec<(Cluster, Box<dyn Provider>)> {
     all
 }
 
-fn site(cluster: &Cluster, provider: &str, folder: &Path) -> MachineSite {
+fn site(cluster: &Cluster, provider: &str, directory: &Path) -> MachineSite {
     let name = if provider == "docker" {
         "quorate/node:not-built"
     } else {
@@ -49,8 +49,8 @@ fn site(cluster: &Cluster, provider: &str, folder: &Path) -> MachineSite {
     };
     MachineSite {
         run: "20260102-030405-abcd".into(),
-        folder: folder.to_owned(),
-        log: folder.join("vagrant.log"),
+        directory: directory.to_owned(),
+        log: directory.join("vagrant.log"),
         network: cluster.network,
         vm_box: VmBox {
             name: name.into(),
@@ -59,10 +59,10 @@ fn site(cluster: &Cluster, provider: &str, folder: &Path) -> MachineSite {
     }
 }
 
-fn vagrantfile(cluster: &Cluster, provider: &dyn Provider, folder: &Path) -> String {
+fn vagrantfile(cluster: &Cluster, provider: &dyn Provider, directory: &Path) -> String {
     render_vagrantfile(
         cluster,
-        &site(cluster, provider.name(), folder),
+        &site(cluster, provider.name(), directory),
         provider.name(),
     )
     .unwrap()
@@ -70,8 +70,8 @@ fn vagrantfile(cluster: &Cluster, provider: &dyn Provider, folder: &Path) -> Str
 
 async fn assert_valid(cluster: &Cluster, provider: &dyn Provider) {
     let run = tempfile::tempdir().unwrap();
-    for folder in ["vagrant", "ssh"] {
-        std::fs::create_dir(run.path().join(folder)).unwrap();
+    for directory in ["vagrant", "ssh"] {
+        std::fs::create_dir(run.path().join(directory)).unwrap();
     }
     // Vagrant checks that the key exists.
     std::fs::write(run.path().join("ssh/id_ed25519"), "").unwrap();

@@ -119,21 +119,21 @@ impl Batch {
         self.strategy.next(&Context {
             done: &self.results.done,
             reusable,
-            folder: self.store.as_ref().map(Store::folder),
+            directory: self.store.as_ref().map(Store::directory),
         })
     }
 
-    /// Records and announces the run in `folder`. If runs overlap, returns a label for its progress.
+    /// Records and announces the run in `directory`. If runs overlap, returns a label for its progress.
     fn start(
         &mut self,
         task: &Task,
         scenario: &str,
-        folder: &Path,
+        directory: &Path,
     ) -> Result<Option<String>, String> {
         let Some(store) = &mut self.store else {
             return Ok(None);
         };
-        let number = store.add_run(folder, task)?;
+        let number = store.add_run(directory, task)?;
         let title = match task {
             Task::Listed => scenario.to_owned(),
             Task::Variant(index) => self.variant(*index).unwrap_or_default().to_owned(),
@@ -177,13 +177,13 @@ impl Batch {
 
     /// Writes the report, and returns it with its directory. Does nothing for a single run.
     fn write_page(&self) -> Result<Option<(Page, &Path)>, Box<dyn Error>> {
-        let Some(folder) = self.store.as_ref().map(Store::folder) else {
+        let Some(directory) = self.store.as_ref().map(Store::directory) else {
             return Ok(None);
         };
-        let page = Page::of(&self.results, folder);
-        Page::forget_findings(folder)?;
-        page.write(folder)?;
-        Ok(Some((page, folder)))
+        let page = Page::of(&self.results, directory);
+        Page::forget_findings(directory)?;
+        page.write(directory)?;
+        Ok(Some((page, directory)))
     }
 
     /// Compares the runs with their baselines, writes and prints the reports, and returns the exit code.
@@ -199,9 +199,9 @@ impl Batch {
         if let Some(path) = &output.junit {
             results.junit(File::create(path)?)?;
         }
-        if let Some((page, folder)) = &page {
-            say(&format!("\n{}", page.lines(Some(folder)).join("\n")));
-            say(&format!("\nthe page: {}", folder.join(PAGE).display()));
+        if let Some((page, directory)) = &page {
+            say(&format!("\n{}", page.lines(Some(directory)).join("\n")));
+            say(&format!("\nthe page: {}", directory.join(PAGE).display()));
             self.suggest_baseline();
         }
         for comparison in &results.comparisons {
@@ -238,7 +238,7 @@ impl Batch {
 
     /// Deletes old runs other than those of this batch, and the batches that have no runs left.
     fn delete_old_runs(&self, retention: Retention) -> Result<(), Box<dyn Error>> {
-        let own = Vec::from_iter(self.results.runs().map(|run| run.folder.clone()));
+        let own = Vec::from_iter(self.results.runs().map(|run| run.directory.clone()));
         retention.apply(&own)?;
         Ok(store::tidy()?)
     }

@@ -110,13 +110,13 @@ impl Strategy for Search {
         else {
             return Ok(None);
         };
-        let folder = context
-            .folder
+        let directory = context
+            .directory
             .ok_or("bug: the exploration has no directory")?;
-        let folder = folder.join("schedules");
-        let file = folder.join(schedule.name() + ".yaml");
+        let directory = directory.join("schedules");
+        let file = directory.join(schedule.name() + ".yaml");
         let scenario = self.load(&schedule, &file)?;
-        std::fs::create_dir_all(folder)?;
+        std::fs::create_dir_all(directory)?;
         std::fs::write(file, quorate_model::secret::mask(&scenario.text))?;
         let options = self.base.options.clone();
         Ok(Some((
@@ -130,8 +130,8 @@ impl Search {
     /// The scenario of a schedule. `file` names it in reports.
     fn load(&self, schedule: &Schedule, file: &Path) -> Result<Scenario, Problems> {
         let text = self.exploration.scenario(schedule);
-        let folder = self.exploration.folder();
-        let loaded = scenario::load_text(&text, file, folder, &self.load)?;
+        let directory = self.exploration.directory();
+        let loaded = scenario::load_text(&text, file, directory, &self.load)?;
         Ok(plan::checked(loaded)?.scenario)
     }
 

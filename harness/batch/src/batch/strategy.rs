@@ -39,7 +39,7 @@ pub(super) struct Context<'a> {
     /// The scenario whose cluster is available for reuse.
     pub(super) reusable: Option<&'a Scenario>,
     /// The batch's directory. A single run has none.
-    pub(super) folder: Option<&'a Path>,
+    pub(super) directory: Option<&'a Path>,
 }
 
 /// Chooses the runs of one kind of batch.

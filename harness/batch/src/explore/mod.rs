@@ -74,8 +74,8 @@ impl Exploration {
     }
 
     /// The directory that the paths in its scenarios start from.
-    pub(crate) fn folder(&self) -> &Path {
-        self.template.folder()
+    pub(crate) fn directory(&self) -> &Path {
+        self.template.directory()
     }
 
     /// A schedule with a single fault for each kind of fault, to find out whether it can run.

@@ -55,14 +55,14 @@ impl Template {
             || self.path.starts_with("<shipped>")
     }
 
-    /// The folder that its paths start from.
-    pub(super) fn folder(&self) -> &Path {
+    /// The directory that its paths start from.
+    pub(super) fn directory(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))
     }
 
     /// How a file next to the template refers to a topology from the command line.
     pub(super) fn reference_to(&self, topology: &Path) -> String {
-        let path = match topology.strip_prefix(self.folder()) {
+        let path = match topology.strip_prefix(self.directory()) {
             _ if self.is_shipped() => topology.to_owned(),
             Ok(beside) => beside.to_owned(),
             Err(_) => topology.canonicalize().unwrap_or(topology.to_owned()),

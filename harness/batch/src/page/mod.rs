@@ -24,7 +24,7 @@ use quorate_reports::report::{Summary, clients};
 
 /// The version of the format. It changes if readers of the old version would misread the new one.
 const SCHEMA: &str = "quorate-batch/1";
-/// The folder for the scenarios that an exploration has found, beside the page.
+/// The directory for the scenarios that an exploration has found, beside the page.
 const FOUND: &str = "found";
 
 /// What a batch of runs shows.
@@ -116,21 +116,21 @@ impl Page {
         Ok(serde_json::to_string_pretty(self)? + "\n")
     }
 
-    /// Writes it into a folder in all formats, with the scenarios that were found.
-    pub fn write(&self, folder: &Path) -> Result<(), Box<dyn Error>> {
-        std::fs::write(folder.join(PAGE), self.html()?)?;
-        std::fs::write(folder.join("report.json"), self.json()?)?;
-        std::fs::write(folder.join("report.md"), self.markdown())?;
+    /// Writes it into a directory in all formats, with the scenarios that were found.
+    pub fn write(&self, directory: &Path) -> Result<(), Box<dyn Error>> {
+        std::fs::write(directory.join(PAGE), self.html()?)?;
+        std::fs::write(directory.join("report.json"), self.json()?)?;
+        std::fs::write(directory.join("report.md"), self.markdown())?;
         for finding in self.coverage.iter().flat_map(|it| &it.findings) {
-            std::fs::create_dir_all(folder.join(FOUND))?;
-            std::fs::write(folder.join(file_of(&finding.name)), &finding.scenario)?;
+            std::fs::create_dir_all(directory.join(FOUND))?;
+            std::fs::write(directory.join(file_of(&finding.name)), &finding.scenario)?;
         }
         Ok(())
     }
 
     /// Deletes the scenarios that an earlier page of the same batch had. They may have shrunk.
-    pub(crate) fn forget_findings(folder: &Path) -> std::io::Result<()> {
-        match std::fs::remove_dir_all(folder.join(FOUND)) {
+    pub(crate) fn forget_findings(directory: &Path) -> std::io::Result<()> {
+        match std::fs::remove_dir_all(directory.join(FOUND)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
@@ -167,13 +167,13 @@ impl Row {
             verdict: summary.counts_as(),
             result: summary.headline(),
             why: summary.why().to_owned(),
-            link: link(base, &run.folder.join(PAGE)),
+            link: link(base, &run.directory.join(PAGE)),
             clients: clients::felt(summary),
         }
     }
 }
 
-/// A relative URL from a folder to a file.
+/// A relative URL from a directory to a file.
 fn link(base: &Path, file: &Path) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')

@@ -24,15 +24,15 @@ struct Section {
 
 impl Page {
     /// The page for a terminal, with colors. The most important section comes last, because that
-    /// stays on the screen. `folder` is where the page was written, if it was.
-    pub fn lines(&self, folder: Option<&Path>) -> Vec<String> {
+    /// stays on the screen. `directory` is where the page was written, if it was.
+    pub fn lines(&self, directory: Option<&Path>) -> Vec<String> {
         let mut lines = vec![paint::bold(&self.tally)];
         let answer = Section {
             title: self.question.clone(),
             lines: self.verdict(),
         };
         let sections = self.details().into_iter().chain([answer]);
-        for section in sections.chain(self.advice(folder)) {
+        for section in sections.chain(self.advice(directory)) {
             lines.extend([String::new(), paint::bold(&section.title)]);
             lines.extend(section.lines);
         }
@@ -73,11 +73,11 @@ impl Page {
         paragraphs(&sentences)
     }
 
-    fn advice(&self, folder: Option<&Path>) -> Vec<Section> {
+    fn advice(&self, directory: Option<&Path>) -> Vec<Section> {
         let weaknesses = self.weaknesses.iter().flatten().zip(1..).map(weakness);
         let findings = self.coverage.iter().flat_map(|it| &it.findings).zip(1..);
         weaknesses
-            .chain(findings.map(|(it, number)| finding(it, number, folder)))
+            .chain(findings.map(|(it, number)| finding(it, number, directory)))
             .collect()
     }
 
@@ -138,7 +138,7 @@ fn weakness((weakness, number): (&Weakness, usize)) -> Section {
     }
 }
 
-fn finding(finding: &Finding, number: usize, folder: Option<&Path>) -> Section {
+fn finding(finding: &Finding, number: usize, directory: Option<&Path>) -> Section {
     let mut lines = labelled("result", &finding.result);
     lines.extend(
         finding
@@ -146,7 +146,7 @@ fn finding(finding: &Finding, number: usize, folder: Option<&Path>) -> Section {
             .iter()
             .flat_map(|it| labelled("similar", it)),
     );
-    let file = folder.unwrap_or(Path::new("")).join(file_of(&finding.name));
+    let file = directory.unwrap_or(Path::new("")).join(file_of(&finding.name));
     lines.push(format!("  scenario  {}", file.display()));
     Section {
         title: format!("{number}. It fails if you {}", finding.schedule),

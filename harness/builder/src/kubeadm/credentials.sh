@@ -3,9 +3,9 @@
 # key signs much faster than kubeadm's RSA key.
 set -euo pipefail
 pki=/etc/kubernetes/pki
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout client.key -out client.csr \
   -subj /O=system:masters/CN=quorate
 openssl x509 -req -in client.csr -CA "$pki/ca.crt" -CAkey "$pki/ca.key" -set_serial "0x$(openssl rand -hex 16)" -days 365 \

@@ -18,7 +18,7 @@ node)
 prepare)
   phase preflight --ignore-preflight-errors="$ignored"
   for part in download-certs certs kubeconfig; do phase control-plane-prepare "$part"; done
-  # If this folder does not exist when kubelet starts, kubelet may need up to 20 s to notice it later.
+  # If this directory does not exist when kubelet starts, kubelet may need up to 20 s to notice it later.
   mkdir -p /etc/kubernetes/manifests
   phase kubelet-start
   ;;

@@ -5,9 +5,9 @@ program=$1 port=$2
 case $program in
 haproxy)
   haproxy -c -f /etc/haproxy/haproxy.cfg
-  # Folders that exist on the user's balancer. The check does not miss them, but HAProxy would not start.
+  # Directories that exist on the user's balancer. The check does not miss them, but HAProxy would not start.
   awk '$1 == "chroot" { print $2 } $1 " " $2 == "stats socket" && $3 ~ /^\// { sub("/[^/]*$", "", $3); print $3 }' /etc/haproxy/haproxy.cfg |
-    while read -r folder; do mkdir -p "$folder"; done
+    while read -r directory; do mkdir -p "$directory"; done
   ;;
 nginx)
   # Files from Red Hat systems and from the official image contain `user nginx`, which Debian does not create.

@@ -9,8 +9,8 @@ use quorate_remote::template::render;
 use crate::provisioner::{Provisioner, Result};
 
 const DEADLINE: Duration = Duration::from_secs(120);
-/// The folder for the manifest on the first master.
-const FOLDER: &str = "/etc/kubernetes/calico";
+/// The directory for the manifest on the first master.
+const DIRECTORY: &str = "/etc/kubernetes/calico";
 
 /// Applies the manifest of the release with our settings.
 pub(super) async fn install(provisioner: &Provisioner, calico: &Calico) -> Result {
@@ -20,18 +20,18 @@ pub(super) async fn install(provisioner: &Provisioner, calico: &Calico) -> Resul
             .map_err(|error| format!("cannot read {}: {error}", calico.manifest.display()))?;
         let customised = kustomization(provisioner, &calico.images)?;
         provisioner
-            .upload(first, &format!("{FOLDER}/calico.yaml"), "644", &manifest)
+            .upload(first, &format!("{DIRECTORY}/calico.yaml"), "644", &manifest)
             .await?;
         provisioner
             .upload(
                 first,
-                &format!("{FOLDER}/kustomization.yaml"),
+                &format!("{DIRECTORY}/kustomization.yaml"),
                 "644",
                 &customised,
             )
             .await?;
         provisioner
-            .script(first, "calico", include_str!("calico.sh"), &[FOLDER])
+            .script(first, "calico", include_str!("calico.sh"), &[DIRECTORY])
             .await
     };
     provisioner

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Applies Calico's manifest with our settings: calico.sh FOLDER
+# Applies Calico's manifest with our settings: calico.sh DIRECTORY
 set -euo pipefail
 export KUBECONFIG=/etc/kubernetes/admin.conf
 

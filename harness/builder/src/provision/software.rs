@@ -10,8 +10,8 @@ use quorate_model::{Machine, Role};
 use crate::provisioner::{Provisioner, Result};
 
 const DEADLINE: Duration = Duration::from_secs(300);
-/// The folder for the unpacked archive.
-const FOLDER: &str = "/var/lib/quorate/bundle";
+/// The directory for the unpacked archive.
+const DIRECTORY: &str = "/var/lib/quorate/bundle";
 
 /// Installs the software on every machine, unless the image already contains it.
 pub(super) async fn install(provisioner: &Provisioner) -> Result {
@@ -25,7 +25,7 @@ pub(super) async fn install(provisioner: &Provisioner) -> Result {
             "node"
         };
         let script =
-            format!("mkdir -p {FOLDER} && tar -xz -C {FOLDER} && bash {FOLDER}/install.sh {role}");
+            format!("mkdir -p {DIRECTORY} && tar -xz -C {DIRECTORY} && bash {DIRECTORY}/install.sh {role}");
         unpack(
             provisioner,
             machine,

@@ -52,7 +52,7 @@ struct Server {
 }
 
 impl Registry {
-    /// Serves images to machines, whenever they are running. `logins` and `sockets` are the folders
+    /// Serves images to machines, whenever they are running. `logins` and `sockets` are the directories
     /// of their ssh connections, which may not exist yet.
     pub fn start(
         images: &Images,
@@ -119,7 +119,7 @@ impl Server {
     }
 
     async fn bind(&self) -> std::io::Result<UnixListener> {
-        while self.socket.parent().is_some_and(|folder| !folder.exists()) {
+        while self.socket.parent().is_some_and(|directory| !directory.exists()) {
             sleep(RETRY).await;
         }
         match UnixStream::connect(&self.socket).await {

@@ -40,7 +40,7 @@ pub(super) fn decode(
 fn decode_one(node: &Node, problems: &mut Problems) -> Option<Placed<LocalImage>> {
     let written = text(node, problems)?;
     let image = if ARCHIVES.iter().any(|end| written.ends_with(end)) {
-        in_archive(written, node.place.source.folder())
+        in_archive(written, node.place.source.directory())
     } else {
         in_docker(written)
     };
@@ -50,12 +50,12 @@ fn decode_one(node: &Node, problems: &mut Problems) -> Option<Placed<LocalImage>
     Some(node.place.with(image.map_err(report).ok()?))
 }
 
-fn in_archive(written: &str, folder: &Path) -> Result<LocalImage, Problem> {
-    let path = folder.join(written);
-    if !may_read(&path, folder) {
+fn in_archive(written: &str, directory: &Path) -> Result<LocalImage, Problem> {
+    let path = directory.join(written);
+    if !may_read(&path, directory) {
         return Err(Problem::new(
-            "this is outside the repository or folder",
-            "copy it into the folder of this file",
+            "this is outside the repository or directory",
+            "copy it into the directory of this file",
         ));
     }
     archive::images(&path)?;

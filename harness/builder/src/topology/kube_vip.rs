@@ -15,5 +15,5 @@ pub(super) fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Opt
     } else {
         file::existing(node, problems);
     }
-    Some(node.place.source.folder().join(written))
+    Some(node.place.source.directory().join(written))
 }

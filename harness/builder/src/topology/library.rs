@@ -24,7 +24,7 @@ macro_rules! shipped {
 
 static TOPOLOGIES: Catalog = Catalog {
     what: "topology",
-    folder: "topologies",
+    directory: "topologies",
     max_bytes: MAX_BYTES,
     shipped: &[
         shipped!("external-etcd"),

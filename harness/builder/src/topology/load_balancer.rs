@@ -238,7 +238,7 @@ fn check_keys(node: &Node, problems: &mut Problems) {
 }
 
 fn decode_file(node: &Node, problems: &mut Problems) -> Option<Arc<Source>> {
-    let path = node.place.source.folder().join(text(node, problems)?);
+    let path = node.place.source.directory().join(text(node, problems)?);
     file::read_named(&path, &node.place, "configuration", problems)
 }
 
@@ -254,7 +254,7 @@ fn decode_keepalived(node: &Node, problems: &mut Problems) -> Option<Vec<Keepali
             .filter_map(|(_, path)| Path::new(path).file_name())
             .collect();
         // A path without a local file may be a system program. `validate` reports the others.
-        let paths = names.iter().map(|name| file.folder().join(name));
+        let paths = names.iter().map(|name| file.directory().join(name));
         let scripts = paths
             .filter(|path| path.is_file())
             .map(|path| file::read_named(&path, &node.place, "script", problems))

@@ -76,7 +76,7 @@ static TOPOLOGY: Table = Table {
         ),
         Field::optional(
             "workload: [operator.yaml, deploy/staging]",
-            "What to install, in order: manifests, Kustomize folders, Helm charts and commands. Default: the DaemonSet `sh-cgi`",
+            "What to install, in order: manifests, Kustomize directories, Helm charts and commands. Default: the DaemonSet `sh-cgi`",
             workload::schema,
         ),
     ],

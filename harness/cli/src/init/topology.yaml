@@ -10,4 +10,4 @@ load-balancer:                      # how the balancer checks the API servers; o
   check: tcp
   fall: 3
   rise: 2
-# workload: [../../deploy]          # your manifests, Kustomize folders and Helm charts, instead of the DaemonSet sh-cgi
+# workload: [../../deploy]          # your manifests, Kustomize directories and Helm charts, instead of the DaemonSet sh-cgi

@@ -12,15 +12,15 @@ use crate::Exit;
 
 /// Prints the page of these batches, and also writes it into `out`.
 pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit {
-    let folders: Result<Vec<_>, _> = parts.iter().map(|it| find(it)).collect();
-    let folders = folders?;
+    let directories: Result<Vec<_>, _> = parts.iter().map(|it| find(it)).collect();
+    let directories = directories?;
     let base = out.unwrap_or(Path::new("."));
     let resolved = std::fs::create_dir_all(base).and_then(|()| base.canonicalize());
     let base = resolved.map_err(|error| format!("cannot create {}: {error}", base.display()))?;
-    let results = quorate_batch::merge(&folders)?;
+    let results = quorate_batch::merge(&directories)?;
     let page = Page::of(&results, &base);
-    let mut written = match &folders[..] {
-        [folder] if store::all().contains(folder) => Some(folder.as_path()),
+    let mut written = match &directories[..] {
+        [directory] if store::all().contains(directory) => Some(directory.as_path()),
         _ => None,
     };
     if let Some(out) = out {
@@ -44,15 +44,15 @@ pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit
     })
 }
 
-/// The folder that a word of the command line stands for. Of several batches, it is the newest.
+/// The directory that a word of the command line stands for. Of several batches, it is the newest.
 fn find(word: &str) -> Result<PathBuf, Box<dyn Error>> {
     if Path::new(word).is_dir() {
         return Ok(word.into());
     }
-    let is_meant = |folder: &PathBuf| word == "last" || store::id(folder).starts_with(word);
+    let is_meant = |directory: &PathBuf| word == "last" || store::id(directory).starts_with(word);
     let problem = match word {
         "last" => "there is no batch yet".to_owned(),
-        _ => format!("`{word}` is neither a batch nor a folder"),
+        _ => format!("`{word}` is neither a batch nor a directory"),
     };
     let fix = "`quorate run --suite` starts a batch, and ends with the path of its page";
     let found = store::all().into_iter().rfind(is_meant);

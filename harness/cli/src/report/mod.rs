@@ -19,22 +19,22 @@ use crate::{Exit, which};
 Examples:
   quorate report                                  # the newest run
   quorate report --batch                          # the newest batch
-  quorate report --batch artifacts/ --out merged  # all batches and runs below a folder")]
+  quorate report --batch artifacts/ --out merged  # all batches and runs below a directory")]
 pub(crate) struct Args {
-    /// Run: its id or the beginning of it, `last`, the name of its scenario, its folder, or its
+    /// Run: its id or the beginning of it, `last`, the name of its scenario, its directory, or its
     /// events.jsonl
     #[arg(default_value = "last")]
     run: String,
-    /// Show these batches on one page: ids or their beginnings, or folders with batches or runs
+    /// Show these batches on one page: ids or their beginnings, or directories with batches or runs
     ///
     /// A batch is what one `quorate explore` does, or one `quorate run` with several runs. Default:
     /// the newest.
     #[arg(long, num_args = 0.., default_missing_value = "last", conflicts_with = "run")]
     batch: Vec<String>,
-    /// Also write the page of the batch into this folder, as HTML, Markdown and JSON
+    /// Also write the page of the batch into this directory, as HTML, Markdown and JSON
     #[arg(
         long,
-        value_name = "FOLDER",
+        value_name = "DIRECTORY",
         requires = "batch",
         conflicts_with = "run"
     )]
@@ -55,7 +55,7 @@ enum Format {
     Json,
     /// For CI systems, with one test case per step
     Junit,
-    /// For browsers. Links to logs only work in the folder of the run
+    /// For browsers. Links to logs only work in the directory of the run
     Html,
 }
 
@@ -64,19 +64,19 @@ pub(crate) fn run(args: &Args) -> Exit {
     if !args.batch.is_empty() {
         return batch::show(&args.batch, args.format, args.out.as_deref());
     }
-    let folder = which::find(&args.run)?;
-    let log = log::read(&folder.join(EVENTS))?;
+    let directory = which::find(&args.run)?;
+    let log = log::read(&directory.join(EVENTS))?;
     let mut out = output::stdout();
     match args.format {
         Format::Json => json::write(&Summary::of(&log.events), &mut out)?,
-        Format::Junit => junit::write(&[(&Summary::of(&log.events), &folder)], &mut out)?,
+        Format::Junit => junit::write(&[(&Summary::of(&log.events), &directory)], &mut out)?,
         Format::Html => out.write_all(html::html(&log)?.as_bytes())?,
-        Format::Markdown => out.write_all(markdown::markdown(&log, Some(&folder)).as_bytes())?,
+        Format::Markdown => out.write_all(markdown::markdown(&log, Some(&directory)).as_bytes())?,
         Format::Text => {
             let width = console::Term::stdout()
                 .size_checked()
                 .map(|(_, columns)| columns.into());
-            for line in text::report(&log, Some(&folder), width) {
+            for line in text::report(&log, Some(&directory), width) {
                 writeln!(out, "{line}")?;
             }
         }

@@ -11,9 +11,9 @@ use serde_json::Value;
 use crate::common;
 
 /// Writes one scenario for each number of minutes, named `hold-MINUTES`, and returns their files.
-fn write_scenarios(folder: &Path, minutes: &[u32]) -> Vec<String> {
+fn write_scenarios(directory: &Path, minutes: &[u32]) -> Vec<String> {
     let write = |minutes: &u32| {
-        let file = folder.join(format!("hold-{minutes}.yaml"));
+        let file = directory.join(format!("hold-{minutes}.yaml"));
         let text = format!("name: hold-{minutes}\ntopology: single\nsteps: [hold: {minutes}m]\n");
         fs::write(&file, text).unwrap();
         file.display().to_string()
@@ -22,12 +22,12 @@ fn write_scenarios(folder: &Path, minutes: &[u32]) -> Vec<String> {
 }
 
 /// `quorate run` with these options on three scenarios, with only the programs in `path`.
-fn run(folder: &Path, path: &str, options: &[&str]) -> Expression {
-    let mut args = write_scenarios(folder, &[1, 3, 2]);
+fn run(directory: &Path, path: &str, options: &[&str]) -> Expression {
+    let mut args = write_scenarios(directory, &[1, 3, 2]);
     args.insert(0, "run".to_owned());
     args.extend(options.iter().map(|option| (*option).to_owned()));
     common::command_with_path(path, args)
-        .env("QUORATE_STATE", folder.join("state"))
+        .env("QUORATE_STATE", directory.join("state"))
         .env("QUORATE_PROVIDER", "docker")
         .env_remove("QUORATE_NETWORK")
 }
@@ -45,9 +45,9 @@ fn rows(report: &Value) -> Vec<String> {
     rows
 }
 
-/// The rows of the only batch in the state directory below `folder`.
-fn rows_of_batch(folder: &Path) -> Vec<String> {
-    let mut batches = fs::read_dir(folder.join("state/batches")).unwrap();
+/// The rows of the only batch in the state directory below `directory`.
+fn rows_of_batch(directory: &Path) -> Vec<String> {
+    let mut batches = fs::read_dir(directory.join("state/batches")).unwrap();
     let batch = batches.next().unwrap().unwrap().path();
     rows(&read_json(&batch.join("report.json")))
 }
@@ -58,12 +58,12 @@ fn parallel_runs_are_labelled_and_end_in_one_report() {
         (&["--jobs", "2"][..], true),
         (&["--jobs", "2", "--network", "172.27.99.0/24"], false),
     ] {
-        let folder = tempfile::tempdir().unwrap();
-        let output = run(folder.path(), "/nonexistent", options).run().unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let output = run(directory.path(), "/nonexistent", options).run().unwrap();
         let printed = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{printed}");
         assert_eq!(
-            rows_of_batch(folder.path()),
+            rows_of_batch(directory.path()),
             ["hold-1 broken", "hold-2 broken", "hold-3 broken"]
         );
         let has_label = printed.lines().any(|line| line.starts_with(" 3 hold-"));
@@ -78,19 +78,19 @@ fn parallel_runs_are_labelled_and_end_in_one_report() {
 
 #[test]
 fn ctrl_c_interrupts_all_runs_in_flight_and_starts_no_more() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let hang = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stand-ins/hang");
     for program in ["docker", "ip", "ssh", "ssh-keygen", "vagrant"] {
-        symlink(&hang, folder.path().join(program)).unwrap();
+        symlink(&hang, directory.path().join(program)).unwrap();
     }
     let path = format!(
         "{}:{}",
-        folder.path().display(),
+        directory.path().display(),
         std::env::var("PATH").unwrap()
     );
-    let quorate = run(folder.path(), &path, &["--jobs", "2"]).start().unwrap();
+    let quorate = run(directory.path(), &path, &["--jobs", "2"]).start().unwrap();
     let started = Instant::now();
-    while fs::read_dir(folder.path().join("state/runs")).map_or(0, Iterator::count) < 2 {
+    while fs::read_dir(directory.path().join("state/runs")).map_or(0, Iterator::count) < 2 {
         if started.elapsed() > Duration::from_secs(60) {
             quorate.kill().unwrap();
             panic!("two runs did not start: {:?}", quorate.wait());
@@ -102,7 +102,7 @@ fn ctrl_c_interrupts_all_runs_in_flight_and_starts_no_more() {
     let output = quorate.wait().unwrap();
     assert_eq!(output.status.code(), Some(130), "{output:?}");
     assert_eq!(
-        rows_of_batch(folder.path()),
+        rows_of_batch(directory.path()),
         ["hold-2 interrupted", "hold-3 interrupted"]
     );
 }
@@ -112,17 +112,17 @@ struct Repository(tempfile::TempDir);
 
 impl Repository {
     fn init() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let output = common::command(["init"]).dir(folder.path()).run().unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let output = common::command(["init"]).dir(directory.path()).run().unwrap();
         assert!(output.status.success(), "{output:?}");
-        symlink(env!("CARGO_BIN_EXE_quorate"), folder.path().join("quorate")).unwrap();
-        Self(folder)
+        symlink(env!("CARGO_BIN_EXE_quorate"), directory.path().join("quorate")).unwrap();
+        Self(directory)
     }
 
     /// Runs the `quorate` step of a job, with no other programs, and returns its exit code.
     fn run_job(&self, job: &str, part: usize) -> Option<i32> {
-        let folder = self.0.path();
-        let workflow = fs::read_to_string(folder.join(".github/workflows/failover.yml")).unwrap();
+        let directory = self.0.path();
+        let workflow = fs::read_to_string(directory.join(".github/workflows/failover.yml")).unwrap();
         let workflow: Value = serde_saphyr::from_str(&workflow).unwrap();
         let steps = workflow["jobs"][job]["steps"].as_array().unwrap().iter();
         let mut scripts = steps.filter_map(|step| step["run"].as_str());
@@ -130,10 +130,10 @@ impl Repository {
             .find(|script| script.starts_with("quorate "))
             .unwrap();
         // The job `report` downloads the state directory of each part to this place.
-        let state = folder.join(format!("reports/part-{part}"));
+        let state = directory.join(format!("reports/part-{part}"));
         let output = duct::cmd!("/bin/sh", "-c", script)
-            .dir(folder)
-            .env("PATH", folder)
+            .dir(directory)
+            .env("PATH", directory)
             .env("PART", format!("{part}/2"))
             .env("QUORATE_PROVIDER", "docker")
             .env("QUORATE_STATE", state)
@@ -156,8 +156,8 @@ fn mentions_missing_part(report: &Value) -> bool {
 #[test]
 fn workflow_runs_each_scenario_in_one_part_and_merges_the_parts() {
     let repository = Repository::init();
-    let folder = repository.0.path();
-    write_scenarios(&folder.join("failover/scenarios"), &[20, 30]);
+    let directory = repository.0.path();
+    write_scenarios(&directory.join("failover/scenarios"), &[20, 30]);
 
     assert_eq!(repository.run_job("containers", 1), Some(2));
     let report = repository.merge();
@@ -171,10 +171,10 @@ fn workflow_runs_each_scenario_in_one_part_and_merges_the_parts() {
         ["hold-20 broken", "hold-30 broken", "kill-one-master broken"]
     );
     assert!(!mentions_missing_part(&report), "{report}");
-    let summary = fs::read_to_string(folder.join("summary.md")).unwrap();
+    let summary = fs::read_to_string(directory.join("summary.md")).unwrap();
     for row in report["rows"].as_array().unwrap() {
         let link = row["link"].as_str().unwrap();
-        assert!(folder.join("reports").join(link).is_file(), "{link}");
+        assert!(directory.join("reports").join(link).is_file(), "{link}");
         assert!(summary.contains(link), "{summary}");
     }
 }

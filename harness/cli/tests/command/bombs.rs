@@ -6,15 +6,15 @@ use std::fs;
 /// What a command prints about the first of these files. With its limits, a bomb that goes off
 /// harms nobody else.
 fn printed(command: &str, files: &[(&str, &str)]) -> String {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (name, text) in files {
-        fs::write(folder.path().join(name), text).unwrap();
+        fs::write(directory.path().join(name), text).unwrap();
     }
     let limits = ["--data=500000000", "--cpu=20", "--core=0"];
     let quorate = [env!("CARGO_BIN_EXE_quorate"), command, files[0].0];
     let output = duct::cmd("prlimit", [limits, quorate].concat())
         .env("TOKIO_WORKER_THREADS", "1")
-        .dir(folder.path())
+        .dir(directory.path())
         .stdin_null()
         .stdout_capture()
         .stderr_capture()

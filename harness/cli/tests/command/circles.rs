@@ -87,14 +87,14 @@ enum Found {
 }
 
 impl Crate {
-    /// Reads the library in a folder such as `harness/model/src`.
+    /// Reads the library in a directory such as `harness/model/src`.
     fn read(source: &Path) -> Self {
         let mut modules = Self::default();
         modules.add(source, Vec::new(), &parse(&source.join("lib.rs")));
         modules
     }
 
-    fn add(&mut self, folder: &Path, path: Segments, items: &[Item]) {
+    fn add(&mut self, directory: &Path, path: Segments, items: &[Item]) {
         let mut module = Module::default();
         for item in items {
             let Item::Mod(child) = item else {
@@ -106,14 +106,14 @@ impl Crate {
                 continue;
             }
             let name = child.ident.to_string();
-            let folder = folder.join(&name);
-            let file = folder.with_extension("rs");
+            let directory = directory.join(&name);
+            let file = directory.with_extension("rs");
             let items = match &child.content {
                 Some((_, items)) => items.clone(),
                 None if file.exists() => parse(&file),
-                None => parse(&folder.join("mod.rs")),
+                None => parse(&directory.join("mod.rs")),
             };
-            self.add(&folder, [path.clone(), vec![name]].concat(), &items);
+            self.add(&directory, [path.clone(), vec![name]].concat(), &items);
         }
         self.0.insert(path, module);
     }
@@ -259,9 +259,9 @@ fn no_modules_import_each_other_in_a_circle() {
 }
 
 fn circles_in(library: &str) -> Vec<String> {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("lib.rs"), library).unwrap();
-    Crate::read(folder.path()).circles().into_iter().collect()
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("lib.rs"), library).unwrap();
+    Crate::read(directory.path()).circles().into_iter().collect()
 }
 
 #[test]

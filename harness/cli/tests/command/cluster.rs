@@ -12,7 +12,7 @@ fn plan(distribution: &str, topology: &str, step: &str) -> (Option<i32>, String)
 
 /// The same with this argument for `quorate plan`. `scenario` is the text of `planned.yaml`.
 fn plan_with(argument: &str, distribution: &str, scenario: &str) -> (Option<i32>, String) {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let machines: String = [
         (1, "power: { off: 'true', on: 'true', state: echo on }, "),
         (2, ""),
@@ -26,13 +26,13 @@ fn plan_with(argument: &str, distribution: &str, scenario: &str) -> (Option<i32>
         "name: theirs\nallow-disruption: false\ndistribution: {distribution}\napi: https://198.51.100.9:6443\nnetwork: 198.51.100.0/24\n\
          machines:\n{machines}"
     );
-    std::fs::write(folder.path().join("cluster.yaml"), cluster).unwrap();
-    std::fs::write(folder.path().join("planned.yaml"), scenario).unwrap();
+    std::fs::write(directory.path().join("cluster.yaml"), cluster).unwrap();
+    std::fs::write(directory.path().join("planned.yaml"), scenario).unwrap();
     let command = ["plan", argument, "--cluster", "cluster.yaml"];
     // This is for clusters that Quorate builds, and many users have set it.
     let output = common::command(command)
         .env("QUORATE_PROVIDER", "docker")
-        .dir(folder.path())
+        .dir(directory.path())
         .run()
         .unwrap();
     (

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::common;
 
-/// A state folder with made-up runs.
+/// A state directory with made-up runs.
 struct State(TempDir);
 
 impl State {
@@ -19,10 +19,10 @@ impl State {
 
     /// Adds a run. `bring_up` is how many seconds the cluster took to start.
     fn run(&self, id: &str, scenario: &str, bring_up: f64, verdict: &str) {
-        let folder = self.0.path().join("runs").join(id);
+        let directory = self.0.path().join("runs").join(id);
         // Quorate refuses group-writable runs, which umask 002 would create.
         let mut private = DirBuilder::new();
-        private.recursive(true).mode(0o700).create(&folder).unwrap();
+        private.recursive(true).mode(0o700).create(&directory).unwrap();
         let day = &id[6..8];
         let lines = [
             (
@@ -48,7 +48,7 @@ impl State {
                 format!("{{\"at\":{at},\"wall\":\"2026-01-{day}T00:00:00Z\",{rest}}}\n")
             })
             .concat();
-        std::fs::write(folder.join("events.jsonl"), log).unwrap();
+        std::fs::write(directory.join("events.jsonl"), log).unwrap();
     }
 
     fn runs(&self, month: &str, scenario: &str, bring_ups: &[f64]) -> Vec<String> {
@@ -255,7 +255,7 @@ fn the_logs_of_all_machines_are_searched_by_program_and_level() {
     let state = State::new();
     let run = &state.runs("01", "single", &[30.0])[0];
     for machine in ["master1", "master2"] {
-        let folder = state
+        let directory = state
             .0
             .path()
             .join(format!("runs/{run}/machines/{machine}"));
@@ -264,9 +264,9 @@ fn the_logs_of_all_machines_are_searched_by_program_and_level() {
             "kubelet[1]: I0101 00:00:05.0 1 a.go:1] fine",
             "sshd[2]: error: no key",
         ];
-        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::create_dir_all(&directory).unwrap();
         std::fs::write(
-            folder.join("journal.txt"),
+            directory.join("journal.txt"),
             lines
                 .map(|it| format!("2026-01-01T00:00:05+0000 {machine} {it}\n"))
                 .concat(),

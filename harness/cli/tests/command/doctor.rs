@@ -1,4 +1,4 @@
-//! `quorate doctor` on made-up hosts, each a folder with files and fake tools.
+//! `quorate doctor` on made-up hosts, each a directory with files and fake tools.
 //!
 //! The output of the fake tools follows the documentation and sources of the real ones. It is not
 //! recorded.
@@ -587,7 +587,7 @@ fn quorate(fake: &Fake, args: &[&str]) -> Output {
     std::fs::create_dir_all(&system).unwrap();
     let path = std::env::var_os("PATH").unwrap();
     let setpriv = std::env::split_paths(&path)
-        .map(|folder| folder.join("setpriv"))
+        .map(|directory| directory.join("setpriv"))
         .find(|file| file.is_file())
         .unwrap();
     std::fs::remove_file(fake.path().join("setpriv")).ok();

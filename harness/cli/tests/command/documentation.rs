@@ -94,14 +94,14 @@ fn assert_lists(page: &Path, expected: &BTreeSet<PathBuf>) {
     );
 }
 
-fn markdown(folder: &Path) -> BTreeSet<PathBuf> {
-    files(folder, "md", true)
+fn markdown(directory: &Path) -> BTreeSet<PathBuf> {
+    files(directory, "md", true)
 }
 
-/// The files with this extension, except in hidden folders and `target`.
-fn files(folder: &Path, extension: &str, deep: bool) -> BTreeSet<PathBuf> {
+/// The files with this extension, except in hidden directories and `target`.
+fn files(directory: &Path, extension: &str, deep: bool) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
-    for entry in fs::read_dir(folder).unwrap() {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy();
         if path.is_dir() {

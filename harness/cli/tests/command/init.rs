@@ -11,8 +11,8 @@ use crate::common;
 
 const WORKFLOW: &str = ".github/workflows/failover.yml";
 
-fn quorate(folder: &Path, args: &[&str]) -> Output {
-    common::command(args).dir(folder).run().unwrap()
+fn quorate(directory: &Path, args: &[&str]) -> Output {
+    common::command(args).dir(directory).run().unwrap()
 }
 
 /// A new repository after `quorate init` with these options.
@@ -28,14 +28,14 @@ fn checkout() -> PathBuf {
     top.canonicalize().unwrap()
 }
 
-fn yaml(folder: &Path, file: &str) -> Value {
-    serde_saphyr::from_str(&std::fs::read_to_string(folder.join(file)).unwrap()).unwrap()
+fn yaml(directory: &Path, file: &str) -> Value {
+    serde_saphyr::from_str(&std::fs::read_to_string(directory.join(file)).unwrap()).unwrap()
 }
 
-/// All files below a folder, with their contents.
-fn files(folder: &Path) -> BTreeMap<PathBuf, String> {
+/// All files below a directory, with their contents.
+fn files(directory: &Path) -> BTreeMap<PathBuf, String> {
     let mut found = BTreeMap::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             found.extend(files(&path));
@@ -209,7 +209,7 @@ fn the_rust_package_depends_on_the_named_checkout() {
 }
 
 #[test]
-fn a_folder_that_is_no_checkout_is_refused() {
+fn a_directory_that_is_no_checkout_is_refused() {
     let repository = tempfile::tempdir().unwrap();
     let output = quorate(repository.path(), &["init", "--rust", "elsewhere"]);
     let printed = String::from_utf8(output.stderr).unwrap();
@@ -221,22 +221,22 @@ fn a_folder_that_is_no_checkout_is_refused() {
 #[test]
 fn an_existing_file_is_named_and_nothing_is_written() {
     let repository = tempfile::tempdir().unwrap();
-    let folder = repository.path().join("new/folder");
-    let folder = folder.to_str().unwrap();
+    let directory = repository.path().join("new/directory");
+    let directory = directory.to_str().unwrap();
     assert!(
-        quorate(repository.path(), &["init", folder])
+        quorate(repository.path(), &["init", directory])
             .status
             .success()
     );
-    let kept = Path::new(folder).join(WORKFLOW);
+    let kept = Path::new(directory).join(WORKFLOW);
     std::fs::write(&kept, "mine").unwrap();
-    for path in files(Path::new(folder))
+    for path in files(Path::new(directory))
         .keys()
         .filter(|path| **path != kept)
     {
         std::fs::remove_file(path).unwrap();
     }
-    let output = quorate(repository.path(), &["init", folder]);
+    let output = quorate(repository.path(), &["init", directory]);
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{printed}");
     assert!(
@@ -250,9 +250,9 @@ fn an_existing_file_is_named_and_nothing_is_written() {
 }
 
 #[test]
-fn nothing_is_left_if_a_folder_cannot_be_created() {
+fn nothing_is_left_if_a_directory_cannot_be_created() {
     let repository = tempfile::tempdir().unwrap();
-    std::fs::write(repository.path().join(".github"), "a file, not a folder").unwrap();
+    std::fs::write(repository.path().join(".github"), "a file, not a directory").unwrap();
     let output = quorate(repository.path(), &["init"]);
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{printed}");

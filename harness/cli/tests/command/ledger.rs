@@ -45,7 +45,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
     let sockets = format!("/tmp/quorate-{own}");
     run(
         own,
-        &format!("{{\"kind\":\"folder\",\"path\":\"{sockets}\"}}\n"),
+        &format!("{{\"kind\":\"directory\",\"path\":\"{sockets}\"}}\n"),
     );
     std::fs::create_dir(&sockets).unwrap();
     std::fs::write(runs.join("notes.txt"), "a stray file").unwrap();
@@ -58,7 +58,7 @@ fn a_damaged_run_does_not_prevent_listing_and_removing_others() {
         "0-damaged/ledger.jsonl is damaged",
         "at line 2 column",
         &format!("{own}  orphaned "),
-        &format!("folder {sockets}"),
+        &format!("directory {sockets}"),
     ] {
         assert!(output.contains(part), "{part} is missing in\n{output}");
     }

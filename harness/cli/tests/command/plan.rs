@@ -5,8 +5,8 @@ use std::process::Output;
 use crate::common;
 
 fn plan(step: &str) -> Output {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("scenario.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("scenario.yaml");
     std::fs::write(
         &file,
         format!("name: planned\ntopology: stacked-3\nsteps:\n  - hold: 1s\n  - {step}\n"),

@@ -1,5 +1,5 @@
 //! Tests that the scenarios that ship with Quorate need no checkout: all commands run in an empty
-//! folder.
+//! directory.
 
 use std::fs;
 use std::path::Path;
@@ -35,9 +35,9 @@ machines:
   c: { role: master, ip: 10.0.0.30, memory: 2GiB, cpus: 2 }
 ";
 
-fn quorate(folder: &TempDir, args: &[&str]) -> Output {
-    let command = common::command(args).env("QUORATE_STATE", folder.path().join("state"));
-    command.dir(folder.path()).run().unwrap()
+fn quorate(directory: &TempDir, args: &[&str]) -> Output {
+    let command = common::command(args).env("QUORATE_STATE", directory.path().join("state"));
+    command.dir(directory.path()).run().unwrap()
 }
 
 fn text(printed: Vec<u8>) -> String {
@@ -45,8 +45,8 @@ fn text(printed: Vec<u8>) -> String {
 }
 
 /// The error of a command that must fail.
-fn error(folder: &TempDir, args: &[&str]) -> String {
-    let output = quorate(folder, args);
+fn error(directory: &TempDir, args: &[&str]) -> String {
+    let output = quorate(directory, args);
     assert_eq!(output.status.code(), Some(2), "{args:?}: {output:?}");
     text(output.stderr)
 }
@@ -77,16 +77,16 @@ fn the_list_has_every_scenario_and_its_question() {
 
 #[test]
 fn scenarios_are_planned_by_name_like_their_copies() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for name in ["kill-one-master", "worker-lost"] {
         let copy = format!("copy-of-{name}.yaml");
         fs::write(
-            folder.path().join(&copy),
-            quorate(&folder, &["scenarios", name]).stdout,
+            directory.path().join(&copy),
+            quorate(&directory, &["scenarios", name]).stdout,
         )
         .unwrap();
-        let planned = quorate(&folder, &["plan", name]);
-        let planned_copy = quorate(&folder, &["plan", &copy]);
+        let planned = quorate(&directory, &["plan", name]);
+        let planned_copy = quorate(&directory, &["plan", &copy]);
         assert!(
             planned.status.success() && planned.stdout == planned_copy.stdout,
             "{planned:?} {planned_copy:?}"
@@ -96,17 +96,17 @@ fn scenarios_are_planned_by_name_like_their_copies() {
 
 /// Validates a file for each scenario, and returns the names of the scenarios whose files are not
 /// valid.
-fn invalid(folder: &TempDir, text: fn(&ShippedScenario) -> String) -> Vec<&'static str> {
+fn invalid(directory: &TempDir, text: fn(&ShippedScenario) -> String) -> Vec<&'static str> {
     let file = |scenario: &ShippedScenario| format!("{}.yaml", scenario.name);
     let files: Vec<_> = ShippedScenario::all().map(file).collect();
     for (scenario, file) in ShippedScenario::all().zip(&files) {
-        fs::write(folder.path().join(file), text(scenario)).unwrap();
+        fs::write(directory.path().join(file), text(scenario)).unwrap();
     }
     let args: Vec<_> = ["validate"]
         .into_iter()
         .chain(files.iter().map(String::as_str))
         .collect();
-    let valid = String::from_utf8(quorate(folder, &args).stdout).unwrap();
+    let valid = String::from_utf8(quorate(directory, &args).stdout).unwrap();
     let is_invalid = |scenario: &&ShippedScenario| {
         !valid
             .lines()
@@ -132,8 +132,8 @@ fn every_scenario_can_be_copied() {
 
 #[test]
 fn scenarios_without_names_of_machines_work_on_other_clusters() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("other.yaml"), OTHER_CLUSTER).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("other.yaml"), OTHER_CLUSTER).unwrap();
     let moved = |scenario: &ShippedScenario| {
         let topology = scenario
             .text()
@@ -142,56 +142,56 @@ fn scenarios_without_names_of_machines_work_on_other_clusters() {
             .unwrap();
         scenario.text().replace(topology, "topology: other.yaml")
     };
-    assert_eq!(invalid(&folder, moved), NOT_PORTABLE);
+    assert_eq!(invalid(&directory, moved), NOT_PORTABLE);
 }
 
 #[test]
 fn unknown_names_get_a_suggestion() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for command in ["run", "scenarios"] {
-        let printed = error(&folder, &[command, "kil-one-master"]);
+        let printed = error(&directory, &[command, "kil-one-master"]);
         assert!(
             printed.contains("did you mean `kill-one-master`?"),
             "{command}: {printed}"
         );
     }
-    assert!(error(&folder, &["run", "banana"]).contains("`quorate scenarios` lists all names"));
+    assert!(error(&directory, &["run", "banana"]).contains("`quorate scenarios` lists all names"));
 }
 
 #[test]
 fn a_name_never_hides_a_file_of_the_user() {
-    let folder = tempfile::tempdir().unwrap();
-    let copy = quorate(&folder, &["scenarios", "single"]).stdout;
-    fs::write(folder.path().join("single.yaml"), &copy).unwrap();
-    assert!(quorate(&folder, &["plan", "single"]).status.success());
+    let directory = tempfile::tempdir().unwrap();
+    let copy = quorate(&directory, &["scenarios", "single"]).stdout;
+    fs::write(directory.path().join("single.yaml"), &copy).unwrap();
+    assert!(quorate(&directory, &["plan", "single"]).status.success());
     let changed = text(copy).replace("name: single", "name: mine");
     for file in ["single.yaml", "mine"] {
-        fs::write(folder.path().join(file), &changed).unwrap();
-        let printed = error(&folder, &["plan", file.trim_end_matches(".yaml")]);
+        fs::write(directory.path().join(file), &changed).unwrap();
+        let printed = error(&directory, &["plan", file.trim_end_matches(".yaml")]);
         assert!(
             printed.contains(&format!("for the file, write `./{file}`")),
             "{printed}"
         );
         assert!(
-            text(quorate(&folder, &["plan", &format!("./{file}")]).stdout).starts_with("mine\n")
+            text(quorate(&directory, &["plan", &format!("./{file}")]).stdout).starts_with("mine\n")
         );
     }
 }
 
 #[test]
 fn the_suite_ignores_files_of_the_user_and_says_what_it_skips() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("kill-one-master.yaml"), "mine").unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("kill-one-master.yaml"), "mine").unwrap();
     for (options, skips_calico) in [(&[][..], false), (&["--topology", "stacked-3"], true)] {
         // `--baseline` stops the command after it has read all scenarios.
         let output = common::command([&["run", "--suite", "--baseline", "none"], options].concat())
-            .env("QUORATE_STATE", folder.path().join("state"))
-            .dir(folder.path())
+            .env("QUORATE_STATE", directory.path().join("state"))
+            .dir(directory.path())
             .run()
             .unwrap();
         let printed = String::from_utf8_lossy(&output.stderr);
         assert!(
-            printed.contains("several scenarios need a folder"),
+            printed.contains("several scenarios need a directory"),
             "{printed}"
         );
         assert_eq!(
@@ -204,10 +204,10 @@ fn the_suite_ignores_files_of_the_user_and_says_what_it_skips() {
 
 #[test]
 fn an_upgrade_that_skips_a_release_is_neither_run_nor_fetched() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for command in [&["run", "upgrade"][..], &["setup", "fetch"]] {
         let printed = error(
-            &folder,
+            &directory,
             &[command, &["--from", "1.31", "--kubernetes-version", "1.34"]].concat(),
         );
         assert!(
@@ -219,9 +219,9 @@ fn an_upgrade_that_skips_a_release_is_neither_run_nor_fetched() {
 
 #[test]
 fn problems_in_shipped_files_have_positions() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let printed = error(
-        &folder,
+        &directory,
         &["plan", "kill-one-master", "--network", "10.244.1.0/24"],
     );
     assert!(
@@ -232,7 +232,7 @@ fn problems_in_shipped_files_have_positions() {
 
 #[test]
 fn batches_that_cannot_work_are_refused_before_anything_runs() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (args, expected) in [
         (
             "run stop-etcd --vary load-balancer.check=tcp",
@@ -253,7 +253,7 @@ fn batches_that_cannot_work_are_refused_before_anything_runs() {
         ("report --batch", "no batch yet"),
         ("run single --source cache", "write `kubernetes=upstream`"),
     ] {
-        let printed = error(&folder, &args.split(' ').collect::<Vec<_>>());
+        let printed = error(&directory, &args.split(' ').collect::<Vec<_>>());
         assert!(printed.contains(expected), "{args}: {printed}");
     }
 }

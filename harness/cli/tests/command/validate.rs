@@ -47,8 +47,8 @@ fn problems_in_all_files_are_printed_without_colors() {
 
 #[test]
 fn problems_that_only_the_plan_finds_have_positions_and_count() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("scenario.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("scenario.yaml");
     std::fs::write(
         &file,
         "name: x\ntopology: stacked-3\nsteps:\n- kill: master2\n-   kill: master2\n",
@@ -74,9 +74,9 @@ fn problems_that_only_the_plan_finds_have_positions_and_count() {
 #[test]
 fn files_outside_of_the_repository_are_refused_and_never_quoted() {
     const SECRET: &str = "hunter2";
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let write = |path: &str, text: &str| {
-        let path = folder.path().join(path);
+        let path = directory.path().join(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     };
@@ -91,13 +91,13 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
         "# {{ masters }}\nlisten api\n  bind *:6443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check\n{% endfor %}",
     );
     write("repository/deploy/cluster.yaml", "extends: stacked-3\n");
-    std::fs::create_dir(folder.path().join("repository/scenarios")).unwrap();
+    std::fs::create_dir(directory.path().join("repository/scenarios")).unwrap();
     std::os::unix::fs::symlink(
         "../../secret.yaml",
-        folder.path().join("repository/scenarios/link.yaml"),
+        directory.path().join("repository/scenarios/link.yaml"),
     )
     .unwrap();
-    let absolute = folder.path().join("secret.yaml").display().to_string();
+    let absolute = directory.path().join("secret.yaml").display().to_string();
     let outside = [
         absolute.as_str(),
         "../../secret.yaml",
@@ -129,7 +129,7 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
             for command in ["validate", "plan"] {
                 let output = quorate(&[
                     command,
-                    folder
+                    directory
                         .path()
                         .join("repository/scenarios/x.yaml")
                         .to_str()
@@ -152,7 +152,7 @@ fn files_outside_of_the_repository_are_refused_and_never_quoted() {
     }
     let link = quorate(&[
         "validate",
-        folder
+        directory
             .path()
             .join("repository/scenarios/link.yaml")
             .to_str()

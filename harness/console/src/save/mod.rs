@@ -57,14 +57,14 @@ pub(crate) fn write(
         ));
     }
     let name = path.display();
-    let folder = path.parent().unwrap_or(path);
+    let directory = path.parent().unwrap_or(path);
     let text = text(path, scenario, typed, history);
-    std::fs::create_dir_all(folder)
+    std::fs::create_dir_all(directory)
         .and_then(|()| std::fs::write(path, &text))
         .map_err(|cause| {
             error(
                 &format!("cannot write {name}: {cause}"),
-                "choose another folder",
+                "choose another directory",
             )
         })?;
     let mut warnings = String::new();

@@ -128,8 +128,8 @@ isolate: one-master as first; kill: one-master; kill: first => 2: cannot `kill f
 /// Plans steps that are separated by semicolons. The first is on line 4.
 fn scenario(steps: &str) -> Scenario {
     let (topology, steps) = steps.split_once(" | ").unwrap_or(("stacked-3", steps));
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("scenario.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("scenario.yaml");
     let steps: String = steps
         .split("; ")
         .map(|step| format!("  - {step}\n"))

@@ -43,7 +43,7 @@ pub static SCENARIO: Table = Table {
         ),
         Field::optional(
             "workload: shop.yaml",
-            "What to install before the first step and remove at the end, on your own cluster too: manifests, Kustomize folders and Helm charts",
+            "What to install before the first step and remove at the end, on your own cluster too: manifests, Kustomize directories and Helm charts",
             workload::schema,
         ),
         Field::optional(
@@ -122,17 +122,17 @@ pub fn load(path: &Path, resolver: &dyn Resolver) -> Result<LoadedScenario, Prob
 }
 
 /// Reads a scenario from a text. `path` names it in reports, and the paths in it are relative to
-/// `folder`.
+/// `directory`.
 ///
 /// # Errors
 /// All errors and warnings about the text and its files.
 pub fn load_text(
     text: &str,
     path: &Path,
-    folder: &Path,
+    directory: &Path,
     resolver: &dyn Resolver,
 ) -> Result<LoadedScenario, Problems> {
-    let source = Source::new(path, text).in_folder(folder);
+    let source = Source::new(path, text).in_directory(directory);
     let (scenario, warnings) = finish(|problems| {
         decode_scenario(
             &yaml::parse(&source, problems)?,
@@ -337,12 +337,12 @@ fn literal_addresses(scenario: &Scenario) -> BTreeSet<Ipv4Addr> {
         let script = step
             .place
             .source
-            .folder()
+            .directory()
             .join(command.split_whitespace().next().unwrap_or_default());
         let is_new = script
             .canonicalize()
             .is_ok_and(|script| scripts.insert(script));
-        if is_new && let Ok(script) = Source::open(&script, step.place.source.folder()) {
+        if is_new && let Ok(script) = Source::open(&script, step.place.source.directory()) {
             addresses.extend(addresses_in(&script.text));
         }
     }

@@ -108,24 +108,24 @@ impl Scenario {
         self.steps_from != StepSource::File
     }
 
-    /// The folder in which its commands run.
-    pub fn folder(&self) -> &Path {
-        let folder = self.written.place.source.folder();
+    /// The directory in which its commands run.
+    pub fn directory(&self) -> &Path {
+        let directory = self.written.place.source.directory();
         // A scenario that ships with Quorate has none.
-        if folder.is_dir() {
-            folder
+        if directory.is_dir() {
+            directory
         } else {
             Path::new("")
         }
     }
 
-    /// The folder that the paths in its file start from, if the file is somewhere else. That is
+    /// The directory that the paths in its file start from, if the file is somewhere else. That is
     /// true of the schedules of `quorate explore`.
     pub fn external_base_dir(&self) -> Option<PathBuf> {
         let source = &self.written.place.source;
-        let folder = Path::new(".").join(source.folder());
-        let is_distant = source.path.parent() != Some(source.folder());
-        (self.steps_from == StepSource::File && is_distant && folder.is_dir()).then_some(folder)
+        let directory = Path::new(".").join(source.directory());
+        let is_distant = source.path.parent() != Some(source.directory());
+        (self.steps_from == StepSource::File && is_distant && directory.is_dir()).then_some(directory)
     }
 
     /// Keeps only what `quorate up` builds: the cluster and its workload.

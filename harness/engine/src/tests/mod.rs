@@ -31,8 +31,8 @@ fn scenario(text: &str) -> Result<Scenario, String> {
 
 /// The same with its warnings.
 fn loaded(text: &str) -> Result<LoadedScenario, String> {
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).unwrap();
     let topology = if text.contains("topology:") {
         ""
     } else {
@@ -45,7 +45,7 @@ fn loaded(text: &str) -> Result<LoadedScenario, String> {
         &format!("name: scripted\n{topology}{}", textwrap::dedent(text)),
     );
     let loaded = load(
-        &folder.path().join("scenario.yaml"),
+        &directory.path().join("scenario.yaml"),
         &LoadOptions::default(),
     );
     loaded.map_err(|problems| problems.render(Rendering::Plain))

@@ -25,19 +25,19 @@ fn variable(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().unwrap())
 }
 
-/// Plays cases. Its folder has their topology.
+/// Plays cases. Its directory has their topology.
 struct Player(TempDir);
 
 impl Player {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for (name, text) in [
             ("cluster.yaml", include_str!("cluster.yaml")),
             ("workload.yaml", include_str!("workload.yaml")),
         ] {
-            std::fs::write(folder.path().join(name), text).unwrap();
+            std::fs::write(directory.path().join(name), text).unwrap();
         }
-        Self(folder)
+        Self(directory)
     }
 
     /// None if the scenario is invalid.

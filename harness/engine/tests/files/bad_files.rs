@@ -17,10 +17,10 @@ fn messages(path: &Path) -> String {
 
 /// The messages about a file with this name and content.
 fn messages_for(name: &str, content: &[u8]) -> String {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(name);
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join(name);
     fs::write(&path, content).unwrap();
-    messages(&path).replace(&format!("{}/", folder.path().display()), "")
+    messages(&path).replace(&format!("{}/", directory.path().display()), "")
 }
 
 #[test]
@@ -104,8 +104,8 @@ fn a_long_line_is_named_but_not_shown() {
 
 #[test]
 fn positions_count_characters() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("x.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("x.yaml");
     fs::write(
         &path,
         "\u{feff}name: x\r\ntopology: stacked-3\r\nsteps: [ {hold: 1s}, \"ä\", {hold: 1} ]\r\n",

@@ -12,20 +12,20 @@ const GRACE: &str = "kubernetes.kubeadm.controllerManager.extraArgs.node-monitor
 
 /// Loads a scenario with these keys, beside a chart and configurations of kubeadm and HAProxy.
 fn load(keys: &str, topology: Option<&str>, set: &[&str]) -> Result<Scenario, String> {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let kubeadm = "controllerManager: { extraArgs: { node-monitor-grace-period: 50s, concurrent-gc-syncs: \"7\" } }";
-    fs::write(folder.path().join("kubeadm.yaml"), kubeadm).unwrap();
+    fs::write(directory.path().join("kubeadm.yaml"), kubeadm).unwrap();
     let haproxy = "defaults\n  mode tcp\nlisten api\n  bind *:6443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check fall {{ fall }}\n{% endfor %}";
-    fs::write(folder.path().join("haproxy.cfg"), haproxy).unwrap();
-    fs::create_dir(folder.path().join("shop")).unwrap();
-    fs::write(folder.path().join("shop/Chart.yaml"), "name: shop").unwrap();
+    fs::write(directory.path().join("haproxy.cfg"), haproxy).unwrap();
+    fs::create_dir(directory.path().join("shop")).unwrap();
+    fs::write(directory.path().join("shop/Chart.yaml"), "name: shop").unwrap();
     let options = LoadOptions {
         topology: topology.map(Into::into),
         overrides: set.iter().map(|it| it.parse().unwrap()).collect(),
         ..LoadOptions::default()
     };
     let text = format!("name: shop\n{keys}\nsteps: [{{ hold: 1s }}]");
-    let loaded = load_text(&text, Path::new("shop.yaml"), folder.path(), &options);
+    let loaded = load_text(&text, Path::new("shop.yaml"), directory.path(), &options);
     loaded
         .map(|it| it.scenario)
         .map_err(|problems| problems.render(Rendering::Plain))

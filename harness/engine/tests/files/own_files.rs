@@ -11,10 +11,10 @@ use quorate_engine::scenario::LoadedScenario;
 use quorate_model::{Cluster, Service};
 use quorate_syntax::{Problems, Rendering};
 
-/// A folder with the files of a user.
-struct Folder(tempfile::TempDir);
+/// A directory with the files of a user.
+struct Directory(tempfile::TempDir);
 
-impl Folder {
+impl Directory {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -67,11 +67,11 @@ fn assert_one(problems: &Problems, message: &str) {
     assert!(only.position().is_some() && only.help().is_some());
 }
 
-fn keepalived(check: &str) -> Folder {
+fn keepalived(check: &str) -> Directory {
     let instance = "virtual_router_id 1\nvirtual_ipaddress { {{ virtual_ip }} }\nunicast_peer { {{ peer_ips }} }\ntrack_script { a }";
     let text =
         format!("vrrp_script a {{\nscript \"{check}\"\n}}\nvrrp_instance b {{\n{instance}\n}}");
-    Folder::new().with("k.conf", text)
+    Directory::new().with("k.conf", text)
 }
 
 const ALONE: &str = "load-balancer: { keepalived: k.conf }";
@@ -79,7 +79,7 @@ const ALONE: &str = "load-balancer: { keepalived: k.conf }";
 #[test]
 fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
     let haproxy = "listen api\n mode tcp\n bind :8443\n{% for m in masters %}  server {{ m.name }} {{ m.ip }}:6443 check\n{% endfor %}";
-    let folder = keepalived("curl -k https://localhost:6443").with("h.cfg", haproxy);
+    let directory = keepalived("curl -k https://localhost:6443").with("h.cfg", haproxy);
     for (keys, process, port) in [
         (ALONE, None, 6443),
         (
@@ -89,7 +89,7 @@ fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
         ),
         ("", Some(Service::Haproxy), 8443),
     ] {
-        let cluster = folder.load(keys, STEP).unwrap().scenario.cluster;
+        let cluster = directory.load(keys, STEP).unwrap().scenario.cluster;
         let balancer =
             Balancer::of(&cluster, &Recipe::of(&cluster).unwrap().load_balancer).unwrap();
         assert_eq!((balancer.process, balancer.port), (process, port), "{keys}");
@@ -98,9 +98,9 @@ fn keepalived_on_the_masters_has_a_proxy_only_if_the_user_names_one() {
 
 #[test]
 fn what_needs_a_proxy_is_refused_without_one() {
-    let folder = keepalived("pgrep kube-apiserver");
+    let directory = keepalived("pgrep kube-apiserver");
     assert_one(
-        &folder.errors("load-balancer: { keepalived: k.conf, fall: 1 }"),
+        &directory.errors("load-balancer: { keepalived: k.conf, fall: 1 }"),
         "a setting of HAProxy",
     );
     for (step, message) in [
@@ -113,7 +113,7 @@ fn what_needs_a_proxy_is_refused_without_one() {
             "without a proxy",
         ),
     ] {
-        let (Ok(problems) | Err(problems)) = folder.load(ALONE, step).map(|it| it.warnings);
+        let (Ok(problems) | Err(problems)) = directory.load(ALONE, step).map(|it| it.warnings);
         assert_one(&problems, message);
     }
 }
@@ -129,7 +129,7 @@ fn a_cluster_starts_with_the_version_of_the_kubeadm_file() {
     ] {
         let keys =
             format!("kubernetes: {{ kubeadm: {{ kubernetesVersion: {written} }}, {other} }}");
-        let kubernetes = Folder::new().recipe(&keys).kubernetes;
+        let kubernetes = Directory::new().recipe(&keys).kubernetes;
         assert_eq!(kubernetes.version, expected.parse().ok(), "{keys}");
     }
 }
@@ -141,7 +141,7 @@ fn an_unsupported_kubernetes_version_is_rejected() {
         ("$VERSION", "not a version"),
     ] {
         let keys = format!("kubernetes: {{ kubeadm: {{ kubernetesVersion: {written} }} }}");
-        assert_one(&Folder::new().errors(&keys), message);
+        assert_one(&Directory::new().errors(&keys), message);
     }
 }
 
@@ -150,27 +150,27 @@ fn object(name: &str) -> String {
 }
 
 #[test]
-fn the_manifests_of_a_folder_are_installed_in_order() {
-    let folder = Folder::new()
+fn the_manifests_of_a_directory_are_installed_in_order() {
+    let directory = Directory::new()
         .with("app/b.yml", object("b"))
         .with("app/a.yaml", object("a"))
         .with("app/.github/check.yml", "on: push");
-    let workload = folder.cluster("workload: app").workload;
+    let workload = directory.cluster("workload: app").workload;
     let objects = &workload.parts[0].manifest().unwrap().objects;
     let names: Vec<_> = objects.iter().map(|object| &object.name).collect();
     assert_eq!(names, ["a", "b"]);
 
-    let folder = folder.with("app/db/c.yaml", object("c"));
-    assert_one(&folder.errors("workload: app"), "it has subfolders");
+    let directory = directory.with("app/db/c.yaml", object("c"));
+    assert_one(&directory.errors("workload: app"), "it has subdirectories");
 }
 
 #[test]
 fn kube_vip_is_a_file_in_the_repository() {
     const KEYS: &str = "load-balancer: { kube-vip: program }";
-    let inside = Folder::new().with("program", "");
+    let inside = Directory::new().with("program", "");
     assert_eq!(inside.recipe(KEYS).load_balancer.process, None);
 
-    let other = Folder::new();
+    let other = Directory::new();
     assert_one(&other.errors(KEYS), "there is no file");
     symlink(
         inside.0.path().join("program"),

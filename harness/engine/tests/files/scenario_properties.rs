@@ -14,7 +14,7 @@ use quorate_syntax::Rendering;
 fn shipped_files() -> Vec<PathBuf> {
     ["../../scenarios", "../../scenarios/topologies"]
         .iter()
-        .flat_map(|folder| Path::new(folder).read_dir().unwrap())
+        .flat_map(|directory| Path::new(directory).read_dir().unwrap())
         .map(|entry| entry.unwrap().path())
         .filter(|path| {
             path.extension()
@@ -25,8 +25,8 @@ fn shipped_files() -> Vec<PathBuf> {
 
 /// Validates a file with this content. Every problem must have a message of one line and a fix.
 fn check(content: &[u8]) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("x.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("x.yaml");
     fs::write(&path, content).unwrap();
     let problems = match validate(&path, &LoadOptions::default()) {
         Ok((_, warnings)) => warnings,
@@ -108,8 +108,8 @@ fn a_network_that_is_asked_for_moves_every_machine() {
 
 #[test]
 fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
     write("repair.sh", "ssh 172.27.11.20 reboot\n");
     write("by-name.sh", "ssh \"$IP_MASTER2\" reboot\n");
     write(
@@ -151,7 +151,7 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
                 "name: x\ntopology:\n  extends: stacked-3\n  {topology}\n{before}\n{steps}\n{after}\n"
             ),
         );
-        let load = |options| load(&folder.path().join("x.yaml"), &options).unwrap();
+        let load = |options| load(&directory.path().join("x.yaml"), &options).unwrap();
         let cluster = load(LoadOptions::default()).scenario.cluster;
         assert_eq!(cluster.any_network, may_move, "{topology}{more}");
         let elsewhere = LoadOptions {
@@ -171,8 +171,8 @@ fn machines_stay_on_their_network_if_the_user_chose_it_or_wrote_an_address() {
 /// Adds machines to a topology. Returns the machines with an etcd member, and those that the target
 /// `etcd` means.
 fn etcd_members_and_targets(etcd_machines: &str) -> (Vec<String>, Vec<String>) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("x.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("x.yaml");
     let text = format!(
         "name: x\ntopology:\n  extends: stacked-3\n  machines: {{ {etcd_machines} }}\nsteps:\n  \
          - stop-service: {{ service: etcd, on: etcd }}\n  - expect: {{ etcd: healthy, within: 1m }}\n"
@@ -223,8 +223,8 @@ fn etcd_runs_on_etcd_machines_or_else_on_masters() {
 
 #[test]
 fn an_inherited_virtual_ip_moves_to_another_network_with_the_machines() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("moved.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("moved.yaml");
     fs::write(&path, "extends: stacked-3-vip\nnetwork: 10.9.8.0/24\n").unwrap();
     // A virtual address outside of the network is an error.
     if let Err(problems) = load_topology(Some(&path), &LoadOptions::default()) {
@@ -234,8 +234,8 @@ fn an_inherited_virtual_ip_moves_to_another_network_with_the_machines() {
 
 #[test]
 fn a_topology_says_only_what_differs_from_the_one_that_it_extends() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("wider.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("wider.yaml");
     let text = "extends: stacked-3\nmachines:\n  master2: { memory: 4GiB }\n  \
                 worker1: { role: worker, ip: 172.27.11.40, memory: 1GiB, cpus: 1 }\nload-balancer: { check: readyz }\n";
     fs::write(&path, text).unwrap();
@@ -261,11 +261,11 @@ fn a_topology_says_only_what_differs_from_the_one_that_it_extends() {
 
 #[test]
 fn every_step_is_read_with_its_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("all.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("all.yaml");
     fs::write(&path, include_str!("../good/every-step.yaml")).unwrap();
     fs::write(
-        folder.path().join("two-kinds.yaml"),
+        directory.path().join("two-kinds.yaml"),
         include_str!("../good/two-kinds.yaml"),
     )
     .unwrap();
@@ -276,8 +276,8 @@ fn every_step_is_read_with_its_line() {
 
 #[test]
 fn limits_on_the_api_can_be_about_another_client() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("x.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("x.yaml");
     for (limit, expected) in [
         ("outage-below: 30s", "API outages stay below 30s"),
         (
@@ -336,8 +336,8 @@ proptest! {
 
 #[test]
 fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).unwrap();
     let topology = "{ extends: stacked-3-vip, load-balancer: { keepalived: keepalived.conf } }";
     write(
         "x.yaml",
@@ -349,7 +349,7 @@ fn a_cluster_is_reused_only_with_the_same_files_of_its_balancer() {
     );
     let with_script = |text| {
         write("check.sh", text);
-        load(&folder.path().join("x.yaml"), &LoadOptions::default())
+        load(&directory.path().join("x.yaml"), &LoadOptions::default())
             .unwrap()
             .scenario
     };
@@ -376,12 +376,12 @@ fn a_machine_with_only_a_role_gets_an_address_that_nobody_has() {
 
 /// `quorate explore` keeps its schedules far from the scripts that they use.
 #[test]
-fn commands_run_in_the_folder_that_the_other_paths_start_from() {
+fn commands_run_in_the_directory_that_the_other_paths_start_from() {
     let [scripts, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let text = "name: far\ntopology: single\nsteps: [expect: { nodes: ready, within: 1m }]";
     let file = elsewhere.path().join("far.yaml");
     let loaded = load_text(text, &file, scripts.path(), &LoadOptions::default()).unwrap();
-    assert_eq!(loaded.scenario.folder(), scripts.path());
+    assert_eq!(loaded.scenario.directory(), scripts.path());
     assert_eq!(loaded.scenario.external_base_dir().unwrap(), scripts.path());
     fs::write(&file, text).unwrap();
     let loaded = load(&file, &LoadOptions::default()).unwrap();

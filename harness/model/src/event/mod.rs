@@ -30,7 +30,7 @@ pub const FORMAT: u32 = 3;
 /// The line of a step that was taken by hand.
 pub const NO_LINE: u32 = 0;
 
-/// Vagrant's output while it removed the machines, in the folder of the run that created them.
+/// Vagrant's output while it removed the machines, in the directory of the run that created them.
 pub const REMOVAL_LOG: &str = "logs/removal.log";
 
 /// How often the pressure on the host is recorded.
@@ -559,9 +559,9 @@ pub enum EventKind {
         /// The name of the test, if `cargo test` has started the run.
         #[serde(skip_serializing_if = "Option::is_none")]
         test: Option<String>,
-        /// The folder that the paths in the scenario file start from, if the file is not in it.
+        /// The directory that the paths in the scenario file start from, if the file is not in it.
         #[serde(skip_serializing_if = "Option::is_none")]
-        folder: Option<String>,
+        directory: Option<String>,
     },
     /// The provider of the machines was chosen.
     Provider(Provider),
@@ -919,9 +919,9 @@ pub enum EventKind {
     EtcdHash(EtcdHash),
     /// An etcd member was asked for its state.
     Etcd(Etcd),
-    /// The run writes a file into its folder.
+    /// The run writes a file into its directory.
     File {
-        /// Its path in the run's folder.
+        /// Its path in the run's directory.
         path: String,
         /// What it is.
         role: FileRole,

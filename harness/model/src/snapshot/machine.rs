@@ -28,7 +28,7 @@ pub struct MachineSnapshot {
     pub units: BTreeMap<String, UnitSnapshot>,
     /// Its routes as `ip route` prints them, except the default route.
     pub routes: Vec<String>,
-    /// The folder of etcd's log, if that is kept only in memory.
+    /// The directory of etcd's log, if that is kept only in memory.
     pub etcd_in_memory: Option<String>,
     /// The files that have changed since their program started.
     pub edited: Vec<ProgramFile>,

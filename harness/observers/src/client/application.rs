@@ -97,8 +97,8 @@ impl Application {
         self
     }
 
-    /// Starts the clients, and waits until each has read and written. Their logs go into `folder`.
-    pub async fn start(&self, folder: &Path, span: &Span) -> Result<(), String> {
+    /// Starts the clients, and waits until each has read and written. Their logs go into `directory`.
+    pub async fn start(&self, directory: &Path, span: &Span) -> Result<(), String> {
         for writer in &self.writers {
             let numbers = loop {
                 match writer.read().await {
@@ -113,7 +113,7 @@ impl Application {
             self.next.fetch_max(free, Ordering::Relaxed);
         }
         for writer in &self.writers {
-            self.spawn(writer, folder)?;
+            self.spawn(writer, directory)?;
         }
         tokio::select! {
                     why = self.crashed() => return Err(why),
@@ -137,10 +137,10 @@ impl Application {
         Ok(())
     }
 
-    fn spawn(&self, writer: &Arc<Writer>, folder: &Path) -> Result<(), String> {
+    fn spawn(&self, writer: &Arc<Writer>, directory: &Path) -> Result<(), String> {
         let path = writer.log_path();
-        let log = std::fs::create_dir_all(folder.join("logs"))
-            .and_then(|()| File::create(folder.join(&path)))
+        let log = std::fs::create_dir_all(directory.join("logs"))
+            .and_then(|()| File::create(directory.join(&path)))
             .map_err(|error| format!("cannot create {path}: {error}"))?;
         let node = writer.node.as_ref().map(MachineName::as_str);
         self.recorder.log_file(path, FileRole::Log, node);

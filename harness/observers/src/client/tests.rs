@@ -53,7 +53,7 @@ fn store(numbers: &Numbers, behavior: Behavior) -> Factory {
 struct Bench {
     application: Application,
     recorder: Recorder,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Bench {
@@ -87,14 +87,14 @@ impl Bench {
             application: Application::new("db", writers, &Arc::new(AtomicU64::new(1)), &recorder)
                 .read_by((1..).zip(readers).map(writer).collect()),
             recorder,
-            folder: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap(),
         }
     }
 
     async fn start(&self) -> Result<(), String> {
         let span = self.recorder.span(Phase::BringUp, "start");
         let limit = Duration::from_secs(60);
-        let start = self.application.start(self.folder.path(), &span);
+        let start = self.application.start(self.directory.path(), &span);
         let started = tokio::time::timeout(limit, start).await;
         started.unwrap_or_else(|_| Err(span.overdue(limit)))
     }
@@ -288,7 +288,7 @@ async fn a_fast_client_logs_every_write_but_records_few_events() {
     let events = std::iter::from_fn(|| events.try_recv().ok());
     let events = events.filter(|it| matches!(it.what, EventKind::ClientWrite { .. }));
     assert!((40..60).contains(&events.count()));
-    let log = bench.folder.path().join("logs/writes-db-worker1.log");
+    let log = bench.directory.path().join("logs/writes-db-worker1.log");
     assert!(std::fs::read_to_string(log).unwrap().lines().count() > 1900);
 }
 
@@ -338,22 +338,22 @@ async fn a_loopback_address_is_not_recorded_as_the_name_of_a_primary() {
 }
 
 /// A program whose answers to `write` and `read` are these commands.
-fn program(folder: &TempDir, write: &str, read: &str) -> Factory {
+fn program(directory: &TempDir, write: &str, read: &str) -> Factory {
     let script = format!(
         "touch all; while read -r verb n; do if [ $verb = write ]; then {write}; else {read}; fi; done"
     );
     on_host(
         Command::new("bash")
             .args(["-c", &script])
-            .dir(folder.path()),
+            .dir(directory.path()),
     )
 }
 
 #[tokio::test]
 async fn a_program_writes_and_reads_over_lines() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let write = "echo $n >> all; echo ok one";
-    let bench = Bench::new(&[program(&folder, write, "cat all; echo ok")], 50);
+    let bench = Bench::new(&[program(&directory, write, "cat all; echo ok")], 50);
     bench.start().await.unwrap();
     let audit = bench.audit().await.unwrap();
     assert!(audit.acknowledged > 0 && audit.lost == 0, "{audit:?}");
@@ -375,8 +375,8 @@ async fn a_program_that_ends_or_says_something_else_has_crashed() {
         ("echo ok", "echo ok 1 2", "answered `read` with `ok 1 2`"),
         ("echo ok", "echo 1, 2", "answered `read` with `1, 2`"),
     ] {
-        let folder = tempfile::tempdir().unwrap();
-        let bench = Bench::new(&[program(&folder, write, read)], 4);
+        let directory = tempfile::tempdir().unwrap();
+        let bench = Bench::new(&[program(&directory, write, read)], 4);
         let error = bench.start().await.unwrap_err();
         assert!(
             error.contains("has crashed") && error.contains(expected),

@@ -99,7 +99,7 @@ impl Writer {
         App::Client(self.application.clone(), self.node.clone())
     }
 
-    /// The path of its log in the run's folder.
+    /// The path of its log in the run's directory.
     pub(super) fn log_path(&self) -> String {
         let place = self.node.as_ref().map_or("host", MachineName::as_str);
         format!("logs/writes-{}-{place}.log", self.application)

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use indexmap::IndexSet;
 
-use super::cache::{Cache, create_folder};
+use super::cache::{Cache, create_directory};
 use super::error::{ArtifactError, Result};
 
 /// The Debian release of the machines.
@@ -25,31 +25,31 @@ pub(super) struct Apt {
 
 impl Apt {
     /// Reads the host's sources and writes the private configuration for a Debian release to a
-    /// folder in the cache.
+    /// directory in the cache.
     pub(super) fn derive(cache: &Cache, suite: &str) -> Result<Self> {
-        let folder = cache.folder("apt").join(suite);
+        let directory = cache.directory("apt").join(suite);
         let sources = match std::env::var(MIRROR) {
-            Ok(url) if !url.is_empty() => vec![chosen_source(&url, suite, &folder)?],
+            Ok(url) if !url.is_empty() => vec![chosen_source(&url, suite, &directory)?],
             _ => debian_sources(&host_sources(), suite, host_codename().as_deref()),
         };
-        write_config(&folder, &sources)
+        write_config(&directory, &sources)
     }
 }
 
 /// The source for a mirror of the user's choice. Other distributions lack Debian's keys, so this
-/// writes them to `folder`.
-fn chosen_source(url: &str, suite: &str, folder: &Path) -> Result<String> {
+/// writes them to `directory`.
+fn chosen_source(url: &str, suite: &str, directory: &Path) -> Result<String> {
     if !url
         .parse::<http::Uri>()
         .is_ok_and(|it| it.scheme().is_some())
     {
         return Err(ArtifactError::new(
             format!("{MIRROR} is not a URL"),
-            "write the address of the folder with `dists`, such as https://mirror.example.com/debian",
+            "write the address of the directory with `dists`, such as https://mirror.example.com/debian",
         ));
     }
-    create_folder(folder)?;
-    let keys = folder.join("debian-keys.asc");
+    create_directory(directory)?;
+    let keys = directory.join("debian-keys.asc");
     write(&keys, include_str!("node/files/debian-keys.asc"))?;
     let keys = keys.display();
     Ok(format!(
@@ -200,22 +200,22 @@ fn host_codename() -> Option<String> {
         .map(str::to_owned)
 }
 
-fn write_config(folder: &Path, sources: &[String]) -> Result<Apt> {
+fn write_config(directory: &Path, sources: &[String]) -> Result<Apt> {
     for part in ["lists/partial", "archives/partial"] {
-        create_folder(&folder.join(part))?;
+        create_directory(&directory.join(part))?;
     }
     // A host often has one source for binary packages and one for source packages. They become one.
     let sources: IndexSet<String> = sources
         .iter()
         .map(|source| with_field(source, "Types", "deb"))
         .collect();
-    let binary = folder.join("tree.sources");
-    let config = folder.join("apt.conf");
+    let binary = directory.join("tree.sources");
+    let config = directory.join("apt.conf");
     write(&binary, &Vec::from_iter(sources).join("\n"))?;
     let quoted = |path: &Path| path.display().to_string();
     let text = include_str!("apt.conf")
         .replace("@SOURCES@", &quoted(&binary))
-        .replace("@FOLDER@", &quoted(folder));
+        .replace("@DIRECTORY@", &quoted(directory));
     write(&config, &text)?;
     Ok(Apt {
         config,
@@ -302,13 +302,13 @@ nonsense
 
     #[test]
     fn machines_get_no_source_packages() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let sources = parse_deb822(DEB822);
         let sources: Vec<String> = sources
             .iter()
             .filter_map(|source| for_suite(source, "bookworm", None))
             .collect();
-        let apt = write_config(folder.path(), &sources).unwrap();
+        let apt = write_config(directory.path(), &sources).unwrap();
         let sources = std::fs::read_to_string(&apt.sources).unwrap();
         assert_eq!(sources.matches("Types: deb\n").count(), 2);
         assert!(!sources.contains("deb-src"));

@@ -15,7 +15,7 @@ use super::kubernetes::Kubernetes;
 use super::release::{Binaries, RemoteRelease};
 use super::source::{
     Component, CachedMiss, SoftwareSource, obtain, obtain_if_available, require_files, try_all,
-    upstream_url, user_folder,
+    upstream_url, user_directory,
 };
 use super::{cache, conda, download, or_default, parse_version};
 
@@ -238,10 +238,10 @@ impl Component for RequiredVersion {
                 .newest(project.name, origin, |found| found == version)
         };
         let on_conda = || in_cache(conda::CHANNEL, project.conda_forge.as_ref()?);
-        let folder = match source {
-            SoftwareSource::Folder(path) => {
+        let directory = match source {
+            SoftwareSource::Directory(path) => {
                 require_files(path, project.binaries)?;
-                let (path, source) = user_folder(path)?;
+                let (path, source) = user_directory(path)?;
                 let found = project.inspect(&path, source, &context.cancel).await?;
                 return self.require(&found.version).map(|()| found);
             }
@@ -252,7 +252,7 @@ impl Component for RequiredVersion {
                 return Ok(Binaries {
                     version,
                     source,
-                    folder: None,
+                    directory: None,
                     sha256: BTreeMap::new(),
                 });
             }
@@ -262,7 +262,7 @@ impl Component for RequiredVersion {
                 .or_else(on_conda)
                 .ok_or_else(missing)?,
             SoftwareSource::CondaForge => match on_conda() {
-                Some(folder) => folder,
+                Some(directory) => directory,
                 None => {
                     project
                         .install(project.conda_forge.as_ref().ok_or_else(missing)?, context)
@@ -276,10 +276,10 @@ impl Component for RequiredVersion {
                     .await?
             }
         };
-        let inspect = project.inspect(&folder, cache::origin(&folder)?, &context.cancel);
-        let binaries = cache::remembered(&folder.join("programs.json"), inspect).await?;
+        let inspect = project.inspect(&directory, cache::origin(&directory)?, &context.cancel);
+        let binaries = cache::remembered(&directory.join("programs.json"), inspect).await?;
         Ok(Binaries {
-            folder: Some(folder),
+            directory: Some(directory),
             ..binaries
         })
     }
@@ -290,7 +290,7 @@ impl Project {
         self.binaries.iter().chain(self.optional)
     }
 
-    /// Gets a version from conda-forge, and returns its folder in the cache.
+    /// Gets a version from conda-forge, and returns its directory in the cache.
     async fn install(&self, version: &Version, context: &Context) -> Result<PathBuf> {
         let packages = [format!("{}={version}", self.name.to_lowercase())];
         conda::install(self.name, &packages, self.binaries, context, async |_| {
@@ -300,7 +300,7 @@ impl Project {
     }
 
     /// Downloads a release from a site with the same layout as the project's own, and returns its
-    /// folder in the cache. The archive is in `URL/vVERSION`.
+    /// directory in the cache. The archive is in `URL/vVERSION`.
     async fn download(&self, url: &str, version: &Version, context: &Context) -> Result<PathBuf> {
         let release = RemoteRelease {
             component: self.name,
@@ -309,11 +309,11 @@ impl Project {
             space: SPACE,
         };
         let fill = async |part: &Path| {
-            let folder = format!("{url}/v{version}");
+            let directory = format!("{url}/v{version}");
             let (name, sums) = (self.archive)(version);
-            let sha256 = download::published_checksum(&folder, &sums, &name, context).await?;
+            let sha256 = download::published_checksum(&directory, &sums, &name, context).await?;
             let archive = part.join(&name);
-            download::fetch(&format!("{folder}/{name}"), &archive, &sha256, context).await?;
+            download::fetch(&format!("{directory}/{name}"), &archive, &sha256, context).await?;
             let all: Vec<&str> = self.all_binaries().copied().collect();
             let wanted = move |path: &Path| {
                 path.file_name()
@@ -326,7 +326,7 @@ impl Project {
         release
             .get(
                 context,
-                |folder| require_files(folder, self.binaries).is_ok(),
+                |directory| require_files(directory, self.binaries).is_ok(),
                 fill,
             )
             .await
@@ -334,11 +334,11 @@ impl Project {
 
     async fn inspect(
         &self,
-        folder: &Path,
+        directory: &Path,
         source: String,
         cancel: &CancellationToken,
     ) -> Result<Binaries> {
-        let program = folder.join(self.binaries[0]);
+        let program = directory.join(self.binaries[0]);
         let output = Command::new(&program)
             .arg("--version")
             .run_async(cancel)
@@ -366,14 +366,14 @@ impl Project {
         })?;
         let files: Vec<PathBuf> = self
             .all_binaries()
-            .map(|name| folder.join(name))
+            .map(|name| directory.join(name))
             .filter(|file| file.exists())
             .collect();
         let sha256 = checksums(&files, cancel).await?;
         Ok(Binaries {
             version,
             source,
-            folder: Some(folder.to_owned()),
+            directory: Some(directory.to_owned()),
             sha256,
         })
     }

@@ -1,7 +1,7 @@
 //! The cache: downloaded and built releases, and everything that node images are built from.
 //!
-//! A release of Kubernetes or other software is a folder named after its origin and version, e.g.
-//! `kubernetes/mirror-1f0c9a3e-v1.36.2`. The name of an incomplete folder ends with `.part` or
+//! A release of Kubernetes or other software is a directory named after its origin and version, e.g.
+//! `kubernetes/mirror-1f0c9a3e-v1.36.2`. The name of an incomplete directory ends with `.part` or
 //! `.work`. The file `origin` inside records where the release came from.
 
 use std::fs::{DirBuilder, File, Permissions, TryLockError};
@@ -26,7 +26,7 @@ const PRIVATE: u32 = 0o700;
 const ORIGIN: &str = "origin";
 /// A log that is larger than this is deleted before its next use.
 const LOG_SIZE: u64 = 4 << 20;
-/// The folders with releases.
+/// The directories with releases.
 const RELEASES: [&str; 6] = [
     "kubernetes",
     "etcd",
@@ -35,9 +35,9 @@ const RELEASES: [&str; 6] = [
     "crictl",
     "calico",
 ];
-/// The folder for the Debian tree, the boxes, the bundles, and the scripts that build them.
+/// The directory for the Debian tree, the boxes, the bundles, and the scripts that build them.
 pub(crate) const NODE: &str = "node";
-/// The folder for container images, see [`super::images`].
+/// The directory for container images, see [`super::images`].
 pub(crate) const IMAGES: &str = "images";
 
 /// The user's cache.
@@ -49,17 +49,17 @@ pub(crate) struct Cache {
 impl Cache {
     /// The user's cache, which may not exist yet.
     pub(crate) fn of_user() -> Result<Self> {
-        Self::in_folder(&paths::cache())
+        Self::in_directory(&paths::cache())
     }
 
-    /// The cache in a folder, which may not exist yet.
-    pub(crate) fn in_folder(root: &Path) -> Result<Self> {
+    /// The cache in a directory, which may not exist yet.
+    pub(crate) fn in_directory(root: &Path) -> Result<Self> {
         Ok(Self {
             root: std::path::absolute(root).map_err(ArtifactError::file("find", root))?,
         })
     }
 
-    /// Creates the folders that are missing.
+    /// Creates the directories that are missing.
     pub(crate) fn create(self) -> Result<Self> {
         let created = DirBuilder::new()
             .recursive(true)
@@ -68,10 +68,10 @@ impl Cache {
         created.map_err(ArtifactError::file("create", &self.root))?;
         // The root may have existed, with other files of the user.
         for name in RELEASES.iter().chain(&[NODE, IMAGES, "apt", "log"]) {
-            let folder = self.folder(name);
-            create_folder(&folder)?;
-            std::fs::set_permissions(&folder, Permissions::from_mode(PRIVATE))
-                .map_err(ArtifactError::file("protect", &folder))?;
+            let directory = self.directory(name);
+            create_directory(&directory)?;
+            std::fs::set_permissions(&directory, Permissions::from_mode(PRIVATE))
+                .map_err(ArtifactError::file("protect", &directory))?;
         }
         Ok(self)
     }
@@ -85,14 +85,14 @@ impl Cache {
         .unwrap()
     }
 
-    /// A folder of the cache. For releases, `name` is the name of the component.
-    pub(crate) fn folder(&self, name: &str) -> PathBuf {
+    /// A directory of the cache. For releases, `name` is the name of the component.
+    pub(crate) fn directory(&self, name: &str) -> PathBuf {
         self.root.join(name.to_lowercase())
     }
 
     /// The log file of a script.
     pub(super) fn log(&self, name: &str) -> PathBuf {
-        let path = self.folder("log").join(format!("{name}.log"));
+        let path = self.directory("log").join(format!("{name}.log"));
         if std::fs::metadata(&path).is_ok_and(|file| file.len() > LOG_SIZE) {
             let _ = std::fs::remove_file(&path);
         }
@@ -112,23 +112,23 @@ impl Cache {
         origin: &str,
         accepts: impl Fn(&Version) -> bool,
     ) -> Option<PathBuf> {
-        let mut releases = releases(&self.folder(component), origin).into_iter().rev();
+        let mut releases = releases(&self.directory(component), origin).into_iter().rev();
         releases
             .find(|(version, _)| accepts(version))
-            .map(|(_, folder)| folder)
+            .map(|(_, directory)| directory)
     }
 }
 
-/// Fails unless the disk of a folder has this many free bytes.
-pub(super) fn require_space(folder: &Path, what: &str, need: u64) -> Result<()> {
-    let stat = rustix::fs::statvfs(folder).map_err(std::io::Error::from);
-    let stat = stat.map_err(ArtifactError::file("get the free space of", folder))?;
+/// Fails unless the disk of a directory has this many free bytes.
+pub(super) fn require_space(directory: &Path, what: &str, need: u64) -> Result<()> {
+    let stat = rustix::fs::statvfs(directory).map_err(std::io::Error::from);
+    let stat = stat.map_err(ArtifactError::file("get the free space of", directory))?;
     let free = stat.f_bavail.saturating_mul(stat.f_frsize);
     if free < need {
         return Err(ArtifactError::new(
             format!(
                 "not enough space to {what}: {} has {} free and needs {}",
-                folder.display(),
+                directory.display(),
                 gib(free),
                 gib(need)
             ),
@@ -138,7 +138,7 @@ pub(super) fn require_space(folder: &Path, what: &str, need: u64) -> Result<()> 
     Ok(())
 }
 
-pub(super) fn create_folder(path: &Path) -> Result<()> {
+pub(super) fn create_directory(path: &Path) -> Result<()> {
     std::fs::create_dir_all(path).map_err(ArtifactError::file("create", path))
 }
 
@@ -147,15 +147,15 @@ pub(super) fn site_name(url: &str) -> String {
     format!("mirror-{:.8x}", Sha256::digest(url))
 }
 
-/// The complete releases in a folder of the cache whose name starts with `origin`, oldest version
+/// The complete releases in a directory of the cache whose name starts with `origin`, oldest version
 /// first.
-pub(super) fn releases(folder: &Path, origin: &str) -> Vec<(Version, PathBuf)> {
+pub(super) fn releases(directory: &Path, origin: &str) -> Vec<(Version, PathBuf)> {
     let release = |path: PathBuf| {
         let (name, version) = path.file_name()?.to_str()?.split_once("-v")?;
         let version = parse_version(version)?;
         (name.starts_with(origin) && path.join(ORIGIN).is_file()).then(|| (version, path.clone()))
     };
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let mut releases: Vec<_> = entries.filter_map(|entry| release(entry.path())).collect();
     releases.sort();
     releases
@@ -194,7 +194,7 @@ pub(super) fn keep(part: &Path, release: &Path, origin: &str) -> Result<()> {
 pub(crate) async fn lock(path: &Path, cancel: &CancellationToken, wait: impl Fn()) -> Result<File> {
     path.parent()
         .map_or(Ok(()), std::fs::create_dir_all)
-        .map_err(ArtifactError::file("create the folder of", path))?;
+        .map_err(ArtifactError::file("create the directory of", path))?;
     let file = File::options()
         .create(true)
         .append(true)
@@ -230,26 +230,26 @@ mod tests {
             .mode(0o755)
             .create(root.path().join(NODE))
             .unwrap();
-        let node = Cache::at(root.path()).folder(NODE);
+        let node = Cache::at(root.path()).directory(NODE);
         assert_eq!(node.metadata().unwrap().permissions().mode() & 0o777, 0o700);
     }
 
     #[test]
     fn only_complete_releases_are_found() {
         let temp = tempfile::tempdir().unwrap();
-        let folder = temp.path();
+        let directory = temp.path();
         for name in [
             "conda-forge-v1.30.3",
             "mirror-b-v1.31.10",
             "mirror-b-v1.31.9",
             "mirror-b-v1.32.0.part",
         ] {
-            create_folder(&folder.join(name)).unwrap();
-            std::fs::write(folder.join(name).join(ORIGIN), "test").unwrap();
+            create_directory(&directory.join(name)).unwrap();
+            std::fs::write(directory.join(name).join(ORIGIN), "test").unwrap();
         }
-        create_folder(&folder.join("mirror-b-v1.33.0")).unwrap();
+        create_directory(&directory.join("mirror-b-v1.33.0")).unwrap();
         let found = |origin| -> Vec<_> {
-            releases(folder, origin)
+            releases(directory, origin)
                 .into_iter()
                 .map(|(version, _)| version.to_string())
                 .collect()
@@ -260,9 +260,9 @@ mod tests {
 
     #[test]
     fn too_little_space_is_an_error() {
-        let folder = tempfile::tempdir().unwrap();
-        require_space(folder.path(), "test", 1).unwrap();
-        let error = require_space(folder.path(), "test", u64::MAX).unwrap_err();
+        let directory = tempfile::tempdir().unwrap();
+        require_space(directory.path(), "test", 1).unwrap();
+        let error = require_space(directory.path(), "test", u64::MAX).unwrap_err();
         assert!(
             error.to_string().starts_with("not enough space to test: "),
             "{error}"
@@ -271,8 +271,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_one_process_gets_the_lock_and_waiting_can_be_interrupted() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("lock");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("lock");
         let cancel = CancellationToken::new();
         let held = lock(&path, &cancel, || {}).await.unwrap();
         let second = tokio::time::timeout(Duration::from_millis(500), lock(&path, &cancel, || {}));

@@ -14,14 +14,14 @@ use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::images::archive;
 use super::release::{Binaries, RemoteRelease};
-use super::source::{Component, SoftwareSource, upstream_url, user_folder};
+use super::source::{Component, SoftwareSource, upstream_url, user_directory};
 use super::{cache, download, parse_version};
 
 const UPSTREAM: &str = "https://github.com/projectcalico/calico/releases/download";
 
 /// The manifest, within a release.
 const MANIFEST: &str = "manifests/calico.yaml";
-/// The folder with the images, within a release.
+/// The directory with the images, within a release.
 const IMAGES: &str = "images";
 /// The file in the cache with the checksum of the archive.
 const CHECKSUM: &str = "sha256";
@@ -32,7 +32,7 @@ const SPACE: u64 = 4 << 30;
 /// A release of Calico.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Calico {
-    /// Its version, source, folder and checksums: of the archive, or of all files if a user
+    /// Its version, source, directory and checksums: of the archive, or of all files if a user
     /// unpacked it.
     pub binaries: Binaries,
     /// The file `calico.yaml`.
@@ -66,12 +66,12 @@ impl Component for CalicoRelease {
     async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Calico> {
         let missing = || ArtifactError::Unavailable(format!("does not have {}", self.version));
         let url = match source {
-            SoftwareSource::Folder(path) => return in_folder(path, self, &context.cancel).await,
+            SoftwareSource::Directory(path) => return in_directory(path, self, &context.cancel).await,
             SoftwareSource::Cache => {
-                let releases = cache::releases(&context.cache.folder("calico"), "");
+                let releases = cache::releases(&context.cache.directory("calico"), "");
                 return releases
                     .iter()
-                    .find_map(|(_, folder)| in_cache(folder, self))
+                    .find_map(|(_, directory)| in_cache(directory, self))
                     .ok_or_else(missing);
             }
             SoftwareSource::Mirror(url) => url,
@@ -86,10 +86,10 @@ impl Component for CalicoRelease {
             space: SPACE,
         };
         let download = async |part: &Path| download(url, self, part, context).await;
-        let folder = release
-            .get(context, |folder| in_cache(folder, self).is_some(), download)
+        let directory = release
+            .get(context, |directory| in_cache(directory, self).is_some(), download)
             .await?;
-        in_cache(&folder, self).ok_or_else(missing)
+        in_cache(&directory, self).ok_or_else(missing)
     }
 }
 
@@ -98,9 +98,9 @@ impl Component for CalicoRelease {
 /// that it uses.
 async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Context) -> Result<()> {
     let version = &release.version;
-    let folder = format!("{url}/v{version}");
+    let directory = format!("{url}/v{version}");
     let name = archive_name(version);
-    let published = download::published_checksum(&folder, "SHA256SUMS", &name, context).await?;
+    let published = download::published_checksum(&directory, "SHA256SUMS", &name, context).await?;
     if let Some(expected) = release
         .sha256
         .as_ref()
@@ -108,15 +108,15 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
     {
         return Err(ArtifactError::new(
             format!(
-                "wrong checksum for Calico {version}: expected {expected}, but {folder} publishes {published}"
+                "wrong checksum for Calico {version}: expected {expected}, but {directory} publishes {published}"
             ),
             "find out which one is right, and write it after `@sha256:` in `network-plugin`",
         ));
     }
     let archive = to.join(&name);
-    download::fetch(&format!("{folder}/{name}"), &archive, &published, context).await?;
+    download::fetch(&format!("{directory}/{name}"), &archive, &published, context).await?;
     let wanted = |path: &Path| {
-        // Everything is in a folder named `release-vVERSION`.
+        // Everything is in a directory named `release-vVERSION`.
         let path: PathBuf = path.components().skip(1).collect();
         let is_image =
             path.parent() == Some(Path::new(IMAGES)) && path.extension() == Some(OsStr::new("tar"));
@@ -142,7 +142,7 @@ async fn download(url: &str, release: &CalicoRelease, to: &Path, context: &Conte
 }
 
 /// Uses a release that the user has unpacked, without copying it.
-async fn in_folder(
+async fn in_directory(
     path: &Path,
     release: &CalicoRelease,
     cancel: &CancellationToken,
@@ -152,8 +152,8 @@ async fn in_folder(
             "is unpacked, so the checksum of the archive cannot be checked".into(),
         ));
     }
-    let (folder, source) = user_folder(path)?;
-    let (manifest, images) = contents(&folder, &release.version)?;
+    let (directory, source) = user_directory(path)?;
+    let (manifest, images) = contents(&directory, &release.version)?;
     let files: Vec<PathBuf> = images
         .iter()
         .map(|image| image.archive.clone())
@@ -166,7 +166,7 @@ async fn in_folder(
         binaries: Binaries {
             version,
             source,
-            folder: Some(folder),
+            directory: Some(directory),
             sha256,
         },
         manifest,
@@ -175,8 +175,8 @@ async fn in_folder(
 }
 
 /// Reads a release in the cache. None if it is damaged, or comes from another archive.
-fn in_cache(folder: &Path, release: &CalicoRelease) -> Option<Calico> {
-    let checksum = std::fs::read_to_string(folder.join(CHECKSUM)).ok()?;
+fn in_cache(directory: &Path, release: &CalicoRelease) -> Option<Calico> {
+    let checksum = std::fs::read_to_string(directory.join(CHECKSUM)).ok()?;
     if release
         .sha256
         .as_ref()
@@ -184,15 +184,15 @@ fn in_cache(folder: &Path, release: &CalicoRelease) -> Option<Calico> {
     {
         return None;
     }
-    let (manifest, images) = contents(folder, &release.version).ok()?;
+    let (manifest, images) = contents(directory, &release.version).ok()?;
     let version = parse_version(&release.version)?;
-    let source = cache::origin(folder).ok()?;
+    let source = cache::origin(directory).ok()?;
     let sha256 = [(archive_name(&release.version), checksum)].into();
     Some(Calico {
         binaries: Binaries {
             version,
             source,
-            folder: Some(folder.to_owned()),
+            directory: Some(directory.to_owned()),
             sha256,
         },
         manifest,
@@ -205,9 +205,9 @@ fn archive_name(version: &str) -> String {
 }
 
 /// Finds the manifest and its images in an unpacked release.
-fn contents(folder: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>)> {
+fn contents(directory: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>)> {
     let unavailable = |reason| Err(ArtifactError::Unavailable(reason));
-    let manifest = folder.join(MANIFEST);
+    let manifest = directory.join(MANIFEST);
     let Ok(text) = std::fs::read_to_string(&manifest) else {
         return unavailable(format!("lacks {MANIFEST}"));
     };
@@ -218,7 +218,7 @@ fn contents(folder: &Path, version: &str) -> Result<(PathBuf, Vec<CalicoImage>)>
     {
         return unavailable(format!("has {other}, not v{version}"));
     }
-    let saved = saved_images(&folder.join(IMAGES));
+    let saved = saved_images(&directory.join(IMAGES));
     let mut images = Vec::new();
     for name in names {
         let Some((tag, archive)) = saved.iter().find(|(tag, _)| short(tag) == short(&name)) else {
@@ -261,9 +261,9 @@ fn short(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 
-/// The names of all images in a folder, each with its archive.
-fn saved_images(folder: &Path) -> Vec<(String, PathBuf)> {
-    let entries = std::fs::read_dir(folder)
+/// The names of all images in a directory, each with its archive.
+fn saved_images(directory: &Path) -> Vec<(String, PathBuf)> {
+    let entries = std::fs::read_dir(directory)
         .into_iter()
         .flatten()
         .flatten()

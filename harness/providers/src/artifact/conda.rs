@@ -25,8 +25,8 @@ pub(super) fn client() -> Result<&'static str> {
     })
 }
 
-/// Gets packages, and keeps their programs as a release in the cache. Returns its folder. The
-/// user's environments and caches stay as they are. `version` asks the programs in a folder for
+/// Gets packages, and keeps their programs as a release in the cache. Returns its directory. The
+/// user's environments and caches stay as they are. `version` asks the programs in a directory for
 /// their version.
 pub(super) async fn install(
     component: &str,
@@ -36,13 +36,13 @@ pub(super) async fn install(
     version: impl AsyncFnOnce(&Path) -> Result<Version>,
 ) -> Result<PathBuf> {
     let client = client()?;
-    let folder = context.cache.folder(component);
+    let directory = context.cache.directory(component);
     let cancel = &context.cancel;
     let temp = tempfile::Builder::new()
         .prefix(CHANNEL)
         .suffix(".part")
-        .tempdir_in(&folder);
-    let temp = temp.map_err(ArtifactError::file("create a folder in", &folder))?;
+        .tempdir_in(&directory);
+    let temp = temp.map_err(ArtifactError::file("create a directory in", &directory))?;
     let work = temp.path();
     let kept = temp.path().join("bin");
     context.span().progress(format!(
@@ -56,7 +56,7 @@ pub(super) async fn install(
         cancel,
     };
     download.copy_binaries(binaries, &kept).await?;
-    let release = folder.join(format!("{CHANNEL}-v{}", version(&kept).await?));
+    let release = directory.join(format!("{CHANNEL}-v{}", version(&kept).await?));
     match keep(&kept, &release, CHANNEL) {
         Err(error) if !release.is_dir() => Err(error),
         // Another process may have been faster.
@@ -64,7 +64,7 @@ pub(super) async fn install(
     }
 }
 
-/// Packages that are downloaded to a temporary folder.
+/// Packages that are downloaded to a temporary directory.
 struct Download<'a> {
     client: &'a str,
     packages: &'a [String],

@@ -97,7 +97,7 @@ impl DefaultSources<'_> {
     /// The newest release of upstream or else of conda-forge, if it is in the cache.
     async fn downloaded_earlier(&self, context: &Context) -> Result<Option<DefaultKubernetes>> {
         let site = cache::site_name(self.kubernetes);
-        for (source, folder, release) in [
+        for (source, directory, release) in [
             (
                 SoftwareSource::Upstream,
                 site.as_str(),
@@ -113,7 +113,7 @@ impl DefaultSources<'_> {
                 release,
                 exact: None,
             };
-            if let Some(version) = downloaded(&wanted, folder, context).await? {
+            if let Some(version) = downloaded(&wanted, directory, context).await? {
                 let reason = format!(
                     "downloaded earlier from {source}. To look for a newer one, run \
                      `quorate setup fetch --source kubernetes=upstream`"
@@ -138,7 +138,7 @@ impl DefaultSources<'_> {
                     "allow access to {} and {}, or install micromamba \
                      (https://mamba.readthedocs.io) to get {release} from conda-forge. To use your \
                      own mirror or binaries, set QUORATE_SOURCE to kubernetes=mirror:URL or \
-                     kubernetes=folder:PATH",
+                     kubernetes=directory:PATH",
                     self.kubernetes, self.etcd
                 ),
             ));
@@ -179,10 +179,10 @@ async fn downloaded(
     let newest = context
         .cache
         .newest("kubernetes", origin, |version| wanted.accepts(version));
-    let Some(folder) = newest else {
+    let Some(directory) = newest else {
         return Ok(None);
     };
-    let kubernetes = Kubernetes::in_cache(&folder, &context.cancel).await?;
+    let kubernetes = Kubernetes::in_cache(&directory, &context.cancel).await?;
     match obtain(
         &RequiredVersion::etcd(&kubernetes),
         &[SoftwareSource::Debian, SoftwareSource::Cache],

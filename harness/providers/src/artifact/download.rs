@@ -110,12 +110,12 @@ fn receive_text(url: &str) -> Result<String, Attempt> {
 /// The SHA-256 sum of a file, from the file `sums` beside it. That file lists sums and names, or
 /// has nothing but the sum.
 pub(super) async fn published_checksum(
-    folder: &str,
+    directory: &str,
     sums: &str,
     name: &str,
     context: &Context,
 ) -> Result<String> {
-    let list = text(format!("{folder}/{sums}"), &context.cancel).await?;
+    let list = text(format!("{directory}/{sums}"), &context.cancel).await?;
     let alone = list.trim();
     if alone.len() == 64 && alone.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(alone.to_ascii_lowercase());
@@ -125,11 +125,11 @@ pub(super) async fn published_checksum(
         (file.trim_start_matches([' ', '*']) == name).then(|| sum.to_ascii_lowercase())
     });
     published
-        .ok_or_else(|| ArtifactError::Unavailable(format!("{folder}/{sums} does not list {name}")))
+        .ok_or_else(|| ArtifactError::Unavailable(format!("{directory}/{sums} does not list {name}")))
 }
 
-/// Extracts files from an archive to its folder, and deletes it. `wanted` returns the path of a
-/// file in the folder.
+/// Extracts files from an archive to its directory, and deletes it. `wanted` returns the path of a
+/// file in the directory.
 pub(super) async fn unpack(
     archive: PathBuf,
     context: &Context,

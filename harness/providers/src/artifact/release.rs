@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use semver::Version;
 use serde::{Deserialize, Serialize};
 
-use super::cache::{create_folder, keep, lock, site_name};
+use super::cache::{create_directory, keep, lock, site_name};
 use super::context::Context;
 use super::error::{ArtifactError, Result};
 
@@ -17,9 +17,9 @@ pub struct Binaries {
     pub version: Version,
     /// Where it came from, as reports show it.
     pub source: String,
-    /// The folder with the programs. None for Debian's, which are in the node image.
+    /// The directory with the programs. None for Debian's, which are in the node image.
     #[serde(skip)]
-    pub folder: Option<PathBuf>,
+    pub directory: Option<PathBuf>,
     /// The SHA-256 sums of its files in lower-case hexadecimal, by name. Empty for Debian's.
     pub sha256: BTreeMap<String, String>,
 }
@@ -34,7 +34,7 @@ pub(super) struct RemoteRelease<'a> {
 }
 
 impl RemoteRelease<'_> {
-    /// Returns its folder in the cache. If it is missing or not complete, `download` fills a new
+    /// Returns its directory in the cache. If it is missing or not complete, `download` fills a new
     /// one, which may already hold files of an interrupted attempt.
     pub(super) async fn get(
         &self,
@@ -48,9 +48,9 @@ impl RemoteRelease<'_> {
             version,
             space,
         } = self;
-        let folder = context.cache.folder(component);
+        let directory = context.cache.directory(component);
         let site = site_name(url);
-        let release = folder.join(format!("{site}-v{version}"));
+        let release = directory.join(format!("{site}-v{version}"));
         if is_complete(&release) {
             return Ok(release);
         }
@@ -59,7 +59,7 @@ impl RemoteRelease<'_> {
                 "waiting for another quorate process that is downloading from the same site",
             );
         };
-        let _lock = lock(&folder.join(format!("{site}.lock")), &context.cancel, wait).await?;
+        let _lock = lock(&directory.join(format!("{site}.lock")), &context.cancel, wait).await?;
         // The other process may have downloaded it.
         if is_complete(&release) {
             return Ok(release);
@@ -70,8 +70,8 @@ impl RemoteRelease<'_> {
         context
             .cache
             .require_space(&format!("download {component} {version}"), *space)?;
-        let part = folder.join(format!("{site}-v{version}.part"));
-        create_folder(&part)?;
+        let part = directory.join(format!("{site}-v{version}.part"));
+        create_directory(&part)?;
         download(&part).await?;
         if release.exists() {
             std::fs::remove_dir_all(&release).map_err(ArtifactError::file("remove", &release))?;

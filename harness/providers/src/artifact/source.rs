@@ -4,11 +4,11 @@
 //! [`SoftwareSource`]s. [`obtain`] tries them in this order and takes the first one that has the wanted
 //! version:
 //!
-//! - `folder:PATH` is used as it is.
+//! - `directory:PATH` is used as it is.
 //! - `cache` is everything that was downloaded or built before, no matter from which of the sources
 //!   below.
 //! - `upstream` and `mirror:URL` are downloaded to `CACHE/kubernetes/mirror-HASH-v1.36.2`, with the
-//!   hash of the URL. The others have folders of their own, such as `CACHE/etcd`.
+//!   hash of the URL. The others have directories of their own, such as `CACHE/etcd`.
 //! - `conda-forge` is installed with a conda client and kept as
 //!   `CACHE/kubernetes/conda-forge-v1.34.3`.
 //! - `debian` stands for Debian's etcd and containerd, which are in every node image.
@@ -30,8 +30,8 @@ use super::error::{ArtifactError, Result};
 /// A source of Kubernetes, or of other software of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SoftwareSource {
-    /// A folder of the user.
-    Folder(PathBuf),
+    /// A directory of the user.
+    Directory(PathBuf),
     /// Everything that was downloaded or built before.
     Cache,
     /// The URL of a site with the same layout as the project's own.
@@ -53,12 +53,12 @@ impl FromStr for SoftwareSource {
             None if text == "upstream" => Ok(Self::Upstream),
             None if text == "conda-forge" => Ok(Self::CondaForge),
             None if text == "debian" => Ok(Self::Debian),
-            Some(("folder", path)) if !path.is_empty() => Ok(Self::Folder(path.into())),
+            Some(("directory", path)) if !path.is_empty() => Ok(Self::Directory(path.into())),
             Some(("mirror", url)) if url.starts_with("http://") || url.starts_with("https://") => {
                 let url = url.trim_end_matches('/').to_owned();
                 // An attacker on the network could replace the programs and their checksums.
                 if !is_safe(&url) {
-                    let fix = "use https://, or download the release yourself and use folder:PATH";
+                    let fix = "use https://, or download the release yourself and use directory:PATH";
                     return Err(Problem::new(
                         "plain HTTP is not safe: programs from this site run on this host",
                         fix,
@@ -68,7 +68,7 @@ impl FromStr for SoftwareSource {
             }
             _ => Err(Problem::new(
                 format!("`{text}` is not a source"),
-                "use folder:PATH, cache, mirror:URL, upstream, conda-forge or debian",
+                "use directory:PATH, cache, mirror:URL, upstream, conda-forge or debian",
             )),
         }
     }
@@ -77,7 +77,7 @@ impl FromStr for SoftwareSource {
 impl fmt::Display for SoftwareSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Folder(path) => write!(f, "folder:{}", path.display()),
+            Self::Directory(path) => write!(f, "directory:{}", path.display()),
             Self::Cache => f.write_str("cache"),
             Self::Mirror(url) => write!(f, "mirror:{url}"),
             Self::Upstream => f.write_str("upstream"),
@@ -168,9 +168,9 @@ impl CachedMiss {
         version: &impl std::fmt::Display,
         context: &Context,
     ) -> Self {
-        let folder = context.cache.folder(component.name());
+        let directory = context.cache.directory(component.name());
         Self {
-            file: folder.join(format!("unavailable-{version}")),
+            file: directory.join(format!("unavailable-{version}")),
         }
     }
 
@@ -209,15 +209,15 @@ pub(super) async fn obtain_if_available<C: Component>(
     context.end(found)
 }
 
-/// Fails unless a user's folder has these files.
-pub(super) fn require_files(folder: &Path, names: &[&str]) -> Result<()> {
-    if !folder.is_dir() {
-        return Err(ArtifactError::Unavailable("is not a folder".into()));
+/// Fails unless a user's directory has these files.
+pub(super) fn require_files(directory: &Path, names: &[&str]) -> Result<()> {
+    if !directory.is_dir() {
+        return Err(ArtifactError::Unavailable("is not a directory".into()));
     }
     let missing: Vec<&str> = names
         .iter()
         .copied()
-        .filter(|name| !folder.join(name).is_file())
+        .filter(|name| !directory.join(name).is_file())
         .collect();
     if missing.is_empty() {
         Ok(())
@@ -229,10 +229,10 @@ pub(super) fn require_files(folder: &Path, names: &[&str]) -> Result<()> {
     }
 }
 
-/// The absolute path of a user's folder, and its description for reports.
-pub(super) fn user_folder(path: &Path) -> Result<(PathBuf, String)> {
+/// The absolute path of a user's directory, and its description for reports.
+pub(super) fn user_directory(path: &Path) -> Result<(PathBuf, String)> {
     let path = std::path::absolute(path).map_err(ArtifactError::file("find", path))?;
-    let source = format!("folder {}", path.display());
+    let source = format!("directory {}", path.display());
     Ok((path, source))
 }
 
@@ -281,8 +281,8 @@ pub(super) mod tests {
             "debian",
             "conda-forge",
             "upstream",
-            "folder:/opt/k8s",
-            "folder:bin",
+            "directory:/opt/k8s",
+            "directory:bin",
             "mirror:https://mirror.example/k8s",
         ] {
             assert_eq!(text.parse::<SoftwareSource>().unwrap().to_string(), text);
@@ -295,8 +295,8 @@ pub(super) mod tests {
         );
         for text in [
             "",
-            "folder",
-            "folder:",
+            "directory",
+            "directory:",
             "mirror:",
             "mirror:ftp://m",
             "cache:x",
@@ -328,21 +328,21 @@ pub(super) mod tests {
         fake_binaries(&old, "1.33.2");
         fake_binaries(&new, "1.31.2");
         fake_binaries(
-            &cache.folder("kubernetes").join("mirror-x-v1.31.2"),
+            &cache.directory("kubernetes").join("mirror-x-v1.31.2"),
             "1.31.2",
         );
         let sources = [
-            SoftwareSource::Folder(old.clone()),
-            SoftwareSource::Folder(new.clone()),
+            SoftwareSource::Directory(old.clone()),
+            SoftwareSource::Directory(new.clone()),
             SoftwareSource::Cache,
         ];
-        for (wanted, folder) in [
+        for (wanted, directory) in [
             (None, &old),
             (wanted("1.33"), &old),
             (wanted("1.31.2"), &new),
         ] {
             let found = obtain_from(&sources, &wanted, &cache).await.unwrap();
-            assert_eq!(found.binaries.folder.as_ref(), Some(folder));
+            assert_eq!(found.binaries.directory.as_ref(), Some(directory));
         }
     }
 
@@ -353,8 +353,8 @@ pub(super) mod tests {
         let old = temp.path().join("old");
         fake_binaries(&old, "1.33.2");
         let sources = [
-            SoftwareSource::Folder(old),
-            SoftwareSource::Folder("/nonexistent".into()),
+            SoftwareSource::Directory(old),
+            SoftwareSource::Directory("/nonexistent".into()),
             SoftwareSource::Cache,
         ];
         let error = obtain_from(&sources, &wanted("1.31.2"), &cache)

@@ -97,12 +97,12 @@ mod tests {
     fn a_later_choice_replaces_only_the_components_that_it_names() {
         let mut sources = Sources::default();
         sources
-            .replace("kubernetes=cache,folder:/a=b,etcd=debian")
+            .replace("kubernetes=cache,directory:/a=b,etcd=debian")
             .unwrap();
         sources.replace("etcd=upstream").unwrap();
         assert_eq!(
             sources.into_options(),
-            ["kubernetes=cache,folder:/a=b", "etcd=upstream"]
+            ["kubernetes=cache,directory:/a=b", "etcd=upstream"]
         );
     }
 

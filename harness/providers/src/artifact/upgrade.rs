@@ -53,8 +53,8 @@ impl Upgrade {
             upgrade: None,
             ..request.clone()
         };
-        // A folder has only one version.
-        if let [SoftwareSource::Folder(_)] = request.sources.kubernetes[..] {
+        // A directory has only one version.
+        if let [SoftwareSource::Directory(_)] = request.sources.kubernetes[..] {
             request.sources.kubernetes.clear();
         }
         let mut old = Software {

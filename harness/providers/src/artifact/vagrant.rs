@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use quorate_model::record::Recorder;
 use tokio_util::sync::CancellationToken;
 
-use super::cache::{Cache, create_folder};
+use super::cache::{Cache, create_directory};
 use super::context::Context;
 use super::download;
 use super::error::Result;
@@ -32,9 +32,9 @@ async fn download_from(site: &str, context: &Context) -> Result<PathBuf> {
     let name = format!("vagrant_{VERSION}-1_{}.deb", download::architecture());
     let sums = format!("vagrant_{VERSION}_SHA256SUMS");
     let sum = download::published_checksum(&release, &sums, &name, context).await?;
-    let folder = context.cache.folder("vagrant");
-    create_folder(&folder)?;
-    let file = folder.join(&name);
+    let directory = context.cache.directory("vagrant");
+    create_directory(&directory)?;
+    let file = directory.join(&name);
     download::fetch(&format!("{release}/{name}"), &file, &sum, context).await?;
     Ok(file)
 }
@@ -60,12 +60,12 @@ mod tests {
                 ),
             ]);
             let (url, _site) = site.serve();
-            let folder = tempfile::tempdir().unwrap();
+            let directory = tempfile::tempdir().unwrap();
             let cancel = CancellationToken::new();
-            let context = Context::new(Cache::at(folder.path()), &Recorder::unwritten(), &cancel);
+            let context = Context::new(Cache::at(directory.path()), &Recorder::unwritten(), &cancel);
             let result = download_from(&url, &context).await;
             assert_eq!(result.is_ok(), is_kept, "{result:?}");
-            let kept = folder.path().join("vagrant").read_dir().unwrap();
+            let kept = directory.path().join("vagrant").read_dir().unwrap();
             assert_eq!(kept.count(), usize::from(is_kept));
         }
     }

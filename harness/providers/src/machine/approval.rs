@@ -42,7 +42,7 @@ impl Approval {
 
     /// Records the approval. Fails if the cache is not writable.
     pub fn grant(&self) -> Result<(), Box<dyn std::error::Error>> {
-        Cache::in_folder(&self.cache)?.create()?;
+        Cache::in_directory(&self.cache)?.create()?;
         let file = self.file();
         Ok(std::fs::write(&file, CHANGES).map_err(ArtifactError::file("write", &file))?)
     }

@@ -25,7 +25,7 @@ const RETRY: Duration = Duration::from_secs(15);
 /// The machines of a cluster that somebody else built.
 #[derive(Debug)]
 pub struct AttachedMachines {
-    /// The folder with the user's Vagrantfile.
+    /// The directory with the user's Vagrantfile.
     vagrant: PathBuf,
     /// How to log in to all machines of Vagrant: asking about all takes as long as asking about
     /// one. Empty if one of them is off.
@@ -59,9 +59,9 @@ impl AttachedMachines {
                 Login::Ssh(_) => (name.to_string(), None),
                 Login::Vagrant(machine) => {
                     let (provider, id) = created.get(machine).ok_or_else(|| {
-                        let folder = attachment.vagrant.display();
+                        let directory = attachment.vagrant.display();
                         let problem =
-                            format!("Vagrant has not created the machine `{machine}` in {folder}");
+                            format!("Vagrant has not created the machine `{machine}` in {directory}");
                         MachineError::new(
                             problem,
                             "run `vagrant up` there, or correct `vagrant` in the cluster file",

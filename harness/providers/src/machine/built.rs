@@ -41,7 +41,7 @@ pub struct BuiltMachines {
 impl BuiltMachines {
     /// Describes the machines at `site`, which need not exist yet.
     pub fn new(provider: Box<dyn Provider>, site: MachineSite) -> Self {
-        let directory = site.folder.join("vagrant");
+        let directory = site.directory.join("vagrant");
         Self {
             vagrant: Vagrant::new(directory, provider.name(), site.log.clone()),
             provider: provider.into(),
@@ -51,7 +51,7 @@ impl BuiltMachines {
 
     /// Returns a fleet that controls these machines. `sockets` is a directory with a short path.
     pub fn fleet(&self, cluster: &Cluster, sockets: PathBuf, recorder: Recorder) -> Fleet {
-        Fleet::new(self.clone(), cluster, &self.site.folder, sockets, recorder)
+        Fleet::new(self.clone(), cluster, &self.site.directory, sockets, recorder)
     }
 
     /// Whether the machines are containers, which share the kernel of this host.

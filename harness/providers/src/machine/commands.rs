@@ -20,12 +20,12 @@ impl Commands {
     ) -> Result<String, MachineError> {
         let commands = self.0.as_ref().ok_or_else(no_power)?;
         let command = choose(commands);
-        // A pipeline may have deleted the folder before it cleans up.
-        let folder = Some(commands.folder.as_path()).filter(|it| it.is_dir());
+        // A pipeline may have deleted the directory before it cleans up.
+        let directory = Some(commands.directory.as_path()).filter(|it| it.is_dir());
         let run = Command::new("sh")
             .args(["-c", command])
             .env("ID", id)
-            .dir(folder.unwrap_or("/".as_ref()))
+            .dir(directory.unwrap_or("/".as_ref()))
             // The command itself may contain a password.
             .label(format!("power.{name} of {id}"));
         Ok(run.output().await?.stdout)
@@ -135,7 +135,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().display();
         let commands = Commands(Some(PowerCommands {
-            folder: ".".into(),
+            directory: ".".into(),
             off: format!("echo off > {path}"),
             on: format!("echo on > {path}"),
             state: format!("cat {path}"),

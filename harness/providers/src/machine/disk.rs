@@ -13,7 +13,7 @@ const SMALLEST: u64 = 16 << 20;
 pub struct Disk {
     name: String,
     /// Where it is mounted.
-    pub folder: String,
+    pub directory: String,
     mode: &'static str,
 }
 
@@ -22,7 +22,7 @@ impl Disk {
     pub fn of_volume(name: &str) -> Self {
         Self {
             name: name.to_owned(),
-            folder: format!("/var/lib/quorate/volumes/{name}"),
+            directory: format!("/var/lib/quorate/volumes/{name}"),
             mode: "777",
         }
     }
@@ -31,7 +31,7 @@ impl Disk {
     pub fn of_etcd() -> Self {
         Self {
             name: "etcd".to_owned(),
-            folder: "/var/lib/etcd".to_owned(),
+            directory: "/var/lib/etcd".to_owned(),
             mode: "700",
         }
     }
@@ -39,12 +39,12 @@ impl Disk {
     /// Creates and mounts it, unless that has been done.
     pub fn add(&self, machine: &Ssh, bytes: u64) -> Command {
         let bytes = bytes.max(SMALLEST).next_multiple_of(1 << 20).to_string();
-        machine.command([PROGRAM, "add", &self.name, &bytes, &self.folder, self.mode])
+        machine.command([PROGRAM, "add", &self.name, &bytes, &self.directory, self.mode])
     }
 
     /// Removes it with its data.
     pub fn remove(&self, machine: &Ssh) -> Command {
-        machine.command([PROGRAM, "remove", &self.name, &self.folder])
+        machine.command([PROGRAM, "remove", &self.name, &self.directory])
     }
 }
 

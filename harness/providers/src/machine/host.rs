@@ -42,7 +42,7 @@ impl Host {
         self.root.join(path.trim_start_matches('/'))
     }
 
-    /// Whether a file or folder exists.
+    /// Whether a file or directory exists.
     pub(super) fn has_file(&self, path: &str) -> bool {
         self.file(path).exists()
     }
@@ -66,7 +66,7 @@ impl Host {
     fn find(&self, tool: &str) -> Option<PathBuf> {
         let path = self.path.clone().or_else(|| std::env::var_os("PATH"))?;
         std::env::split_paths(&path)
-            .map(|folder| folder.join(tool))
+            .map(|directory| directory.join(tool))
             .find(|file| file.is_file())
     }
 
@@ -132,8 +132,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_tools_on_the_hosts_own_path_are_run() {
-        let folder = tempfile::tempdir().unwrap();
-        let host = Host::at(folder.path(), folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let host = Host::at(directory.path(), directory.path());
         assert!(!host.has("sh"));
         assert!(host.run("no-such-tool", &[]).await.is_err());
         assert!(Host::here().has("sh"));

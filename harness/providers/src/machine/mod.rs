@@ -32,20 +32,20 @@ use provider::Provider;
 use quorate_remote::error::MachineError;
 use vagrant::Vagrant;
 
-/// Removes all machines of a run and everything else that the provider created for it. `folder` is
-/// the run's folder, and `log` gets Vagrant's output. This also works if only some of the machines
+/// Removes all machines of a run and everything else that the provider created for it. `directory` is
+/// the run's directory, and `log` gets Vagrant's output. This also works if only some of the machines
 /// were created.
 pub async fn remove(
     provider: &dyn Provider,
     run: &str,
-    folder: &Path,
+    directory: &Path,
     log: &Path,
 ) -> Result<(), MachineError> {
     let prefix = site::prefix(run);
     provider.remove(&prefix).await?;
     // Vagrant takes much longer. Now it only has to forget the machines.
-    let vagrant = Vagrant::new(folder.join("vagrant"), provider.name(), log.to_owned());
-    if vagrant.folder().join(".vagrant").exists()
+    let vagrant = Vagrant::new(directory.join("vagrant"), provider.name(), log.to_owned());
+    if vagrant.directory().join(".vagrant").exists()
         && let Err(error) = vagrant.destroy().await
     {
         tracing::debug!(%error, "Vagrant still lists machines that no longer exist");
@@ -53,5 +53,5 @@ pub async fn remove(
     // If Vagrant was interrupted while it created a machine, that machine can appear after the
     // first removal.
     provider.remove(&prefix).await?;
-    docker::fence::remove(folder, &prefix).await
+    docker::fence::remove(directory, &prefix).await
 }

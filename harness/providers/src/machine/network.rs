@@ -189,8 +189,8 @@ mod tests {
     use super::*;
     use crate::machine::providers::by_name;
 
-    fn install(folder: &std::path::Path, program: &str, script: &str) {
-        let path = folder.join(program);
+    fn install(directory: &std::path::Path, program: &str, script: &str) {
+        let path = directory.join(program);
         std::fs::write(&path, format!("#!/bin/sh\n{script}\n")).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
     }
@@ -198,13 +198,13 @@ mod tests {
     /// Moves machines to a network on a host with routes to these ones. Returns the network, and
     /// keeps it reserved.
     async fn reserve_on(used: &[&str], network: Option<&str>) -> (Ipv4Net, Option<Reservation>) {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let routes: Vec<String> = used
             .iter()
             .map(|used| format!(r#"{{"dst":"{used}","dev":"br-1"}}"#))
             .collect();
         install(
-            folder.path(),
+            directory.path(),
             "ip",
             &format!("echo '[{}]'", routes.join(",")),
         );
@@ -213,7 +213,7 @@ mod tests {
             ..LoadOptions::default()
         };
         let mut cluster = load_topology(None, &options).unwrap();
-        let host = Host::at(folder.path(), folder.path());
+        let host = Host::at(directory.path(), directory.path());
         let docker = by_name("docker").unwrap();
         let reservation = reserve(&host, docker.as_ref(), &mut cluster).await;
         assert!(
@@ -293,10 +293,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_broken_virtualbox_does_not_block_other_providers() {
-        let folder = tempfile::tempdir().unwrap();
-        install(folder.path(), "ip", "echo []");
-        install(folder.path(), "VBoxManage", "exit 1");
-        let found = finding(&Host::at(folder.path(), folder.path()), DEFAULT_NETWORK).await;
+        let directory = tempfile::tempdir().unwrap();
+        install(directory.path(), "ip", "echo []");
+        install(directory.path(), "VBoxManage", "exit 1");
+        let found = finding(&Host::at(directory.path(), directory.path()), DEFAULT_NETWORK).await;
         assert!(!found.blocks(), "{found:?}");
     }
 

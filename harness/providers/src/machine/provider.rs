@@ -105,7 +105,7 @@ pub trait Provider: std::fmt::Debug + Send + Sync {
         Ok(())
     }
 
-    /// The folder of this host with the disks of its machines, unless it cannot be found.
+    /// The directory of this host with the disks of its machines, unless it cannot be found.
     async fn storage(&self) -> Option<PathBuf>;
 
     /// Lists what exists with this prefix.

@@ -12,8 +12,8 @@ use crate::artifact::NodeImage;
 pub struct MachineSite {
     /// The run's id.
     pub run: String,
-    /// The run's folder.
-    pub folder: PathBuf,
+    /// The run's directory.
+    pub directory: PathBuf,
     /// The log of Vagrant's output.
     pub log: PathBuf,
     /// The private network of the machines.
@@ -65,7 +65,7 @@ impl MachineSite {
 
     /// The private key for all machines. The public key is next to it, with the suffix `.pub`.
     pub(crate) fn private_key(&self) -> PathBuf {
-        self.folder.join("ssh/id_ed25519")
+        self.directory.join("ssh/id_ed25519")
     }
 }
 

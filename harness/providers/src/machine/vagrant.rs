@@ -1,5 +1,5 @@
 //! Creates, starts, stops and removes machines with the `vagrant` command and a Vagrantfile in the
-//! run's folder.
+//! run's directory.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -79,27 +79,27 @@ fn ruby(value: &str) -> String {
     format!("'{}'", value.replace('\\', "\\\\").replace('\'', "\\'"))
 }
 
-/// A folder with a Vagrantfile, in which Vagrant keeps its state.
+/// A directory with a Vagrantfile, in which Vagrant keeps its state.
 #[derive(Debug, Clone)]
 pub struct Vagrant {
-    folder: PathBuf,
+    directory: PathBuf,
     provider: &'static str,
     log: PathBuf,
 }
 
 impl Vagrant {
-    /// Vagrant for the Vagrantfile in `folder`. Its output goes to `log`.
-    pub fn new(folder: PathBuf, provider: &'static str, log: PathBuf) -> Self {
+    /// Vagrant for the Vagrantfile in `directory`. Its output goes to `log`.
+    pub fn new(directory: PathBuf, provider: &'static str, log: PathBuf) -> Self {
         Self {
-            folder,
+            directory,
             provider,
             log,
         }
     }
 
-    /// The folder with the Vagrantfile.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    /// The directory with the Vagrantfile.
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Creates and starts a machine, or all of them in parallel.
@@ -148,7 +148,7 @@ impl Vagrant {
     /// The provider's id of a machine, if the machine was created.
     pub fn id(&self, machine: &str) -> Option<String> {
         id(&self
-            .folder
+            .directory
             .join(".vagrant/machines")
             .join(machine)
             .join(self.provider))
@@ -170,7 +170,7 @@ impl Vagrant {
     /// A command without a log. Logging would mix Vagrant's warnings into its output.
     fn unlogged(&self, verb: &str) -> Command {
         // The user's settings could point Vagrant at the user's own machines.
-        without_unused_plugins(command_in(&self.folder, verb), self.provider)
+        without_unused_plugins(command_in(&self.directory, verb), self.provider)
             .env("VAGRANT_DOTFILE_PATH", ".vagrant")
             .env("VAGRANT_VAGRANTFILE", "Vagrantfile")
     }
@@ -179,10 +179,10 @@ impl Vagrant {
 /// The OpenSSH configuration of one or all machines in the user's own Vagrantfile. They must be
 /// running.
 pub(crate) async fn ssh_config(
-    folder: &Path,
+    directory: &Path,
     machine: Option<&str>,
 ) -> Result<String, ProcessError> {
-    command_in(folder, "ssh-config")
+    command_in(directory, "ssh-config")
         .args(machine)
         .output()
         .await
@@ -191,31 +191,31 @@ pub(crate) async fn ssh_config(
 
 /// The machines that were created with the Vagrantfile of a user: their names, with their providers
 /// and ids.
-pub fn created(folder: &Path) -> BTreeMap<String, (String, String)> {
+pub fn created(directory: &Path) -> BTreeMap<String, (String, String)> {
     let mut machines = BTreeMap::new();
-    for (machine, path) in subfolders(machines_of(folder)) {
-        for (provider, path) in subfolders(path) {
+    for (machine, path) in subdirectories(machines_of(directory)) {
+        for (provider, path) in subdirectories(path) {
             machines.extend(id(&path).map(|id| (machine.clone(), (provider, id))));
         }
     }
     machines
 }
 
-/// Whether `vagrant destroy` has removed a machine. It leaves an empty folder.
-pub fn is_destroyed(folder: &Path, machine: &str) -> bool {
-    let mut providers = subfolders(machines_of(folder).join(machine)).peekable();
+/// Whether `vagrant destroy` has removed a machine. It leaves an empty directory.
+pub fn is_destroyed(directory: &Path, machine: &str) -> bool {
+    let mut providers = subdirectories(machines_of(directory).join(machine)).peekable();
     providers.peek().is_some() && providers.all(|(_, path)| id(&path).is_none())
 }
 
-/// The folder in which Vagrant keeps the ids of the machines.
-fn machines_of(folder: &Path) -> PathBuf {
+/// The directory in which Vagrant keeps the ids of the machines.
+fn machines_of(directory: &Path) -> PathBuf {
     let state =
         std::env::var_os("VAGRANT_DOTFILE_PATH").map_or_else(|| ".vagrant".into(), PathBuf::from);
-    folder.join(state).join("machines")
+    directory.join(state).join("machines")
 }
 
-fn subfolders(folder: PathBuf) -> impl Iterator<Item = (String, PathBuf)> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+fn subdirectories(directory: PathBuf) -> impl Iterator<Item = (String, PathBuf)> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| {
         (
             entry.file_name().to_string_lossy().into_owned(),
@@ -224,14 +224,14 @@ fn subfolders(folder: PathBuf) -> impl Iterator<Item = (String, PathBuf)> {
     })
 }
 
-fn id(folder: &Path) -> Option<String> {
-    let id = std::fs::read_to_string(folder.join("id")).ok()?;
+fn id(directory: &Path) -> Option<String> {
+    let id = std::fs::read_to_string(directory.join("id")).ok()?;
     (!id.is_empty() && id != "preparing").then_some(id)
 }
 
-fn command_in(folder: &Path, verb: &str) -> Command {
-    let folder = &std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
-    command(verb).dir(folder).env("VAGRANT_CWD", folder)
+fn command_in(directory: &Path, verb: &str) -> Command {
+    let directory = &std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+    command(verb).dir(directory).env("VAGRANT_CWD", directory)
 }
 
 /// Adds a box unless Vagrant has it.
@@ -244,7 +244,7 @@ pub async fn ensure_box(
     // Vagrant fails if two processes add a box at once. Without the lock, the commands below decide
     // what happens.
     let _lock = cache::lock(&paths::cache().join("box.lock"), cancel, || {}).await;
-    // Ignore a Vagrantfile in the current folder.
+    // Ignore a Vagrantfile in the current directory.
     let command = |verb| without_unused_plugins(command(verb), provider).env("VAGRANT_CWD", "/");
     let listed = command("box").arg("list").run_async(cancel).await?;
     if has_box(&listed.stdout, name, provider) {

@@ -48,9 +48,9 @@ pub(super) trait Hypervisor: std::fmt::Debug + Send + Sync {
     fn state(&self, vm: &str) -> Command;
     /// Parses the output of [`Hypervisor::state`].
     fn read_state(&self, printed: &str) -> PowerReport;
-    /// Prints the folder with the disks of the VMs.
+    /// Prints the directory with the disks of the VMs.
     fn storage(&self) -> Command;
-    /// Finds that folder in the output of [`Hypervisor::storage`].
+    /// Finds that directory in the output of [`Hypervisor::storage`].
     fn read_storage<'a>(&self, printed: &'a str) -> Option<&'a str>;
     /// The VMs, and then what else Vagrant creates for them and may leave behind.
     fn objects(&self) -> Vec<ResourceKind>;

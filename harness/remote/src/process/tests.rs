@@ -38,14 +38,14 @@ fn a_successful_program_returns_its_output() {
 }
 
 #[test]
-fn arguments_folder_and_environment_reach_the_program_unchanged() {
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path().canonicalize().unwrap();
+fn arguments_directory_and_environment_reach_the_program_unchanged() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path().canonicalize().unwrap();
     let command = sh(r#"printf '%s|%s|%s' "$1" "$NAME" "$PWD""#)
         .args(["sh", "a 'b' $c"])
         .env("NAME", "x y");
-    let output = run(&command.dir(&folder)).unwrap();
-    assert_eq!(output.stdout, format!("a 'b' $c|x y|{}", folder.display()));
+    let output = run(&command.dir(&directory)).unwrap();
+    assert_eq!(output.stdout, format!("a 'b' $c|x y|{}", directory.display()));
 }
 
 #[test]
@@ -61,8 +61,8 @@ fn a_missing_program_is_reported_as_missing() {
 
 #[test]
 fn a_failure_shows_the_status_the_last_lines_and_the_log() {
-    let folder = tempfile::tempdir().unwrap();
-    let log = folder.path().join("deep/down.log");
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("deep/down.log");
     let error = run(&sh("seq 30; echo; echo reason >&2; exit 7")
         .log(&log)
         .label("counting"))
@@ -178,8 +178,8 @@ async fn an_abandoned_program_that_ignores_sigterm_is_killed_and_reaped() {
 
 #[test]
 fn a_program_may_clean_up_when_its_runtime_ends() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("cleaned");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("cleaned");
     let script = format!(
         "trap 'sleep 0.5; echo once >> {}; exit' TERM; echo begun; sleep 1000 & wait",
         file.display()
@@ -339,8 +339,8 @@ fn a_program_does_not_wait_for_a_daemon_that_it_leaves_behind() {
 
 #[test]
 fn standard_output_is_written_to_a_file_byte_for_byte() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("bytes");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("bytes");
     run(&sh(r"printf '\000\377\n'; echo noise >&2").stdout_to(&file)).unwrap();
     assert_eq!(std::fs::read(file).unwrap(), [0, 255, b'\n']);
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Every script on a machine has these functions. They ignore the names of processes, which anybody can choose, and they do not ask the
-# container runtime, which may be stopped. kubelet has a folder NAMESPACE_POD_UID with the logs of each pod. Only tests set FAKE_ROOT.
+# container runtime, which may be stopped. kubelet has a directory NAMESPACE_POD_UID with the logs of each pod. Only tests set FAKE_ROOT.
 
 # Prints the main process of the container NAME in the static pod kube-system/NAME, or nothing if it does not run: static_pod_pid NAME
 static_pod_pid() {
@@ -37,13 +37,13 @@ pod_pid() {
 # Prints the start time and the id of each process in a pod: quorate_processes UID [containers/[NAME/]]
 # The second argument leaves out the sandbox and other containers, but also any process in a chroot.
 quorate_processes() {
-  local uid=$1 folder=${2-} group process stat fields
+  local uid=$1 directory=${2-} group process stat fields
   # With both cgroup drivers and versions, the control groups of a pod have its id in their path. systemd writes underscores.
   # CRI-O puts its monitor there too.
   grep -lsP "pod${uid//-/[-_]}(/|\.slice)(?!.*conmon)" "${FAKE_ROOT-}"/proc/[0-9]*/cgroup | while read -r group; do
     process=${group%/cgroup}
-    # kubelet mounts a file from this folder for the termination message. That tells a container from others in its pod.
-    [ -z "$folder" ] || grep -qsF "/$uid/$folder" "$process/mountinfo" || continue
+    # kubelet mounts a file from this directory for the termination message. That tells a container from others in its pod.
+    [ -z "$directory" ] || grep -qsF "/$uid/$directory" "$process/mountinfo" || continue
     stat=$(cat "$process/stat" 2> /dev/null) || continue
     read -r -a fields <<< "${stat##*) }"
     echo "${fields[19]} ${process##*/}"

@@ -39,7 +39,7 @@ impl FakeMachine {
             "etcd",
         );
         machine.container(14, 14, "kube-system_etcd-master1", STATIC, "sidecar");
-        // A pod can choose the folders that it mounts, but not its control group.
+        // A pod can choose the directories that it mounts, but not its control group.
         machine.process(
             15,
             15,
@@ -56,16 +56,16 @@ impl FakeMachine {
     }
 
     fn process(&self, pid: u32, started: u32, group: &str, mount: &str) {
-        let folder = self.root.path().join(format!("proc/{pid}"));
-        fs::create_dir_all(&folder).unwrap();
-        fs::write(folder.join("cgroup"), group).unwrap();
+        let directory = self.root.path().join(format!("proc/{pid}"));
+        fs::create_dir_all(&directory).unwrap();
+        fs::write(directory.join("cgroup"), group).unwrap();
         fs::write(
-            folder.join("mountinfo"),
+            directory.join("mountinfo"),
             format!("7 6 8:1 {mount} /dev/termination-log rw\n"),
         )
         .unwrap();
         fs::write(
-            folder.join("stat"),
+            directory.join("stat"),
             format!("{pid} (etcd) S {}{started} 0\n", "1 ".repeat(18)),
         )
         .unwrap();

@@ -81,32 +81,32 @@ mod tests {
     /// it.
     async fn effective(config: &str) -> String {
         let temp = tempfile::tempdir().unwrap();
-        let folder = temp.path();
+        let directory = temp.path();
         std::fs::write(
-            folder.join("users"),
+            directory.join("users"),
             format!("Host theirs\nHostName 10.0.0.1\n{config}"),
         )
         .unwrap();
         let options = resolve(
-            Command::new("ssh").arg("-F").arg(folder.join("users")),
+            Command::new("ssh").arg("-F").arg(directory.join("users")),
             "theirs",
         )
         .await
         .unwrap();
-        Ssh::new("m1", folder, folder)
+        Ssh::new("m1", directory, directory)
             .configure(&options, HostKeys::Configured)
             .unwrap();
-        Ssh::new("a-vagrant-machine", folder, folder)
+        Ssh::new("a-vagrant-machine", directory, directory)
             .configure("", HostKeys::FirstSeen)
             .unwrap();
         std::fs::write(
-            folder.join("all"),
-            format!("Include {}/*.conf\n", folder.display()),
+            directory.join("all"),
+            format!("Include {}/*.conf\n", directory.display()),
         )
         .unwrap();
         Command::new("ssh")
             .arg("-F")
-            .arg(folder.join("all"))
+            .arg(directory.join("all"))
             .args(["-G", "m1"])
             .output()
             .await

@@ -39,7 +39,7 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    /// The file for a scenario: `path` itself, or `SCENARIO.yaml` in it if it is a folder.
+    /// The file for a scenario: `path` itself, or `SCENARIO.yaml` in it if it is a directory.
     pub fn file(path: &Path, scenario: &str) -> PathBuf {
         if path.is_dir() {
             path.join(format!("{scenario}.yaml"))
@@ -170,8 +170,8 @@ impl Baseline {
     /// Writes a file, and replaces it if it exists.
     pub fn write(&self, path: &Path) -> Result<(), String> {
         let text = self.text().map_err(|problem| unusable(path, &problem))?;
-        let folder = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-        folder
+        let directory = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+        directory
             .and_then(|()| std::fs::write(path, text))
             .map_err(|error| unusable(path, &error.to_string()))
     }

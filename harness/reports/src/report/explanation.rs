@@ -161,16 +161,16 @@ pub(super) fn details(summary: &Summary) -> Vec<(&'static str, Vec<String>)> {
     sections
 }
 
-/// The commands and files for the reader's next step. `folder` is the run's directory.
-pub(super) fn next_steps(summary: &Summary, folder: Option<&Path>) -> Vec<Line> {
+/// The commands and files for the reader's next step. `directory` is the run's directory.
+pub(super) fn next_steps(summary: &Summary, directory: Option<&Path>) -> Vec<Line> {
     let run = &summary.run;
     let mut lines = Vec::new();
     if let Some(failure) = &summary.failure {
         if summary.verdict == Verdict::Failed || failure.has_cause() {
             // Only runs in the state directory can be named by their ID.
             let runs = paths::state().join("runs");
-            let elsewhere = folder.filter(|folder| folder.parent() != Some(&runs));
-            let id = elsewhere.map_or(run.id.clone(), |folder| folder.display().to_string());
+            let elsewhere = directory.filter(|directory| directory.parent() != Some(&runs));
+            let id = elsewhere.map_or(run.id.clone(), |directory| directory.display().to_string());
             lines.push((
                 "logs",
                 command(&["quorate", "logs", "--errors", "--run", &id]),
@@ -181,9 +181,9 @@ pub(super) fn next_steps(summary: &Summary, folder: Option<&Path>) -> Vec<Line> 
         }
         lines.push(("rerun", rerun(run)));
     }
-    lines.extend(folder.map(|folder| match folder.join("report.html") {
+    lines.extend(directory.map(|directory| match directory.join("report.html") {
         page if page.is_file() => ("report", page.display().to_string()),
-        _ => ("artifacts", folder.display().to_string()),
+        _ => ("artifacts", directory.display().to_string()),
     }));
     lines
 }
@@ -197,9 +197,9 @@ fn rerun(run: &Run) -> String {
             command(&["cargo", "nextest", "run", test])
         );
     }
-    let copy = run.folder.as_ref().map(|folder| {
+    let copy = run.directory.as_ref().map(|directory| {
         let name = Path::new(&run.path).file_name().unwrap_or_default();
-        Path::new(folder).join(name).display().to_string()
+        Path::new(directory).join(name).display().to_string()
     });
     let mut words = vec!["quorate"];
     // The options of other commands begin with their name.
@@ -255,7 +255,7 @@ mod tests {
     fn a_schedule_runs_again_beside_the_files_that_it_names() {
         let run = Run {
             path: "/batches/kill.yaml".to_owned(),
-            folder: Some("shop".to_owned()),
+            directory: Some("shop".to_owned()),
             ..Run::default()
         };
         assert_eq!(
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_outside_of_the_state_folder_is_named_by_its_path() {
+    fn a_run_outside_of_the_state_directory_is_named_by_its_path() {
         let summary = Summary::of(&testing::failed());
         let at_home = paths::state().join("runs").join(&summary.run.id);
         for (evidence, expected) in [

@@ -12,7 +12,7 @@ use super::text::verdict;
 use super::formatting::label;
 use super::{Summary, regression};
 
-/// Writes runs. Each comes with its folder.
+/// Writes runs. Each comes with its directory.
 pub fn write(runs: &[(&Summary, &Path)], to: impl Write) -> Result<(), SerializeError> {
     write_batch(runs, &[], 0, to)
 }
@@ -52,11 +52,11 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     let run = &summary.run;
     let mut suite = TestSuite::new(run.scenario.clone());
     suite.set_time(run.duration);
-    let folder = evidence.display().to_string();
+    let directory = evidence.display().to_string();
     suite.add_properties([
         ("run", run.id.as_str()),
         ("verdict", summary.verdict.as_str()),
-        ("evidence", &folder),
+        ("evidence", &directory),
     ]);
     if !summary.always.is_empty() {
         suite.set_system_out(summary.results().join("\n"));

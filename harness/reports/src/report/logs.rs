@@ -89,14 +89,14 @@ pub fn window(
     Ok(from - margin..=to + margin)
 }
 
-/// Reads the logs of a machine from the folder of a run.
+/// Reads the logs of a machine from the directory of a run.
 pub fn read(
     log: &Log,
-    folder: &Path,
+    directory: &Path,
     machine: &str,
     window: &RangeInclusive<Moment>,
 ) -> Result<Vec<Line>, String> {
-    let machines = folder.join("machines");
+    let machines = directory.join("machines");
     let files = machines.join(machine);
     if machine.is_empty() || !files.is_dir() {
         return Err(no_logs(&machines, machine).into());
@@ -143,17 +143,17 @@ pub fn read(
 /// The same for all machines, without the events of the run. Each source begins with its machine.
 pub fn read_all(
     log: &Log,
-    folder: &Path,
+    directory: &Path,
     window: &RangeInclusive<Moment>,
 ) -> Result<Vec<Line>, String> {
-    let machines = folder.join("machines");
+    let machines = directory.join("machines");
     let mut lines = Vec::new();
     for entry in std::fs::read_dir(&machines)
         .map_err(|_| no_logs(&machines, ""))?
         .flatten()
     {
         let machine = entry.file_name().to_string_lossy().into_owned();
-        let own = read(log, folder, &machine, window)?
+        let own = read(log, directory, &machine, window)?
             .into_iter()
             .filter(|it| it.source != "quorate");
         lines.extend(own.map(|it| Line {
@@ -165,7 +165,7 @@ pub fn read_all(
     Ok(lines)
 }
 
-/// The error for a machine that has no folder in `machines`.
+/// The error for a machine that has no directory in `machines`.
 fn no_logs(machines: &Path, machine: &str) -> Problem {
     let entries = std::fs::read_dir(machines).into_iter().flatten().flatten();
     let mut known: Vec<String> = entries

@@ -10,7 +10,7 @@ use super::table::block;
 use super::text::details;
 use crate::report::Summary;
 
-/// The report of a run. `evidence` is its folder.
+/// The report of a run. `evidence` is its directory.
 pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
     let summary = Summary::of(&log.events);
     let sign = match summary.counts_as() {

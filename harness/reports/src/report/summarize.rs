@@ -181,7 +181,7 @@ impl Summary {
                 cluster,
                 options,
                 test,
-                folder,
+                directory,
                 ..
             } => {
                 self.run = Run {
@@ -194,7 +194,7 @@ impl Summary {
                     cluster,
                     options,
                     test,
-                    folder,
+                    directory,
                     version,
                     started: event.wall,
                     ..Run::default()

@@ -163,9 +163,9 @@ pub struct Run {
     /// The name of the test, if `cargo test` has started the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test: Option<String>,
-    /// The folder that the paths in the scenario file start from, if the file is not in it.
+    /// The directory that the paths in the scenario file start from, if the file is not in it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub folder: Option<String>,
+    pub directory: Option<String>,
     /// The version of Quorate.
     pub version: String,
     /// When it started, by the clock of the host.

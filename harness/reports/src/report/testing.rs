@@ -67,7 +67,7 @@ impl LogBuilder {
             EventKind::RunStarted {
                 description: None,
                 test: None,
-                folder: None,
+                directory: None,
                 format: FORMAT,
                 run: "20261123-0601-k3x9".to_owned(),
                 version: "0.1.0".to_owned(),
@@ -409,8 +409,8 @@ impl LogBuilder {
 
 /// The events of a recorded run.
 pub(crate) fn recorded(name: &str) -> Vec<Event> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/recorded");
-    read(&folder.join(format!("{name}.jsonl.gz")))
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/recorded");
+    read(&directory.join(format!("{name}.jsonl.gz")))
 }
 
 /// The events of a compressed log.

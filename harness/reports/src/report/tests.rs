@@ -113,12 +113,12 @@ fn no_number_or_time_in_a_log_makes_a_report_panic() {
 /// Writes the report in all formats.
 fn show(log: &Log) {
     let summary = Summary::of(&log.events);
-    let folder = Path::new("runs/x");
+    let directory = Path::new("runs/x");
     text::report(log, None, Some(80));
     markdown::markdown(log, None);
     html::html(log).unwrap();
     json::write(&summary, std::io::sink()).unwrap();
-    junit::write(&[(&summary, folder)], std::io::sink()).unwrap();
+    junit::write(&[(&summary, directory)], std::io::sink()).unwrap();
 }
 
 #[test]

@@ -13,7 +13,7 @@ use super::rows::{about, numbers};
 use super::table::aligned;
 use super::{Summary, paint};
 
-/// The whole report of a run, with colors. `evidence` is its folder. Lines longer than `width` are
+/// The whole report of a run, with colors. `evidence` is its directory. Lines longer than `width` are
 /// wrapped or cut.
 pub fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
     let summary = Summary::of(&log.events);

@@ -41,7 +41,7 @@ const STATIC_PODS: [&str; 4] = [
 /// Copies a file without its secrets, for the run that started at this time.
 type MaskedCopy = fn(&File, &Path, Timestamp) -> io::Result<()>;
 
-/// Collects the logs of all machines into `machines/` of the run's folder. Missing logs are
+/// Collects the logs of all machines into `machines/` of the run's directory. Missing logs are
 /// reported, but do not fail the run.
 pub(crate) async fn collect(testbed: &Testbed) {
     let span = testbed.recorder.span(Phase::CleanUp, "collect logs");
@@ -75,9 +75,9 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
     let fleet = &testbed.fleet;
     let relative = format!("machines/{name}");
     let cancel = CancellationToken::new();
-    let folder = testbed.folder.path().join(&relative);
+    let directory = testbed.directory.path().join(&relative);
     let deadline = fleet.timeout(DEADLINE);
-    std::fs::create_dir_all(&folder)?;
+    std::fs::create_dir_all(&directory)?;
     let observed = fleet.state(name, &cancel).await?;
     match observed.state {
         State::Running => {}
@@ -100,8 +100,8 @@ async fn collect_from(testbed: &Testbed, name: &MachineName, pod_files: &str) ->
     let started = now - run_age;
     let save = async |command: Command, file: &str, role: FileRole, copy: MaskedCopy| {
         // It is as secret as the credentials until it is masked.
-        let raw = NamedTempFile::new_in(testbed.folder.credentials())?;
-        let to = folder.join(file);
+        let raw = NamedTempFile::new_in(testbed.directory.credentials())?;
+        let to = directory.join(file);
         let command = command
             .label(format!("reading {file} of {name}"))
             .stdout_to(raw.path())

@@ -27,12 +27,12 @@ pub(crate) async fn credentials(
     };
     access.use_kubeconfig(&kubeconfig, &api(cluster, attachment).await?)?;
     std::fs::create_dir_all(access.etcd(""))?;
-    let (folder, files) = cluster.layout.etcd;
+    let (directory, files) = cluster.layout.etcd;
     for (path, file) in files
         .into_iter()
         .zip(["ca.crt", "client.crt", "client.key"])
     {
-        let path = format!("{folder}/{path}").replace("HOST", member.name.as_str());
+        let path = format!("{directory}/{path}").replace("HOST", member.name.as_str());
         std::fs::write(access.etcd(file), read(fleet, &member.name, &path).await?)?;
     }
     Ok(())

@@ -12,8 +12,8 @@ api-port: {{ api_port }}
 kubeconfig: {{ kubeconfig }}
 {%- endif %}
 network: {{ network }}
-{%- if folder %}
-vagrant: {{ folder }}
+{%- if directory %}
+vagrant: {{ directory }}
 {%- endif %}
 # Quorate breaks only these machines. They have the names of their nodes.
 machines:

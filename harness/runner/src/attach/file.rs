@@ -19,8 +19,8 @@ pub struct DiscoveredCluster {
     pub api: Option<String>,
     pub(crate) api_port: u16,
     pub network: Ipv4Net,
-    /// The folder with the Vagrantfile, if it is not the folder of the cluster file.
-    pub folder: Option<PathBuf>,
+    /// The directory with the Vagrantfile, if it is not the directory of the cluster file.
+    pub directory: Option<PathBuf>,
     pub kubeconfig: Option<PathBuf>,
     pub machines: Vec<FoundMachine>,
 }
@@ -76,7 +76,7 @@ impl DiscoveredCluster {
             api_port => self.api_port,
             kubeconfig => path(&self.kubeconfig),
             network => self.network.to_string(),
-            folder => path(&self.folder),
+            directory => path(&self.directory),
             machines => self.machines.iter().map(machine).collect::<Vec<_>>(),
         };
         Ok(render(include_str!("cluster.yaml"), values)?)

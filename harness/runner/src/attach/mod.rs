@@ -31,15 +31,15 @@ use quorate_remote::access::Access;
 use quorate_remote::capability::Capability;
 use quorate_remote::fleet::Fleet;
 
-/// Describes the cluster whose Vagrantfile is in a folder, or whose machines have these
+/// Describes the cluster whose Vagrantfile is in a directory, or whose machines have these
 /// destinations for `ssh`.
 pub async fn look(
-    folder: &Path,
+    directory: &Path,
     ssh: &[String],
     kubeconfig: Option<&Path>,
 ) -> Result<DiscoveredCluster, Error> {
     let temp = tempfile::tempdir()?;
-    let fleet = fleet(folder, ssh, temp.path())?;
+    let fleet = fleet(directory, ssh, temp.path())?;
     let look = async {
         let machines = facts::of_all(&fleet).await?;
         let layout = layout(&machines)?;
@@ -65,13 +65,13 @@ pub async fn look(
                 Problem::new("none of the machines is a master of the cluster", fix).into(),
             );
         }
-        let folder = ssh.is_empty().then(|| folder.to_owned());
+        let directory = ssh.is_empty().then(|| directory.to_owned());
         Ok(DiscoveredCluster {
             layout,
             api,
             api_port,
             network,
-            folder,
+            directory,
             kubeconfig: kubeconfig.map(Path::to_owned),
             machines,
         })
@@ -106,15 +106,15 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
             .collect()
     };
     if logins.is_empty() {
-        let folder = vagrant.display();
+        let directory = vagrant.display();
         let (problem, fix) = match vagrant.join("Vagrantfile").exists() {
             true => (
-                format!("Vagrant has created no machines in {folder}"),
+                format!("Vagrant has created no machines in {directory}"),
                 "run `vagrant up` there",
             ),
             false => (
-                format!("there is no {folder}/Vagrantfile"),
-                "name the folder of your Vagrantfile",
+                format!("there is no {directory}/Vagrantfile"),
+                "name the directory of your Vagrantfile",
             ),
         };
         let fix =
@@ -159,15 +159,15 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
     Ok(visited(attached, &cluster, temp)?)
 }
 
-/// Machines to look at. Their connections need the empty folder `temp`.
+/// Machines to look at. Their connections need the empty directory `temp`.
 pub(crate) fn visited(
     attached: AttachedMachines,
     cluster: &Cluster,
     temp: &Path,
 ) -> std::io::Result<Fleet> {
     let sockets = temp.join("s");
-    for folder in [&sockets, &temp.join("ssh")] {
-        std::fs::create_dir(folder)?;
+    for directory in [&sockets, &temp.join("ssh")] {
+        std::fs::create_dir(directory)?;
     }
     Ok(Fleet::new(
         attached,

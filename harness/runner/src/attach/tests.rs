@@ -58,7 +58,7 @@ fn a_cluster_file_can_be_read_back() {
         api: Some("https://10.0.0.10:6443".into()),
         api_port: 6444,
         network: "10.0.0.0/24".parse().unwrap(),
-        folder: Some(".".into()),
+        directory: Some(".".into()),
         kubeconfig: None,
         machines: vec![
             machine("lb", Role::Balancer, 10, vagrant("lb"), true),
@@ -96,7 +96,7 @@ fn a_machine_cannot_write_commands_into_the_cluster_file_with_its_name() {
         api: None,
         api_port: API_PORT,
         network: "10.0.0.0/24".parse().unwrap(),
-        folder: None,
+        directory: None,
         kubeconfig: None,
         machines: vec![FoundMachine {
             name,

@@ -43,13 +43,13 @@ pub(super) async fn run(
     context.record_settings(None);
 
     let options = &context.options;
-    let folder = context.folder();
+    let directory = context.directory();
     let standing = (options.ending == Ending::Stand).then(|| StandingCluster {
-        folder: folder.clone(),
+        directory: directory.clone(),
         objects: Vec::new(),
     });
     let vm_box = VmBox::new(options.vm_box.as_deref(), image);
-    let cluster = DisposableCluster::new(context, folder, provider.name(), vm_box, standing)?;
+    let cluster = DisposableCluster::new(context, directory, provider.name(), vm_box, standing)?;
     let machines = &cluster.machines;
     let testbed = &cluster.testbed;
     let bring_up = async {
@@ -70,18 +70,18 @@ pub(super) async fn run(
 /// Adds the machines to the ledger before they exist, and writes their Vagrantfile.
 fn prepare(testbed: &Testbed, machines: &BuiltMachines) -> Result<()> {
     let Testbed {
-        folder, recorder, ..
+        directory, recorder, ..
     } = testbed;
     let BuiltMachines { provider, site, .. } = machines;
     let cluster = &testbed.scenario.cluster;
-    folder.create_sockets().map_err(broken)?;
+    directory.create_sockets().map_err(broken)?;
     let entry = Entry::Machines {
         provider: provider.name().to_owned(),
     };
-    folder.enter(&entry).map_err(broken)?;
+    directory.enter(&entry).map_err(broken)?;
     let vagrantfile = vagrant::render(cluster, site, provider.name()).map_err(broken)?;
     recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
-    let path = folder.path().join("vagrant/Vagrantfile");
+    let path = directory.path().join("vagrant/Vagrantfile");
     std::fs::write(&path, vagrantfile)
         .map_err(|error| broken(format!("cannot write {}: {error}", path.display())))
 }
@@ -126,7 +126,7 @@ async fn provision(
         secrets: Secrets::random(),
         recorder: testbed.recorder.clone(),
         cancel: testbed.cancel.clone(),
-        folder: testbed.folder.path().to_owned(),
+        directory: testbed.directory.path().to_owned(),
     };
     provisioner
         .run()

@@ -25,15 +25,15 @@ pub(super) async fn exhausted(provider: &dyn Provider) -> String {
     }
 }
 
-/// Says so if the disk of a folder has fewer than `reserve` bytes left.
-fn lack_of_space(folder: &Path, reserve: u64) -> Option<Problem> {
-    let disk = rustix::fs::statvfs(folder).ok()?;
+/// Says so if the disk of a directory has fewer than `reserve` bytes left.
+fn lack_of_space(directory: &Path, reserve: u64) -> Option<Problem> {
+    let disk = rustix::fs::statvfs(directory).ok()?;
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     (free < reserve).then(|| {
         Problem::new(
             format!(
                 "the disk of this host is full: {} has only {} MiB left for the machines",
-                folder.display(),
+                directory.display(),
                 free >> 20
             ),
             "free some space",
@@ -47,8 +47,8 @@ mod tests {
 
     #[test]
     fn the_host_lacks_space_if_less_than_the_reserve_is_free() {
-        let folder = std::env::temp_dir();
-        assert_eq!(lack_of_space(&folder, 1), None);
-        assert!(lack_of_space(&folder, u64::MAX).is_some());
+        let directory = std::env::temp_dir();
+        assert_eq!(lack_of_space(&directory, 1), None);
+        assert!(lack_of_space(&directory, u64::MAX).is_some());
     }
 }

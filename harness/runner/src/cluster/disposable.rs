@@ -14,7 +14,7 @@ use quorate_providers::machine::site::{MachineSite, VmBox};
 use super::volumes::Volumes;
 use super::{Context, Outcome, balancer, disk_space, images, refused};
 use crate::execute::Execution;
-use crate::state::RunFolder;
+use crate::state::RunDirectory;
 use crate::testbed::{ClusterCondition, StandingCluster, Testbed, secrets};
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::{Ending, workload};
@@ -30,7 +30,7 @@ pub(super) struct DisposableCluster<'a> {
     pub(super) is_replaceable: bool,
     context: &'a Context,
     /// The directory of the run that builds or has built the cluster.
-    owner: &'a RunFolder,
+    owner: &'a RunDirectory,
 }
 
 impl<'a> DisposableCluster<'a> {
@@ -38,7 +38,7 @@ impl<'a> DisposableCluster<'a> {
     /// present if the cluster stays until `quorate down`.
     pub(super) fn new(
         context: &'a Context,
-        owner: &'a RunFolder,
+        owner: &'a RunDirectory,
         provider: &str,
         vm_box: VmBox,
         standing: Option<StandingCluster>,
@@ -47,8 +47,8 @@ impl<'a> DisposableCluster<'a> {
         context.recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
         let site = MachineSite {
             run: owner.run().to_owned(),
-            folder: owner.path().to_owned(),
-            log: context.folder().path().join(VAGRANT_LOG),
+            directory: owner.path().to_owned(),
+            log: context.directory().path().join(VAGRANT_LOG),
             network: cluster.network,
             vm_box,
         };

@@ -6,7 +6,7 @@ use quorate_model::event::{FileRole, Phase, REMOVAL_LOG, Verdict};
 
 use super::{BorrowedCluster, Context, images};
 use crate::Ending;
-use crate::state::{Entry, RunFolder};
+use crate::state::{Entry, RunDirectory};
 
 /// Removes, keeps or restores the cluster of a run, even if the run was interrupted. Returns the
 /// ending that applied, and whether it succeeded.
@@ -18,7 +18,7 @@ pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, 
     let is_reusable =
         is_intact && !context.scenario.upgrades() && context.recorder.failure().is_none();
     let ending = match context.options.ending {
-        Ending::Stand if is_cancelled || context.folder().logins().is_empty() => Ending::Remove,
+        Ending::Stand if is_cancelled || context.directory().logins().is_empty() => Ending::Remove,
         Ending::Leave if is_cancelled || !is_reusable => Ending::Remove,
         wanted => wanted,
     };
@@ -27,47 +27,47 @@ pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, 
 
 /// Gives the cluster of `quorate up` back, without anything of this run in it.
 async fn give_back(context: &Context, taken: BorrowedCluster, is_intact: bool) -> Result<()> {
-    images::add(&context.images, taken.folder()).map_err(broken)?;
+    images::add(&context.images, taken.directory()).map_err(broken)?;
     let span = context
         .recorder
         .span(Phase::CleanUp, "give the cluster back");
     let given = taken.give_back(is_intact).boxed_local().await;
     // The verdict is about the steps. The next command tries again.
     span.end(Verdict::Passed, given.err().map(|error| error.to_string()));
-    context.own.folder.remove().await.map(drop).map_err(broken)
+    context.own.directory.remove().await.map(drop).map_err(broken)
 }
 
 /// Carries out the ending.
 async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
-    let folder = &context.left.as_ref().unwrap_or(&context.own).folder;
+    let directory = &context.left.as_ref().unwrap_or(&context.own).directory;
     match ending {
-        Ending::Leave => images::save(&context.images, folder).map_err(broken),
-        Ending::Remove => remove(context, folder, Phase::CleanUp, "remove the machines").await,
+        Ending::Leave => images::save(&context.images, directory).map_err(broken),
+        Ending::Remove => remove(context, directory, Phase::CleanUp, "remove the machines").await,
         // The cluster may be in use by another run.
-        Ending::Restore if !folder.has_changed_cluster() => {
-            folder.remove().await.map(drop).map_err(broken)
+        Ending::Restore if !directory.has_changed_cluster() => {
+            directory.remove().await.map(drop).map_err(broken)
         }
-        Ending::Restore => remove(context, folder, Phase::CleanUp, "restore the cluster").await,
+        Ending::Restore => remove(context, directory, Phase::CleanUp, "restore the cluster").await,
         Ending::Stand => {
-            images::save(&context.images, folder).map_err(broken)?;
-            folder.enter(&Entry::Up).map_err(broken)
+            images::save(&context.images, directory).map_err(broken)?;
+            directory.enter(&Entry::Up).map_err(broken)
         }
     }
 }
 
-/// Removes the machines of the run in `folder`, or restores the cluster that it attached to.
+/// Removes the machines of the run in `directory`, or restores the cluster that it attached to.
 pub(super) async fn remove(
     context: &Context,
-    folder: &RunFolder,
+    directory: &RunDirectory,
     phase: Phase,
     title: &str,
 ) -> Result<()> {
     let span = context.recorder.span(phase, title);
-    let removed = folder.remove().await;
+    let removed = directory.remove().await;
     for note in removed.iter().flatten() {
         context.recorder.notice(note);
     }
-    if context.folder().path().join(REMOVAL_LOG).exists() {
+    if context.directory().path().join(REMOVAL_LOG).exists() {
         context.recorder.log_file(REMOVAL_LOG, FileRole::Log, None);
     }
     end(

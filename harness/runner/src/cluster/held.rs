@@ -14,13 +14,13 @@ use sha2::{Digest, Sha256};
 
 use crate::Options;
 use crate::render::Workloads;
-use crate::state::{Entry, RunFolder, RunLock, StoreError};
+use crate::state::{Entry, RunDirectory, RunLock, StoreError};
 
 /// A cluster that a run holds. The run that built it counts as alive until this is dropped.
 #[derive(Debug)]
 pub struct HeldCluster {
-    /// The folder of the run that built it.
-    pub(super) folder: RunFolder,
+    /// The directory of the run that built it.
+    pub(super) directory: RunDirectory,
     /// Identifies what the cluster was built from: see [`fingerprint`].
     pub(super) fingerprint: String,
     pub(super) network: Ipv4Net,
@@ -36,36 +36,36 @@ impl HeldCluster {
     /// Takes a cluster that an earlier test left, if there is one on this network, or on any.
     /// Prefers one with this fingerprint. Any other one has to make room.
     pub(super) async fn find(
-        mut folders: Vec<RunFolder>,
+        mut directories: Vec<RunDirectory>,
         wanted: &str,
         network: Option<Ipv4Net>,
     ) -> Result<Option<Self>, StoreError> {
         // `quorate runs --machines` reports ledgers that cannot be read. They do not keep other clusters from
         // being used.
-        let left = |folder: &RunFolder| match folder.ledger().ok()?.pop()? {
+        let left = |directory: &RunDirectory| match directory.ledger().ok()?.pop()? {
             Entry::Left {
                 fingerprint,
                 network: its,
             } if network.is_none_or(|it| it == its) => Some((fingerprint, its)),
             _ => None,
         };
-        folders.retain(|folder| left(folder).is_some());
-        folders.sort_by_cached_key(|folder| {
-            left(folder).is_none_or(|(fingerprint, _)| fingerprint != wanted)
+        directories.retain(|directory| left(directory).is_some());
+        directories.sort_by_cached_key(|directory| {
+            left(directory).is_none_or(|(fingerprint, _)| fingerprint != wanted)
         });
-        for folder in folders {
+        for directory in directories {
             for _ in 0..ATTEMPTS {
-                let Some(alive) = folder.hold()? else {
+                let Some(alive) = directory.hold()? else {
                     tokio::time::sleep(PAUSE).await;
                     continue;
                 };
                 // Another run may have taken it before the lock.
-                let Some((fingerprint, network)) = left(&folder) else {
+                let Some((fingerprint, network)) = left(&directory) else {
                     break;
                 };
-                folder.enter(&Entry::Taken)?;
+                directory.enter(&Entry::Taken)?;
                 return Ok(Some(Self {
-                    folder,
+                    directory,
                     fingerprint,
                     network,
                     _alive: alive,
@@ -77,7 +77,7 @@ impl HeldCluster {
 
     /// Leaves the cluster for a later test.
     pub fn leave(self) -> Result<(), StoreError> {
-        self.folder.enter(&Entry::Left {
+        self.directory.enter(&Entry::Left {
             fingerprint: self.fingerprint,
             network: self.network,
         })
@@ -85,12 +85,12 @@ impl HeldCluster {
 
     /// Removes its machines.
     pub async fn remove(self) -> Result<(), StoreError> {
-        self.folder.remove().await.map(drop)
+        self.directory.remove().await.map(drop)
     }
 
     /// The run that built it.
     pub fn run(&self) -> &str {
-        self.folder.run()
+        self.directory.run()
     }
 }
 
@@ -132,7 +132,7 @@ pub fn can_share_cluster(one: &Scenario, other: &Scenario) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::trust::private_folder;
+    use crate::state::trust::private_directory;
     use crate::state::{LEDGER, Owner};
 
     fn network(third: u8) -> Ipv4Net {
@@ -141,31 +141,31 @@ mod tests {
 
     /// Creates runs that have left a cluster. The number of each run is also the number of its
     /// network.
-    fn left(at: &std::path::Path, numbers: &[u8]) -> Vec<RunFolder> {
+    fn left(at: &std::path::Path, numbers: &[u8]) -> Vec<RunDirectory> {
         for third in numbers {
             std::fs::create_dir(at.join(third.to_string())).unwrap();
         }
-        let mut folders = RunFolder::all_in(at).unwrap();
-        folders.retain(|folder| {
+        let mut directories = RunDirectory::all_in(at).unwrap();
+        directories.retain(|directory| {
             numbers
                 .iter()
-                .any(|third| third.to_string() == folder.run())
+                .any(|third| third.to_string() == directory.run())
         });
-        for folder in &folders {
-            folder
+        for directory in &directories {
+            directory
                 .enter(&Entry::Machines {
                     provider: "docker".into(),
                 })
                 .unwrap();
-            let network = network(folder.run().parse().unwrap());
-            folder
+            let network = network(directory.run().parse().unwrap());
+            directory
                 .enter(&Entry::Left {
-                    fingerprint: format!("as {}", folder.run()),
+                    fingerprint: format!("as {}", directory.run()),
                     network,
                 })
                 .unwrap();
         }
-        folders
+        directories
     }
 
     #[test]
@@ -187,29 +187,29 @@ mod tests {
 
     #[tokio::test]
     async fn a_cluster_is_taken_once_and_can_be_left_again() {
-        let temp = private_folder();
-        let folders = left(temp.path(), &[11, 12]);
-        let find = |third| HeldCluster::find(folders.clone(), "", Some(network(third)));
+        let temp = private_directory();
+        let directories = left(temp.path(), &[11, 12]);
+        let find = |third| HeldCluster::find(directories.clone(), "", Some(network(third)));
         assert!(find(13).await.unwrap().is_none());
         let taken = find(12).await.unwrap().unwrap();
         assert_eq!((taken.run(), taken.fingerprint.as_str()), ("12", "as 12"));
         assert!(find(12).await.unwrap().is_none(), "it was taken twice");
         taken.leave().unwrap();
-        assert_eq!(folders[1].owner().unwrap(), Owner::Left);
+        assert_eq!(directories[1].owner().unwrap(), Owner::Left);
         // If a run takes the cluster and ends without leaving it for another run, the cluster is
         // orphaned.
         drop(find(12).await.unwrap().unwrap());
-        assert_eq!(folders[1].owner().unwrap(), Owner::Orphaned);
+        assert_eq!(directories[1].owner().unwrap(), Owner::Orphaned);
         assert!(find(12).await.unwrap().is_none());
-        assert_eq!(folders[0].owner().unwrap(), Owner::Left);
+        assert_eq!(directories[0].owner().unwrap(), Owner::Left);
     }
 
     #[tokio::test]
     async fn on_any_network_the_cluster_that_fits_comes_first() {
-        let temp = private_folder();
-        let folders = left(temp.path(), &[11, 12, 13]);
+        let temp = private_directory();
+        let directories = left(temp.path(), &[11, 12, 13]);
         for expected in ["12", "11", "13"] {
-            let found = HeldCluster::find(folders.clone(), "as 12", None)
+            let found = HeldCluster::find(directories.clone(), "as 12", None)
                 .await
                 .unwrap()
                 .unwrap();
@@ -219,7 +219,7 @@ mod tests {
             );
         }
         assert!(
-            HeldCluster::find(folders, "as 12", None)
+            HeldCluster::find(directories, "as 12", None)
                 .await
                 .unwrap()
                 .is_none()
@@ -228,17 +228,17 @@ mod tests {
 
     #[tokio::test]
     async fn find_skips_damaged_ledgers() {
-        let temp = private_folder();
+        let temp = private_directory();
         std::fs::create_dir(temp.path().join("2")).unwrap();
         std::fs::write(temp.path().join("2").join(LEDGER), "damaged\n").unwrap();
         assert!(
-            HeldCluster::find(RunFolder::all_in(temp.path()).unwrap(), "", None)
+            HeldCluster::find(RunDirectory::all_in(temp.path()).unwrap(), "", None)
                 .await
                 .unwrap()
                 .is_none()
         );
         left(temp.path(), &[11]);
-        let found = HeldCluster::find(RunFolder::all_in(temp.path()).unwrap(), "", None)
+        let found = HeldCluster::find(RunDirectory::all_in(temp.path()).unwrap(), "", None)
             .await
             .unwrap();
         assert_eq!(found.unwrap().run(), "11");
@@ -246,10 +246,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_cluster_is_found_even_if_another_command_locks_it_briefly() {
-        let temp = private_folder();
-        let folders = left(temp.path(), &[11]);
-        let lock = folders[0].hold().unwrap();
-        let find = tokio::spawn(HeldCluster::find(folders, "", None));
+        let temp = private_directory();
+        let directories = left(temp.path(), &[11]);
+        let lock = directories[0].hold().unwrap();
+        let find = tokio::spawn(HeldCluster::find(directories, "", None));
         tokio::task::yield_now().await;
         drop(lock);
         assert!(find.await.unwrap().unwrap().is_some());

@@ -9,21 +9,21 @@ use quorate_model::record::Recorder;
 use quorate_providers::artifact::images::{Digests, Images};
 use tokio_util::sync::CancellationToken;
 
-use crate::state::{RunFolder, StoreError};
+use crate::state::{RunDirectory, StoreError};
 use crate::testbed::Testbed;
 
-/// The images that a cluster has used, in the run's folder.
+/// The images that a cluster has used, in the run's directory.
 const USED: &str = "images.json";
 
-/// Serves images to the nodes that the run in `folder` builds or built.
-pub(super) fn serve(images: &Images, testbed: &Testbed, folder: &RunFolder) -> Registry {
+/// Serves images to the nodes that the run in `directory` builds or built.
+pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory) -> Registry {
     let fleet = &testbed.fleet;
     let nodes = testbed.scenario.cluster.nodes();
     Registry::start(
         images,
         nodes.map(|node| node.name.as_str()),
         fleet.logins(),
-        &folder.sockets(),
+        &directory.sockets(),
         &testbed.recorder,
     )
 }
@@ -40,26 +40,26 @@ pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
 }
 
 /// Remembers the images of a cluster that outlives its run.
-pub(super) fn save(images: &Images, folder: &RunFolder) -> Result<(), StoreError> {
-    write(&images.digests(), folder)
+pub(super) fn save(images: &Images, directory: &RunDirectory) -> Result<(), StoreError> {
+    write(&images.digests(), directory)
 }
 
 /// The same for new names only. The nodes still have the old images of the others.
-pub(super) fn add(images: &Images, folder: &RunFolder) -> Result<(), StoreError> {
+pub(super) fn add(images: &Images, directory: &RunDirectory) -> Result<(), StoreError> {
     let mut digests = images.digests();
-    digests.extend(used(folder)?);
-    write(&digests, folder)
+    digests.extend(used(directory)?);
+    write(&digests, directory)
 }
 
-fn write(digests: &Digests, folder: &RunFolder) -> Result<(), StoreError> {
-    let path = folder.path().join(USED);
+fn write(digests: &Digests, directory: &RunDirectory) -> Result<(), StoreError> {
+    let path = directory.path().join(USED);
     let json = serde_json::json!(digests).to_string();
     std::fs::write(&path, json).map_err(StoreError::file(&path))
 }
 
-/// The images that the cluster of the run in `folder` has used.
-pub(super) fn used(folder: &RunFolder) -> Result<Digests, StoreError> {
-    let path = folder.path().join(USED);
+/// The images that the cluster of the run in `directory` has used.
+pub(super) fn used(directory: &RunDirectory) -> Result<Digests, StoreError> {
+    let path = directory.path().join(USED);
     match std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Digests::new()),
         used => used.map_err(StoreError::file(&path)),
@@ -70,11 +70,11 @@ pub(super) fn used(folder: &RunFolder) -> Result<Digests, StoreError> {
 /// nodes would not pull a newer one.
 pub(super) async fn are_current(
     images: &Images,
-    folder: &RunFolder,
+    directory: &RunDirectory,
     recorder: &Recorder,
     cancel: &CancellationToken,
 ) -> bool {
-    let Ok(used) = used(folder) else {
+    let Ok(used) = used(directory) else {
         return false;
     };
     let names = used.keys().filter_map(|it| ImageName::parse(it));

@@ -50,7 +50,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::execute::StepInput;
 use crate::render::Workloads;
-use crate::state::{RunFolder, RunLock};
+use crate::state::{RunDirectory, RunLock};
 use crate::testbed::{StandingCluster, Testbed};
 use crate::{Ending, Options};
 
@@ -132,7 +132,7 @@ impl Context {
     pub(crate) fn new(
         scenario: Scenario,
         options: Options,
-        folder: RunFolder,
+        directory: RunDirectory,
         alive: RunLock,
         recorder: Recorder,
         cancel: CancellationToken,
@@ -145,7 +145,7 @@ impl Context {
             images: Images::new(&recorder),
             workloads: Workloads::default(),
             own: HeldCluster {
-                folder,
+                directory,
                 fingerprint: String::new(),
                 network: scenario.cluster.network,
                 _alive: alive,
@@ -160,8 +160,8 @@ impl Context {
     }
 
     /// The directory of this run.
-    pub(crate) fn folder(&self) -> &RunFolder {
-        &self.own.folder
+    pub(crate) fn directory(&self) -> &RunDirectory {
+        &self.own.directory
     }
 
     /// Unlocks the run, and returns the cluster for the next one. `ending` comes from [`release`].
@@ -186,7 +186,7 @@ impl Context {
     fn testbed(
         &self,
         fleet: Fleet,
-        owner: &RunFolder,
+        owner: &RunDirectory,
         provider: Option<&'static str>,
         standing: Option<StandingCluster>,
     ) -> Testbed {
@@ -200,7 +200,7 @@ impl Context {
         Testbed {
             standing,
             scenario: self.scenario.clone(),
-            folder: self.own.folder.clone(),
+            directory: self.own.directory.clone(),
             access: Access::new(owner.credentials(), cluster.api_port),
             active,
             fleet: Arc::new(fleet),

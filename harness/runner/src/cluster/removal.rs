@@ -9,25 +9,25 @@ use quorate_model::problem::Problem;
 use quorate_providers::machine::providers;
 
 use super::existing::restoration::{Restoration, RestorationNotes};
-use crate::state::{Entry, Owner, RunFolder, StoreError, remove_folder};
+use crate::state::{Entry, Owner, RunDirectory, StoreError, remove_directory};
 
 /// Removes what the selected runs have left behind, if their owner is `owner`. Prints `message` for
 /// each of them. Continues after an error, and returns the first one.
 pub async fn clean_up_runs(
-    is_selected: fn(&RunFolder) -> bool,
+    is_selected: fn(&RunDirectory) -> bool,
     owner: Owner,
     message: &str,
 ) -> Result<(), StoreError> {
     let mut result = Ok(());
-    for folder in RunFolder::all()?.into_iter().filter(is_selected) {
+    for directory in RunDirectory::all()?.into_iter().filter(is_selected) {
         // The lock keeps a parallel run from taking the cluster between the check and the removal.
-        if let Ok(Some(lock)) = folder.hold()
-            && folder
+        if let Ok(Some(lock)) = directory.hold()
+            && directory
                 .recorded_owner(&lock)
                 .is_ok_and(|found| found == owner)
         {
-            say(&format!("{message} (run {})", folder.run()));
-            let notes = folder.remove().await;
+            say(&format!("{message} (run {})", directory.run()));
+            let notes = directory.remove().await;
             result = result.and(notes.map(|notes| notes.iter().for_each(|note| say(note))));
         }
     }
@@ -38,7 +38,7 @@ fn say(line: &str) {
     let _ = writeln!(output::stderr(), "{line}");
 }
 
-impl RunFolder {
+impl RunDirectory {
     /// Removes everything in the ledger, newest first, and the credentials, but not the evidence.
     /// The caller must hold the run's lock. For a cluster that somebody else built, returns what
     /// happened to each fault, and what has to stay.
@@ -61,7 +61,7 @@ impl RunFolder {
                     };
                     removed.await.map_err(|error| self.machines(&error))?;
                 }
-                Entry::Sockets => remove_folder(&self.sockets())?,
+                Entry::Sockets => remove_directory(&self.sockets())?,
                 // Restoring the cluster releases its lock.
                 Entry::Locked { file, .. } if !self.has_changed_cluster() => {
                     if let Ok(Some(restoration)) = Restoration::open(self, file) {
@@ -72,8 +72,8 @@ impl RunFolder {
                 _ => {}
             }
         }
-        remove_folder(&self.credentials())?;
-        remove_folder(&self.path().join("ssh"))?;
+        remove_directory(&self.credentials())?;
+        remove_directory(&self.path().join("ssh"))?;
         if !ledger.is_empty() {
             self.enter(&Entry::Removed)?;
         }

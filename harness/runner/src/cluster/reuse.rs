@@ -14,7 +14,7 @@ use quorate_providers::machine::site::VmBox;
 use super::disposable::DisposableCluster;
 use super::held::{HeldCluster, fingerprint};
 use super::{Context, Outcome, ending, images};
-use crate::state::RunFolder;
+use crate::state::RunDirectory;
 use crate::{Ending, workload};
 
 /// How long the cluster may take to recover from the previous run before it is replaced.
@@ -37,15 +37,15 @@ pub(super) async fn run(
     let required_network = (!cluster.any_network).then_some(cluster.network);
     let options = &context.options;
     if context.left.is_none() && options.test.is_some() && options.ending == Ending::Leave {
-        let mut folders = RunFolder::all().map_err(broken)?;
-        folders.retain(RunFolder::is_test);
-        let found = HeldCluster::find(folders, &context.own.fingerprint, required_network).await;
+        let mut directories = RunDirectory::all().map_err(broken)?;
+        directories.retain(RunDirectory::is_test);
+        let found = HeldCluster::find(directories, &context.own.fingerprint, required_network).await;
         context.left = found.map_err(broken)?;
     }
     let Some(left) = &context.left else {
         return Ok(None);
     };
-    let owner = left.folder.clone();
+    let owner = left.directory.clone();
     let network = left.network;
     if is_suitable(context, left, required_network).await {
         let as_written = context.scenario.cluster.clone();
@@ -65,7 +65,7 @@ async fn is_suitable(context: &Context, left: &HeldCluster, network: Option<Ipv4
         && network.is_none_or(|network| network == left.network)
         && images::are_current(
             &context.images,
-            &left.folder,
+            &left.directory,
             &context.recorder,
             &context.cancel,
         )
@@ -75,7 +75,7 @@ async fn is_suitable(context: &Context, left: &HeldCluster, network: Option<Ipv4
 /// Runs the scenario. Returns `None` if the cluster turns out to be unhealthy or changed.
 async fn attempt(
     context: &Context,
-    owner: &RunFolder,
+    owner: &RunDirectory,
     provider: &dyn Provider,
     image: &NodeImage,
 ) -> Result<Option<Outcome>> {

@@ -15,7 +15,7 @@ spec:
     namespace: "{{ claim.metadata.namespace }}"
     name: "{{ claim.metadata.name }}"
     uid: "{{ claim.metadata.uid }}"
-  local: {path: {{ folder }}}
+  local: {path: {{ directory }}}
   nodeAffinity:
     required:
       nodeSelectorTerms:

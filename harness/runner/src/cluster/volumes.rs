@@ -25,7 +25,7 @@ use quorate_remote::ssh::Ssh;
 use quorate_remote::template::render;
 use tokio::time::{sleep, timeout};
 
-use crate::state::RunFolder;
+use crate::state::RunDirectory;
 
 /// Its name in the storage class.
 const PROVISIONER: &str = "quorate/disk";
@@ -46,7 +46,7 @@ const UNREACHABLE: i32 = 255;
 
 /// Creates and deletes the volumes of a cluster that Quorate has built.
 pub(super) struct Volumes {
-    folder: RunFolder,
+    directory: RunDirectory,
     access: Access,
     /// The API servers to ask.
     masters: Vec<Ipv4Addr>,
@@ -55,10 +55,10 @@ pub(super) struct Volumes {
 }
 
 impl Volumes {
-    /// For the cluster that the run in `folder` builds or built.
-    pub(super) fn new(folder: &RunFolder, access: &Access, masters: Vec<Ipv4Addr>) -> Self {
+    /// For the cluster that the run in `directory` builds or built.
+    pub(super) fn new(directory: &RunDirectory, access: &Access, masters: Vec<Ipv4Addr>) -> Self {
         Self {
-            folder: folder.clone(),
+            directory: directory.clone(),
             access: access.clone(),
             masters,
             problems: RefCell::default(),
@@ -150,7 +150,7 @@ impl Volumes {
         if !try_on_machine(disk.add(&self.ssh(node), size(claim)?)).await? {
             return Ok(None);
         }
-        let values = context! { name, claim => Serde(claim), node, folder => disk.folder, provisioner => PROVISIONER };
+        let values = context! { name, claim => Serde(claim), node, directory => disk.directory, provisioner => PROVISIONER };
         let volume = render(include_str!("volume.yaml"), values)?;
         Ok(Some(serde_saphyr::from_str(&volume)?))
     }
@@ -170,8 +170,8 @@ impl Volumes {
     }
 
     fn ssh(&self, node: &str) -> Ssh {
-        let logins = self.folder.path().join("ssh");
-        Ssh::new(&probe::machine(node), &logins, &self.folder.sockets())
+        let logins = self.directory.path().join("ssh");
+        Ssh::new(&probe::machine(node), &logins, &self.directory.sockets())
     }
 }
 

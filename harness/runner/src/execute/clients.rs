@@ -65,9 +65,9 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
             if !testbed.scenario.cluster.disposable {
                 let entry = Entry::Writes {
                     application: spec.name.clone(),
-                    advice: spec.leftover(testbed.folder.run()),
+                    advice: spec.leftover(testbed.directory.run()),
                 };
-                testbed.folder.enter(&entry).map_err(broken)?;
+                testbed.directory.enter(&entry).map_err(broken)?;
             }
             applications.push(Rc::new(
                 Application::new(&spec.name, writers, &started.next, &testbed.recorder)
@@ -80,7 +80,7 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
             .borrow_mut()
             .extend(applications.iter().cloned());
         for application in applications {
-            let start = application.start(testbed.folder.path(), &span);
+            let start = application.start(testbed.directory.path(), &span);
             start.await.map_err(broken)?;
         }
         Ok(())
@@ -128,7 +128,7 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
         // Reports mention a failure, but it says nothing about the scenario.
         let _ = end(
             &span,
-            deleted.and_then(|()| testbed.folder.enter(&entry).map_err(broken)),
+            deleted.and_then(|()| testbed.directory.enter(&entry).map_err(broken)),
         );
     }
 }
@@ -243,15 +243,15 @@ async fn readers(
 }
 
 fn factory(testbed: &Testbed, spec: &ClientSpec) -> Result<Factory> {
-    let run = testbed.folder.run();
+    let run = testbed.directory.run();
     Ok(match &spec.kind {
         Kind::Database(database) => {
             let driver = database.driver(testbed.drivers).map_err(broken)?;
             (driver.factory)(database.clone(), spec.store(run))
         }
         Kind::Rust(factory) => factory.clone(),
-        Kind::Command(command, folder) => {
-            client::on_host(procedure::strict_on_host(testbed, command, folder)?)
+        Kind::Command(command, directory) => {
+            client::on_host(procedure::strict_on_host(testbed, command, directory)?)
         }
     })
 }

@@ -126,7 +126,7 @@ impl<'a> Execution<'a> {
         let testbed = self.testbed;
         clients::clean_up(testbed, self.applications).await;
         let finished = finally::run(testbed).boxed_local().await;
-        if let Err(error) = secrets::mask_again(&testbed.folder.path().join("logs")) {
+        if let Err(error) = secrets::mask_again(&testbed.directory.path().join("logs")) {
             tracing::warn!(%error, "the output of commands may have Secrets that they have created");
         }
         finished.and(test_namespace::clean_up(testbed).await)

@@ -39,7 +39,7 @@ pub(crate) struct Workloads {
     pub(crate) shared: Vec<RenderedPart>,
     /// The parts of the scenario's, which are removed at its end.
     pub(crate) own: Vec<RenderedPart>,
-    /// The folder with the `kubectl` that fits the cluster, if this host has one.
+    /// The directory with the `kubectl` that fits the cluster, if this host has one.
     pub(crate) binaries: Option<PathBuf>,
 }
 
@@ -54,7 +54,7 @@ impl Workloads {
         Ok(Self {
             shared: renderer.all(&scenario.cluster.workload).await?,
             own: renderer.all(&scenario.workload).await?,
-            binaries: kubernetes.and_then(|binaries| binaries.folder.clone()),
+            binaries: kubernetes.and_then(|binaries| binaries.directory.clone()),
         })
     }
 
@@ -144,14 +144,14 @@ impl Renderer<'_> {
         let read = |text: &str| manifest::rendered(text, part.namespace.as_deref());
         let manifest = match &part.source {
             WorkloadSource::Shipped(it) | WorkloadSource::Manifest(it) => it.clone(),
-            WorkloadSource::Kustomization(folder) => read(&self.kustomize(folder).await?)?,
+            WorkloadSource::Kustomization(directory) => read(&self.kustomize(directory).await?)?,
             WorkloadSource::Url(url) => read(&self.download(url).await?)?,
             WorkloadSource::Chart(chart) => read(&self.template(chart, part).await?)?,
             WorkloadSource::Command { .. } => Manifest::default(),
         };
         let content = match &part.source {
             WorkloadSource::Chart(chart) => self.identify(chart, part).await?,
-            WorkloadSource::Command { command, folder } => identify_command(command, folder),
+            WorkloadSource::Command { command, directory } => identify_command(command, directory),
             _ => manifest.text.clone(),
         };
         Ok(RenderedPart {
@@ -161,18 +161,18 @@ impl Renderer<'_> {
         })
     }
 
-    async fn kustomize(&self, folder: &Path) -> Result<String, Error> {
-        let binaries = self.kubernetes.and_then(|it| it.folder.as_deref());
-        self.print(kubectl(binaries).arg("kustomize").arg(folder))
+    async fn kustomize(&self, directory: &Path) -> Result<String, Error> {
+        let binaries = self.kubernetes.and_then(|it| it.directory.as_deref());
+        self.print(kubectl(binaries).arg("kustomize").arg(directory))
             .await
     }
 
     /// Kustomize downloads manifests, and knows the proxies and certificates of this host.
     async fn download(&self, url: &str) -> Result<String, Error> {
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let kustomization = json!({ "resources": [url] }).to_string();
-        std::fs::write(folder.path().join("kustomization.yaml"), kustomization)?;
-        self.kustomize(folder.path()).await
+        std::fs::write(directory.path().join("kustomization.yaml"), kustomization)?;
+        self.kustomize(directory.path()).await
     }
 
     async fn template(&self, chart: &Chart, part: &WorkloadPart) -> Result<String, Error> {
@@ -200,13 +200,13 @@ impl Renderer<'_> {
             add_files(values, &mut hash)?;
         }
         hash.update(chart.set.join("\n"));
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let mut files = Path::new(&chart.reference);
         if !files.is_absolute() {
             let pull = helm(Path::new("/dev/null"), part).args(["pull", "--destination"]);
-            let pull = pull.arg(folder.path()).args(chart_options(chart));
+            let pull = pull.arg(directory.path()).args(chart_options(chart));
             self.print(pull.args(["--", &chart.reference])).await?;
-            files = folder.path();
+            files = directory.path();
         }
         add_files(files, &mut hash)?;
         Ok(format!("{:x}", hash.finalize()))
@@ -218,16 +218,16 @@ impl Renderer<'_> {
     }
 }
 
-/// Identifies a command by its text, and by the files in its folder that it names.
-fn identify_command(command: &str, folder: &Path) -> String {
+/// Identifies a command by its text, and by the files in its directory that it names.
+fn identify_command(command: &str, directory: &Path) -> String {
     let words = command.split(|c: char| !c.is_alphanumeric() && !"./-_".contains(c));
     let files = words
         .filter(|it| !it.starts_with('/'))
-        .filter_map(|it| Source::open(&folder.join(it), folder).ok());
+        .filter_map(|it| Source::open(&directory.join(it), directory).ok());
     files.fold(command.to_owned(), |identity, file| identity + &file.text)
 }
 
-/// Adds the content of a file, or the names and the content of all files in a folder.
+/// Adds the content of a file, or the names and the content of all files in a directory.
 fn add_files(path: &Path, hash: &mut Sha256) -> std::io::Result<()> {
     if !path.is_dir() {
         hash.update(std::fs::read(path)?);
@@ -243,7 +243,7 @@ fn add_files(path: &Path, hash: &mut Sha256) -> std::io::Result<()> {
     Ok(())
 }
 
-/// `kubectl` on this host: the one in a folder, or else the user's.
+/// `kubectl` on this host: the one in a directory, or else the user's.
 pub(crate) fn kubectl(binaries: Option<&Path>) -> Command {
     Command::new(binaries.unwrap_or(Path::new("")).join("kubectl"))
 }

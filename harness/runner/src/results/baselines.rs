@@ -22,7 +22,7 @@ pub struct Baselines(Vec<(PathBuf, Baseline)>);
 
 impl Baselines {
     /// Reads them before the first run, so that one that is missing or invalid is reported at once. `path` is a
-    /// file, or a folder with a file `SCENARIO.yaml` for each scenario.
+    /// file, or a directory with a file `SCENARIO.yaml` for each scenario.
     pub fn read(scenarios: &[Scenario], path: Option<&Path>) -> Result<Self, String> {
         let Some(path) = path else {
             return Ok(Self::default());
@@ -30,7 +30,7 @@ impl Baselines {
         if scenarios.len() > 1 && !path.is_dir() {
             return Err(Problem::new(
                 format!(
-                    "several scenarios need a folder of baselines, and {} is none",
+                    "several scenarios need a directory of baselines, and {} is none",
                     path.display()
                 ),
                 "run them with `-n 5 --fresh`, which prints the command that creates one",
@@ -103,11 +103,11 @@ impl Baselines {
 
 /// Appends a comparison to a run's event log, and rewrites the run's reports.
 fn add_to_run(comparison: &Comparison, run: &mut Finished) -> Result<(), Box<dyn Error>> {
-    let path = run.folder.join(EVENTS);
+    let path = run.directory.join(EVENTS);
     if let Some(end) = log::read(&path)?.events.last() {
         let comparison = comparison.clone();
         record::append(&path, end, EventKind::Compared { comparison })?;
     }
-    *run = Finished::write_reports(&run.folder)?;
+    *run = Finished::write_reports(&run.directory)?;
     Ok(())
 }

@@ -24,8 +24,8 @@ pub enum Conclusion {
         verdict: Verdict,
         /// The reason for that.
         reason: String,
-        /// Its folder.
-        folder: PathBuf,
+        /// Its directory.
+        directory: PathBuf,
     },
 }
 
@@ -44,13 +44,13 @@ impl Conclusion {
             Some(run) if run.summary.counts_as() != Verdict::Passed => Self::NotPassed {
                 verdict: run.summary.counts_as(),
                 reason: run.summary.counts_because(),
-                folder: run.folder.clone(),
+                directory: run.directory.clone(),
             },
             _ if comparisons.iter().any(Comparison::regressed) => Self::Regressed,
             Some(run) if !mismatches.is_empty() => Self::NotPassed {
                 verdict: Verdict::Broken,
                 reason: mismatches.join("; "),
-                folder: run.folder.clone(),
+                directory: run.directory.clone(),
             },
             _ => Self::Passed,
         }

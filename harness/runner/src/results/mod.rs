@@ -23,7 +23,7 @@ use crate::cluster::HeldCluster;
 #[derive(Debug)]
 pub struct Finished {
     /// The run's directory.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// The run's verdict and metrics.
     pub summary: Summary,
 }
@@ -41,40 +41,40 @@ impl Finished {
         cluster: &mut Option<HeldCluster>,
         terminal: Terminal,
     ) -> Result<Self, String> {
-        let folder = session.path().to_owned();
+        let directory = session.path().to_owned();
         let terminal = terminal.follow(&session.recorder);
         *cluster = session.run(cluster.take()).boxed_local().await;
-        let finished = Self::write_reports(&folder)
+        let finished = Self::write_reports(&directory)
             .map_err(|error| format!("cannot write the report: {error}"));
         match terminal.await {
-            Ok(mut terminal) => terminal.conclude(&folder),
+            Ok(mut terminal) => terminal.conclude(&directory),
             Err(error) => tracing::warn!(%error, "the terminal ended early"),
         }
         finished
     }
 
     /// Reads the event log in a run's directory. Fails if the log is missing or damaged.
-    pub fn read(folder: &Path) -> Result<Self, Box<dyn Error>> {
+    pub fn read(directory: &Path) -> Result<Self, Box<dyn Error>> {
         Ok(Self {
-            folder: folder.to_owned(),
-            summary: Summary::of(&log::read(&folder.join(EVENTS))?.events),
+            directory: directory.to_owned(),
+            summary: Summary::of(&log::read(&directory.join(EVENTS))?.events),
         })
     }
 
     /// The run's report as Markdown. Fails if the event log can no longer be read.
     pub fn markdown(&self) -> Result<String, Box<dyn Error>> {
-        let log = log::read(&self.folder.join(EVENTS))?;
-        Ok(markdown::markdown(&log, Some(&self.folder)))
+        let log = log::read(&self.directory.join(EVENTS))?;
+        Ok(markdown::markdown(&log, Some(&self.directory)))
     }
 
     /// Writes the JSON and HTML reports into a run's directory.
-    fn write_reports(folder: &Path) -> Result<Self, Box<dyn Error>> {
-        let log = log::read(&folder.join(EVENTS))?;
+    fn write_reports(directory: &Path) -> Result<Self, Box<dyn Error>> {
+        let log = log::read(&directory.join(EVENTS))?;
         let summary = Summary::of(&log.events);
-        json::write(&summary, std::fs::File::create(folder.join("report.json"))?)?;
-        std::fs::write(folder.join(PAGE), html::html(&log)?)?;
+        json::write(&summary, std::fs::File::create(directory.join("report.json"))?)?;
+        std::fs::write(directory.join(PAGE), html::html(&log)?)?;
         Ok(Self {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             summary,
         })
     }

@@ -1,4 +1,4 @@
-//! The folders of runs, and what is in them. Each has a ledger: the run records there what it is
+//! The directories of runs, and what is in them. Each has a ledger: the run records there what it is
 //! about to create, so that everything can always be removed.
 
 pub mod retention;
@@ -27,12 +27,12 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) const LEDGER: &str = "ledger.jsonl";
 const LOCK: &str = "lock";
-/// An empty file in the folder of a run that `cargo test` has started.
+/// An empty file in the directory of a run that `cargo test` has started.
 const TEST: &str = "test";
 /// When a run started, at the beginning of its id.
 const STARTED: &str = "%Y%m%d-%H%M%S";
 
-/// An entry of the ledger: something that a run creates outside of its folder, or what became of
+/// An entry of the ledger: something that a run creates outside of its directory, or what became of
 /// it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
@@ -40,8 +40,8 @@ const STARTED: &str = "%Y%m%d-%H%M%S";
 pub enum Entry {
     /// Machines and their network.
     Machines { provider: String },
-    /// The folder of the run's sockets: see `RunFolder::sockets`.
-    #[serde(rename = "folder")]
+    /// The directory of the run's sockets: see `RunDirectory::sockets`.
+    #[serde(rename = "directory")]
     Sockets,
     /// The lock on the machines of a cluster that somebody else built, by its cluster file. The ids
     /// tell the machines of Vagrant from later ones with the same names.
@@ -79,7 +79,7 @@ pub enum Entry {
     Removed,
 }
 
-/// Why a run's folder, or something in its ledger, cannot be used or removed.
+/// Why a run's directory, or something in its ledger, cannot be used or removed.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct StoreError(String);
@@ -97,9 +97,9 @@ impl StoreError {
     }
 }
 
-/// The folder of a run.
+/// The directory of a run.
 #[derive(Debug, Clone)]
-pub struct RunFolder {
+pub struct RunDirectory {
     path: PathBuf,
     run: String,
 }
@@ -126,8 +126,8 @@ named! {
     }
 }
 
-impl RunFolder {
-    /// Creates the folder of a new run and locks it.
+impl RunDirectory {
+    /// Creates the directory of a new run and locks it.
     pub fn create() -> Result<(Self, RunLock), StoreError> {
         let create = |path: &Path, recursive| {
             std::fs::DirBuilder::new()
@@ -136,7 +136,7 @@ impl RunFolder {
                 .create(path)
         };
         create(&runs(), true).map_err(StoreError::file(&runs()))?;
-        let folder = loop {
+        let directory = loop {
             let started = Timestamp::now().strftime(STARTED);
             let run = format!("{started}-{:04x}", rand::random::<u16>());
             let path = runs().join(&run);
@@ -155,13 +155,13 @@ impl RunFolder {
             "rendered",
             "machines",
         ] {
-            let path = folder.path.join(name);
+            let path = directory.path.join(name);
             create(&path, false).map_err(StoreError::file(&path))?;
         }
-        let lock = folder.lock_file(LOCK)?;
+        let lock = directory.lock_file(LOCK)?;
         // `quorate runs --machines` may hold the lock for a moment.
-        lock.lock().map_err(StoreError::file(&folder.path))?;
-        Ok((folder, RunLock { _lock: lock }))
+        lock.lock().map_err(StoreError::file(&directory.path))?;
+        Ok((directory, RunLock { _lock: lock }))
     }
 
     /// All runs on this host, oldest first.
@@ -169,21 +169,21 @@ impl RunFolder {
         Self::all_in(&runs())
     }
 
-    /// All runs in a folder, oldest first.
+    /// All runs in a directory, oldest first.
     pub(crate) fn all_in(path: &Path) -> Result<Vec<Self>, StoreError> {
         trust::check([path]).map_err(StoreError)?;
         let entries = match std::fs::read_dir(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(StoreError::file(path))?,
         };
-        let folders = entries.flatten().filter(|entry| entry.path().is_dir());
-        let folder = |entry: DirEntry| Self {
+        let directories = entries.flatten().filter(|entry| entry.path().is_dir());
+        let directory = |entry: DirEntry| Self {
             run: entry.file_name().to_string_lossy().into(),
             path: entry.path(),
         };
-        let mut folders: Vec<Self> = folders.map(folder).collect();
-        folders.sort_by(|one, other| one.run.cmp(&other.run));
-        Ok(folders)
+        let mut directories: Vec<Self> = directories.map(directory).collect();
+        directories.sort_by(|one, other| one.run.cmp(&other.run));
+        Ok(directories)
     }
 
     /// Where it is.
@@ -196,7 +196,7 @@ impl RunFolder {
         &self.run
     }
 
-    /// The folder of the run's ssh sockets, which need a short path.
+    /// The directory of the run's ssh sockets, which need a short path.
     pub(crate) fn sockets(&self) -> PathBuf {
         PathBuf::from("/tmp").join(site::prefix(&self.run))
     }
@@ -215,7 +215,7 @@ impl RunFolder {
         names
     }
 
-    /// The folder of the cluster's credentials.
+    /// The directory of the cluster's credentials.
     pub(crate) fn credentials(&self) -> PathBuf {
         self.path.join("credentials")
     }
@@ -225,7 +225,7 @@ impl RunFolder {
         self.credentials().join("cluster.yaml")
     }
 
-    /// Creates the folder of the run's ssh sockets, which is in the ledger before it exists.
+    /// Creates the directory of the run's ssh sockets, which is in the ledger before it exists.
     pub(crate) fn create_sockets(&self) -> Result<(), StoreError> {
         let path = self.sockets();
         self.enter(&Entry::Sockets)?;
@@ -233,7 +233,7 @@ impl RunFolder {
         created.map_err(StoreError::file(&path))
     }
 
-    /// Creates that folder again if a reboot of the host has removed it.
+    /// Creates that directory again if a reboot of the host has removed it.
     pub(crate) fn restore_sockets(&self) -> Result<(), StoreError> {
         let path = self.sockets();
         let created = std::fs::DirBuilder::new()
@@ -245,7 +245,7 @@ impl RunFolder {
         trust::check([path.as_path()]).map_err(StoreError)
     }
 
-    /// When the run started. None if this is not the folder of a run.
+    /// When the run started. None if this is not the directory of a run.
     pub fn started(&self) -> Option<Timestamp> {
         let (started, _) = self.run.rsplit_once('-')?;
         TimeZone::UTC
@@ -295,10 +295,10 @@ impl RunFolder {
     /// Returns a tracker that starts with `faults` and writes every change to the ledger, so that
     /// `quorate clean` can revert the faults of a killed run.
     pub(crate) fn fault_tracker(&self, faults: Vec<(MachineName, FaultAction)>) -> FaultTracker {
-        let folder = self.clone();
+        let directory = self.clone();
         FaultTracker::saved(faults, move |faults| {
             let active = faults.to_vec();
-            let entered = folder.enter(&Entry::Faults { active });
+            let entered = directory.enter(&Entry::Faults { active });
             entered.map_err(|error| error.to_string())
         })
     }
@@ -376,7 +376,7 @@ impl RunFolder {
                     remains.extend(found.await.map_err(|error| self.machines(&error))?);
                 }
                 Entry::Sockets if self.sockets().exists() => {
-                    remains.push(format!("folder {}", self.sockets().display()));
+                    remains.push(format!("directory {}", self.sockets().display()));
                 }
                 Entry::Locked { file, .. } => {
                     remains.push(format!("the lock of the cluster of {}", file.display()));
@@ -409,7 +409,7 @@ impl RunFolder {
         self.try_lock(LOCK)
     }
 
-    /// The same for any lock in the run's folder.
+    /// The same for any lock in the run's directory.
     pub(crate) fn try_lock(&self, name: &str) -> Result<Option<RunLock>, StoreError> {
         let lock = self.lock_file(name)?;
         match lock.try_lock() {
@@ -419,8 +419,8 @@ impl RunFolder {
         }
     }
 
-    /// Deletes the run's folder if the run has ended and left nothing behind. Returns whether the
-    /// folder was deleted.
+    /// Deletes the run's directory if the run has ended and left nothing behind. Returns whether the
+    /// directory was deleted.
     pub(crate) fn delete(&self) -> Result<bool, StoreError> {
         // `quorate runs --machines` reports runs that cannot be locked, and damaged ledgers.
         let Ok(Some(_lock)) = self.hold() else {
@@ -428,7 +428,7 @@ impl RunFolder {
         };
         let is_clean = self.ledger().is_ok_and(|ledger| ledger.is_empty());
         if is_clean {
-            remove_folder(&self.path)?;
+            remove_directory(&self.path)?;
         }
         Ok(is_clean)
     }
@@ -516,13 +516,13 @@ pub(crate) fn undeleted_writes(ledger: &[Entry]) -> Vec<String> {
     undeleted.into_values().cloned().collect()
 }
 
-/// The folder that contains the folders of all runs.
+/// The directory that contains the directories of all runs.
 pub fn runs() -> PathBuf {
     paths::state().join("runs")
 }
 
-/// Removes a folder if it exists.
-pub(crate) fn remove_folder(path: &Path) -> Result<(), StoreError> {
+/// Removes a directory if it exists.
+pub(crate) fn remove_directory(path: &Path) -> Result<(), StoreError> {
     match std::fs::remove_dir_all(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.map_err(StoreError::file(path)),
@@ -538,8 +538,8 @@ mod tests {
 
     use super::*;
 
-    fn folder() -> (tempfile::TempDir, RunFolder) {
-        let temp = trust::private_folder();
+    fn directory() -> (tempfile::TempDir, RunDirectory) {
+        let temp = trust::private_directory();
         let run = temp
             .path()
             .file_name()
@@ -548,12 +548,12 @@ mod tests {
             .unwrap()
             .trim_start_matches('.')
             .to_owned();
-        let folder = RunFolder {
+        let directory = RunDirectory {
             path: temp.path().join(&run),
             run,
         };
-        std::fs::create_dir(folder.path()).unwrap();
-        (temp, folder)
+        std::fs::create_dir(directory.path()).unwrap();
+        (temp, directory)
     }
 
     fn machines() -> Entry {
@@ -562,53 +562,53 @@ mod tests {
         }
     }
 
-    fn append(folder: &RunFolder, text: &str) {
+    fn append(directory: &RunDirectory, text: &str) {
         let mut file = File::options()
             .create(true)
             .append(true)
-            .open(folder.path().join(LEDGER))
+            .open(directory.path().join(LEDGER))
             .unwrap();
         file.write_all(text.as_bytes()).unwrap();
     }
 
     #[test]
     fn a_ledger_lists_everything_since_the_last_removal() {
-        let (_temp, folder) = folder();
-        assert_eq!(folder.ledger().unwrap(), []);
+        let (_temp, directory) = directory();
+        assert_eq!(directory.ledger().unwrap(), []);
         for entry in [&Entry::Sockets, &machines()] {
-            folder.enter(entry).unwrap();
+            directory.enter(entry).unwrap();
         }
-        assert_eq!(folder.ledger().unwrap(), [Entry::Sockets, machines()]);
-        folder.enter(&Entry::Removed).unwrap();
-        assert_eq!(folder.ledger().unwrap(), []);
-        folder.enter(&machines()).unwrap();
-        assert_eq!(folder.ledger().unwrap(), [machines()]);
+        assert_eq!(directory.ledger().unwrap(), [Entry::Sockets, machines()]);
+        directory.enter(&Entry::Removed).unwrap();
+        assert_eq!(directory.ledger().unwrap(), []);
+        directory.enter(&machines()).unwrap();
+        assert_eq!(directory.ledger().unwrap(), [machines()]);
     }
 
     #[tokio::test]
     async fn credentials_are_removed_even_if_attaching_failed() {
-        let (_temp, folder) = folder();
-        std::fs::create_dir(folder.credentials()).unwrap();
-        folder.remove().await.unwrap();
-        assert!(!folder.credentials().exists());
+        let (_temp, directory) = directory();
+        std::fs::create_dir(directory.credentials()).unwrap();
+        directory.remove().await.unwrap();
+        assert!(!directory.credentials().exists());
     }
 
     #[test]
     fn an_incomplete_last_line_is_ignored_and_overwritten() {
-        let (_temp, folder) = folder();
-        folder.enter(&machines()).unwrap();
-        append(&folder, r#"{"kind":"rem"#);
-        assert_eq!(folder.ledger().unwrap(), [machines()]);
-        folder.enter(&Entry::Removed).unwrap();
-        assert_eq!(folder.ledger().unwrap(), []);
+        let (_temp, directory) = directory();
+        directory.enter(&machines()).unwrap();
+        append(&directory, r#"{"kind":"rem"#);
+        assert_eq!(directory.ledger().unwrap(), [machines()]);
+        directory.enter(&Entry::Removed).unwrap();
+        assert_eq!(directory.ledger().unwrap(), []);
     }
 
     #[test]
     fn a_damaged_line_is_an_error_with_its_file_and_line() {
-        let (_temp, folder) = folder();
-        folder.enter(&machines()).unwrap();
-        append(&folder, "{\"kind\":\"spaceship\"}\n");
-        for error in [folder.ledger().unwrap_err(), folder.owner().unwrap_err()] {
+        let (_temp, directory) = directory();
+        directory.enter(&machines()).unwrap();
+        append(&directory, "{\"kind\":\"spaceship\"}\n");
+        for error in [directory.ledger().unwrap_err(), directory.owner().unwrap_err()] {
             let text = error.to_string();
             assert!(
                 text.contains("ledger.jsonl is damaged") && text.contains("at line 2"),
@@ -619,17 +619,17 @@ mod tests {
 
     #[test]
     fn a_run_is_alive_while_it_is_locked() {
-        let (_temp, folder) = folder();
-        folder.enter(&machines()).unwrap();
-        let alive = folder.hold().unwrap().unwrap();
-        assert_eq!(folder.owner().unwrap(), Owner::Alive);
+        let (_temp, directory) = directory();
+        directory.enter(&machines()).unwrap();
+        let alive = directory.hold().unwrap().unwrap();
+        assert_eq!(directory.owner().unwrap(), Owner::Alive);
         drop(alive);
-        assert_eq!(folder.owner().unwrap(), Owner::Orphaned);
+        assert_eq!(directory.owner().unwrap(), Owner::Orphaned);
     }
 
     #[test]
     fn the_last_entry_decides_who_owns_an_ended_run() {
-        let (_temp, folder) = folder();
+        let (_temp, directory) = directory();
         let states = [
             (None, Owner::Nothing),
             (Some(machines()), Owner::Orphaned),
@@ -646,14 +646,14 @@ mod tests {
             (Some(Entry::Removed), Owner::Nothing),
         ];
         for (entry, expected) in states {
-            entry.iter().for_each(|entry| folder.enter(entry).unwrap());
-            assert_eq!(folder.owner().unwrap(), expected, "after {entry:?}");
+            entry.iter().for_each(|entry| directory.enter(entry).unwrap());
+            assert_eq!(directory.owner().unwrap(), expected, "after {entry:?}");
         }
     }
 
     #[tokio::test]
     async fn only_the_latest_list_of_active_faults_counts() {
-        let (_temp, folder) = folder();
+        let (_temp, directory) = directory();
         for verbs in [
             vec![action("kill")],
             vec![action("kill"), action("pause")],
@@ -663,23 +663,23 @@ mod tests {
                 .into_iter()
                 .map(|verb| (MachineName("master1".into()), verb))
                 .collect();
-            folder.enter(&Entry::Faults { active }).unwrap();
+            directory.enter(&Entry::Faults { active }).unwrap();
         }
         assert_eq!(
-            folder.remains().await.unwrap(),
+            directory.remains().await.unwrap(),
             ["active fault: pause master1"]
         );
     }
 
     #[tokio::test]
     async fn a_run_in_progress_is_not_removed() {
-        let (_temp, folder) = folder();
-        let sockets = folder.sockets();
+        let (_temp, directory) = directory();
+        let sockets = directory.sockets();
         std::fs::create_dir(&sockets).unwrap();
-        folder.enter(&Entry::Sockets).unwrap();
-        let alive = folder.hold().unwrap();
+        directory.enter(&Entry::Sockets).unwrap();
+        let alive = directory.hold().unwrap();
         assert!(
-            folder
+            directory
                 .remove_orphan()
                 .await
                 .unwrap_err()
@@ -688,47 +688,47 @@ mod tests {
         );
         assert!(sockets.exists());
         assert_eq!(
-            folder.remains().await.unwrap(),
-            [format!("folder {}", sockets.display())]
+            directory.remains().await.unwrap(),
+            [format!("directory {}", sockets.display())]
         );
         drop(alive);
         std::fs::remove_dir(sockets).unwrap();
     }
 
     #[tokio::test]
-    async fn a_folder_that_no_run_creates_is_not_removed() {
-        let (temp, folder) = folder();
+    async fn a_directory_that_no_run_creates_is_not_removed() {
+        let (temp, directory) = directory();
         let precious = temp.path().join("precious");
         std::fs::create_dir(&precious).unwrap();
         append(
-            &folder,
-            &format!("{{\"kind\":\"folder\",\"path\":{precious:?}}}\n"),
+            &directory,
+            &format!("{{\"kind\":\"directory\",\"path\":{precious:?}}}\n"),
         );
-        assert_eq!(folder.ledger().unwrap(), [Entry::Sockets]);
-        folder.remove_orphan().await.unwrap();
-        assert_eq!(folder.owner().unwrap(), Owner::Nothing);
+        assert_eq!(directory.ledger().unwrap(), [Entry::Sockets]);
+        directory.remove_orphan().await.unwrap();
+        assert_eq!(directory.owner().unwrap(), Owner::Nothing);
         assert!(precious.exists());
     }
 
     #[tokio::test]
-    async fn folders_that_other_users_can_write_to_are_not_read_locked_or_removed() {
-        let (temp, folder) = folder();
-        folder.enter(&machines()).unwrap();
-        let ledger = folder.path().join(LEDGER);
+    async fn directories_that_other_users_can_write_to_are_not_read_locked_or_removed() {
+        let (temp, directory) = directory();
+        directory.enter(&machines()).unwrap();
+        let ledger = directory.path().join(LEDGER);
         let mode = |path: &Path, mode| {
             std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
         };
-        for open in [temp.path(), folder.path(), &ledger] {
+        for open in [temp.path(), directory.path(), &ledger] {
             mode(temp.path(), 0o755);
-            mode(folder.path(), 0o755);
+            mode(directory.path(), 0o755);
             mode(&ledger, 0o644);
-            assert_eq!(folder.owner().unwrap(), Owner::Orphaned);
+            assert_eq!(directory.owner().unwrap(), Owner::Orphaned);
             mode(open, 0o777);
-            std::fs::remove_file(folder.path().join(LOCK)).unwrap();
+            std::fs::remove_file(directory.path().join(LOCK)).unwrap();
             for error in [
-                folder.owner().unwrap_err(),
-                folder.ledger().unwrap_err(),
-                folder.remove_orphan().await.unwrap_err(),
+                directory.owner().unwrap_err(),
+                directory.ledger().unwrap_err(),
+                directory.remove_orphan().await.unwrap_err(),
             ] {
                 assert!(
                     error
@@ -737,10 +737,10 @@ mod tests {
                     "{error}"
                 );
             }
-            assert!(!folder.path().join(LOCK).exists());
+            assert!(!directory.path().join(LOCK).exists());
         }
-        assert!(RunFolder::all_in(temp.path()).is_ok());
+        assert!(RunDirectory::all_in(temp.path()).is_ok());
         mode(temp.path(), 0o777);
-        assert!(RunFolder::all_in(temp.path()).is_err());
+        assert!(RunDirectory::all_in(temp.path()).is_err());
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use quorate_syntax::size::parse_size;
 
-use super::{RunFolder, StoreError, runs};
+use super::{RunDirectory, StoreError, runs};
 
 /// The default limit for the age of a run, as [`age`] reads it.
 const AGE: &str = "90d";
@@ -37,7 +37,7 @@ impl Retention {
         })
     }
 
-    /// Deletes the other runs, unless their folders are `needed`. Returns a sentence for each.
+    /// Deletes the other runs, unless their directories are `needed`. Returns a sentence for each.
     pub fn apply(self, needed: &[PathBuf]) -> Result<Vec<String>, StoreError> {
         tidy_in(&runs(), self.age, self.size, needed, Timestamp::now())
     }
@@ -83,14 +83,14 @@ fn tidy_in(
     needed: &[PathBuf],
     now: Timestamp,
 ) -> Result<Vec<String>, StoreError> {
-    let mut folders = RunFolder::all_in(runs)?;
+    let mut directories = RunDirectory::all_in(runs)?;
     let mut total = size_of(runs);
-    folders.pop();
-    folders.retain(|folder| !needed.iter().any(|it| it == folder.path()));
+    directories.pop();
+    directories.retain(|directory| !needed.iter().any(|it| it == directory.path()));
     let mut deleted = Vec::new();
-    for folder in folders {
-        // Somebody else may have put a folder here.
-        let Some(started) = folder.started() else {
+    for directory in directories {
+        // Somebody else may have put a directory here.
+        let Some(started) = directory.started() else {
             continue;
         };
         let reason = match Duration::try_from(now.duration_since(started)) {
@@ -98,12 +98,12 @@ fn tidy_in(
             _ if total > size => "over the size limit",
             _ => continue,
         };
-        let own = size_of(folder.path());
-        if folder.delete()? {
+        let own = size_of(directory.path());
+        if directory.delete()? {
             total -= own;
             deleted.push(format!(
                 "deleted run {} ({} KiB): {reason}",
-                folder.run(),
+                directory.run(),
                 own / 1024
             ));
         }
@@ -111,9 +111,9 @@ fn tidy_in(
     Ok(deleted)
 }
 
-/// The size of all readable files in a folder and its subfolders.
-fn size_of(folder: &Path) -> u64 {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+/// The size of all readable files in a directory and its subdirectories.
+fn size_of(directory: &Path) -> u64 {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => size_of(&entry.path()),
         metadata => metadata.map_or(0, |metadata| metadata.len()),

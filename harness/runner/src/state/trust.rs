@@ -1,4 +1,4 @@
-//! Protects against run folders that another user has prepared. A ledger lists what to remove, and
+//! Protects against run directories that another user has prepared. A ledger lists what to remove, and
 //! a Vagrantfile is code, so Quorate uses them only if no one except its own user and root can have
 //! written them.
 
@@ -28,12 +28,12 @@ pub(crate) fn check<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Result<(),
 }
 
 /// Why a path with this owner and mode is not trusted. Nobody else can write inside a `private`
-/// folder.
+/// directory.
 fn distrust(path: &Path, owner: u32, mode: u32, me: u32, private: bool) -> Option<Problem> {
     const DANGER: &str = "who could make Quorate run or delete anything";
     let path = path.display();
     if owner != me && owner != 0 {
-        let fix = "run this command as that user, or set QUORATE_STATE to your own folder";
+        let fix = "run this command as that user, or set QUORATE_STATE to your own directory";
         return Some(Problem::new(
             format!("{path} belongs to another user (id {owner}), {DANGER}"),
             fix,
@@ -44,14 +44,14 @@ fn distrust(path: &Path, owner: u32, mode: u32, me: u32, private: bool) -> Optio
         .then(|| Problem::new(format!("{path} is writable by other users, {DANGER}"), fix))
 }
 
-/// A temporary folder that only this user can open, whatever the umask.
+/// A temporary directory that only this user can open, whatever the umask.
 #[cfg(test)]
-pub(crate) fn private_folder() -> tempfile::TempDir {
+pub(crate) fn private_directory() -> tempfile::TempDir {
     let only_me = std::os::unix::fs::PermissionsExt::from_mode(0o700);
     tempfile::Builder::new()
         .permissions(only_me)
         .tempdir()
-        .expect("a temporary folder can be created")
+        .expect("a temporary directory can be created")
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
 use crate::render::Workloads;
-use crate::state::{OwnedObjects, RunFolder};
+use crate::state::{OwnedObjects, RunDirectory};
 
 /// How long [`Testbed::list`] waits for an answer.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -35,8 +35,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 /// because a stage that fails or is interrupted returns nothing.
 pub(crate) struct Testbed {
     pub(crate) scenario: Scenario,
-    /// The folder of this run.
-    pub(crate) folder: RunFolder,
+    /// The directory of this run.
+    pub(crate) directory: RunDirectory,
     /// Present if the cluster is that of `quorate up`.
     pub(crate) standing: Option<StandingCluster>,
     pub(crate) access: Access,
@@ -73,8 +73,8 @@ pub(crate) enum ClusterCondition {
 
 /// What a run must know about the cluster of `quorate up`.
 pub(crate) struct StandingCluster {
-    /// The folder of the run that built it.
-    pub(crate) folder: RunFolder,
+    /// The directory of the run that built it.
+    pub(crate) directory: RunDirectory,
     /// The objects that `quorate up` has installed.
     pub(crate) objects: Vec<Object>,
 }
@@ -85,11 +85,11 @@ impl Testbed {
         self.condition.get() != ClusterCondition::Unchecked
     }
 
-    /// The folder whose ledger lists the run's objects, unless they go with the machines.
-    pub(crate) fn ledger(&self) -> Option<&RunFolder> {
+    /// The directory whose ledger lists the run's objects, unless they go with the machines.
+    pub(crate) fn ledger(&self) -> Option<&RunDirectory> {
         match &self.standing {
-            Some(standing) => Some(&standing.folder),
-            None => (!self.fleet.cluster().disposable).then_some(&self.folder),
+            Some(standing) => Some(&standing.directory),
+            None => (!self.fleet.cluster().disposable).then_some(&self.directory),
         }
     }
 

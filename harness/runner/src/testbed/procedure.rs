@@ -87,7 +87,7 @@ async fn run_on(
         .recorder
         .log_file(&log, FileRole::Log, machine.map(MachineName::as_str));
     let mut command = command
-        .log(testbed.folder.path().join(log))
+        .log(testbed.directory.path().join(log))
         .deadline(testbed.fleet.timeout(procedure.within));
     if testbed.scenario.steps_from.has_console() {
         command = command.on_line(|line| _ = writeln!(output::stderr(), "{line}"));
@@ -130,20 +130,20 @@ fn shell(
     on: Option<&MachineName>,
 ) -> Result<Command> {
     let title = command::title(command);
-    let folder = testbed.scenario.folder();
+    let directory = testbed.scenario.directory();
     let Some(machine) = on else {
-        return Ok(bash(&strictness.script(command), folder, &variables(testbed)?).label(title));
+        return Ok(bash(&strictness.script(command), directory, &variables(testbed)?).label(title));
     };
-    let script = testbed.exports(machine) + &on_machine(command, strictness, folder)?;
+    let script = testbed.exports(machine) + &on_machine(command, strictness, directory)?;
     let session = testbed.fleet.ssh(machine).map_err(broken)?;
     Ok(session
         .script(&script, &[])
         .label(format!("{title} on {machine}")))
 }
 
-/// What a machine gets for a command whose files are in this folder.
-fn on_machine(command: &str, strictness: Strictness, folder: &Path) -> Result<String> {
-    let files = command::files(command, folder).map_err(broken)?;
+/// What a machine gets for a command whose files are in this directory.
+fn on_machine(command: &str, strictness: Strictness, directory: &Path) -> Result<String> {
+    let files = command::files(command, directory).map_err(broken)?;
     for text in files.values() {
         quorate_model::secret::learn(text);
     }
@@ -160,17 +160,17 @@ pub(crate) fn strict(
 }
 
 /// Bash commands for this host that stop at the first error, and have the variables of a procedure.
-pub(crate) fn strict_on_host(testbed: &Testbed, command: &str, folder: &Path) -> Result<Command> {
-    let shell = bash(&command::strict(command), folder, &variables(testbed)?);
+pub(crate) fn strict_on_host(testbed: &Testbed, command: &str, directory: &Path) -> Result<Command> {
+    let shell = bash(&command::strict(command), directory, &variables(testbed)?);
     Ok(shell.label(command::title(command)))
 }
 
-fn bash(text: &str, folder: &Path, variables: &[(String, String)]) -> Command {
+fn bash(text: &str, directory: &Path, variables: &[(String, String)]) -> Command {
     // If the text were an argument, a `pgrep --full` in it would find this shell.
     Command::new("bash")
         .args(["-c", r#"eval "unset QUORATE_TEXT; $QUORATE_TEXT""#])
         .envs([("QUORATE_TEXT".to_owned(), text.to_owned())])
-        .dir(Path::new(".").join(folder))
+        .dir(Path::new(".").join(directory))
         .envs(variables.iter().cloned())
         .kill_leftovers()
 }
@@ -261,14 +261,14 @@ mod tests {
 
     /// Runs a procedure with a real shell, which gets the same text as one on a machine.
     fn verdict(procedure: &Procedure) -> Verdict {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("script.sh"), "exit \"$1\"\n").unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("script.sh"), "exit \"$1\"\n").unwrap();
         std::fs::write(
-            folder.path().join("strict.sh"),
+            directory.path().join("strict.sh"),
             "#!/bin/sh -e\nfalse\ntrue\n",
         )
         .unwrap();
-        let script = on_machine(&procedure.command, Strictness::of(procedure), folder.path());
+        let script = on_machine(&procedure.command, Strictness::of(procedure), directory.path());
         let shell = bash(&script.unwrap(), Path::new(""), &[]).env("LC_ALL", "C");
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
         judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
@@ -325,11 +325,11 @@ mod tests {
 
     #[test]
     fn a_machine_removes_the_files_of_a_command_and_does_not_wait_for_its_helpers() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("a.txt"), "").unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("a.txt"), "").unwrap();
         // This helper ends when it loses its output.
         let command = "while echo; do sleep 0.5; done &\nrealpath ./a.txt";
-        let script = on_machine(command, Strictness::On, folder.path());
+        let script = on_machine(command, Strictness::On, directory.path());
         // Like ssh, this waits for the end of the output.
         let shell = Command::new("bash").stdin(script.unwrap());
         let output = shell.run(&CancellationToken::new()).unwrap();

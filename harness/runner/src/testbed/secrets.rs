@@ -78,8 +78,8 @@ async fn watch(api: Api<Secret>) {
 }
 
 /// Masks the output of commands again. It may have Secrets that Quorate has read only since.
-pub(crate) fn mask_again(folder: &Path) -> io::Result<()> {
-    for entry in folder.read_dir()? {
+pub(crate) fn mask_again(directory: &Path) -> io::Result<()> {
+    for entry in directory.read_dir()? {
         let path = entry?.path();
         if path.extension().is_some_and(|it| it == "log") {
             let text = String::from_utf8_lossy(&std::fs::read(&path)?).into_owned();

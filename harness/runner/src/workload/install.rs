@@ -138,7 +138,7 @@ impl<'a> Installer<'a> {
         }
         let command = match &part.source {
             WorkloadSource::Chart(chart) => self.helm_install(chart, part),
-            WorkloadSource::Command { command, folder } => self.shell(command, folder)?,
+            WorkloadSource::Command { command, directory } => self.shell(command, directory)?,
             _ => {
                 let namespace = part.namespace.as_deref();
                 let report = |error: &ProcessError| span.progress(error.to_string());
@@ -150,13 +150,13 @@ impl<'a> Installer<'a> {
         let log = format!("logs/{name}.log");
         self.testbed.recorder.log_file(&log, FileRole::Log, None);
         let command = command
-            .log(self.testbed.folder.path().join(log))
+            .log(self.testbed.directory.path().join(log))
             .deadline(Duration::MAX);
         self.run(command).await.map(drop)
     }
 
     /// What a chart would install in this cluster, including its hooks. This creates the definitions
-    /// in its folder `crds`, because Helm cannot check their objects otherwise.
+    /// in its directory `crds`, because Helm cannot check their objects otherwise.
     pub(super) async fn dry_run(&self, chart: &Chart, rendered: &RenderedPart) -> Result<Manifest> {
         let RenderedPart { part, manifest, .. } = rendered;
         let files = manifest.text.split("\n# Source: ").skip(1);
@@ -291,11 +291,11 @@ impl<'a> Installer<'a> {
             .label("helm install")
     }
 
-    fn shell(&self, command: &str, folder: &Path) -> Result<Command> {
+    fn shell(&self, command: &str, directory: &Path) -> Result<Command> {
         let inherited = std::env::var_os("PATH").unwrap_or_default();
         let path = std::env::split_paths(&inherited).chain(self.testbed.workloads.binaries.clone());
         let path = std::env::join_paths(path).map_err(broken)?;
-        let shell = procedure::strict_on_host(self.testbed, command, folder)?;
+        let shell = procedure::strict_on_host(self.testbed, command, directory)?;
         Ok(self.on_host(shell).env("PATH", path))
     }
 

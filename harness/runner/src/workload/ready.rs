@@ -37,7 +37,7 @@ impl Pods {
         } else if testbed.scenario.cluster.disposable {
             Self::All
         } else {
-            Self::New(testbed.folder.started().unwrap_or_default())
+            Self::New(testbed.directory.started().unwrap_or_default())
         }
     }
 

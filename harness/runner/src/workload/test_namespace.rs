@@ -65,7 +65,7 @@ async fn prepare(api: &Client, name: &str) -> kube::Result<()> {
 }
 
 fn namespace(testbed: &Testbed) -> String {
-    format!("{LABEL}-{}", testbed.folder.run())
+    format!("{LABEL}-{}", testbed.directory.run())
 }
 
 pub(super) fn is_namespace_of_test(name: &str) -> bool {

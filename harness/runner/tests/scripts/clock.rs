@@ -8,13 +8,13 @@ use crate::common;
 
 /// A machine with a fake clock and one service that synchronizes it.
 struct FakeMachine {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl FakeMachine {
     fn new() -> Self {
         let machine = Self {
-            folder: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap(),
         };
         std::fs::write(machine.file("clock"), "0\n").unwrap();
         std::fs::write(machine.file("units"), "chrony\n").unwrap();
@@ -22,7 +22,7 @@ impl FakeMachine {
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     fn run_script(&self, args: &[&str]) -> Output {

@@ -39,9 +39,9 @@ fn container((name, state, attempt): (&str, &str, u32), age: i64) -> Value {
 }
 
 fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) -> String {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let write = |path: &str, text: &str| {
-        let path = folder.path().join(path);
+        let path = directory.path().join(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, text).unwrap();
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
@@ -60,7 +60,7 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
     );
     write("log", log);
     write("journal", journal);
-    let at = folder.path().display();
+    let at = directory.path().display();
     // A `REPLACED` container is gone when it is inspected, and the next list has its successor.
     // A `HIDDEN` one can never be inspected.
     let crictl = "case $1 in
@@ -80,7 +80,7 @@ fn crashed_among(containers: &[Value], log: &str, journal: &str, restarts: u32) 
         );
     }
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/artifacts/crashed.sh");
-    let output = common::bash([&script, folder.path()], &folder.path().join("bin"))
+    let output = common::bash([&script, directory.path()], &directory.path().join("bin"))
         .run()
         .unwrap();
     assert!(

@@ -6,8 +6,8 @@ use crate::common::bash;
 
 #[test]
 fn the_login_of_a_mirror_is_left_out() {
-    let folder = tempfile::tempdir().unwrap();
-    let [tree, extra] = ["tree", "extra"].map(|it| folder.path().join(it));
+    let directory = tempfile::tempdir().unwrap();
+    let [tree, extra] = ["tree", "extra"].map(|it| directory.path().join(it));
     let files = [
         "etc/apt/sources.list",
         "etc/apt/sources.list.d/more.sources",
@@ -22,7 +22,7 @@ fn the_login_of_a_mirror_is_left_out() {
         "/../providers/src/artifact/node/image.sh"
     );
     let script = r#"eval "$(sed -n '/^hide_logins/,/^}/p' "$0")" && hide_logins"#;
-    let hide = bash(["-c", script, image], folder.path());
+    let hide = bash(["-c", script, image], directory.path());
     hide.env("tree", &tree).env("extra", &extra).run().unwrap();
     for file in files {
         let copy = fs::read_to_string(extra.join(file)).unwrap();

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the scripts of network faults with real packets: network.sh FOLDER_OF_THE_SCRIPTS TEST
+# Tests the scripts of network faults with real packets: network.sh DIRECTORY_OF_THE_SCRIPTS TEST
 # Runs as root of a new user, network and mount namespace. Builds three machines on a bridge, and a pod on each of the first two.
 # shellcheck disable=SC2317,SC2329 # the second argument calls the tests
 set -euo pipefail

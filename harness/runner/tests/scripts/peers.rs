@@ -20,15 +20,15 @@ const PEER: &str = "172.27.11.30";
 /// Runs the script. The first `stuck` calls of `ss` print a stuck connection. `reachable` is
 /// the only address that accepts new connections. Also returns the number of calls.
 fn peers(stuck: usize, args: &[&str], reachable: &str) -> (Output, usize) {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     // The script connects under `timeout`, so this stub keeps the test off the network.
-    let timeout = folder.path().join("timeout");
+    let timeout = directory.path().join("timeout");
     let connect =
         format!("#!/bin/sh\ncase $4 in */dev/tcp/{reachable}/2380) ;; *) exit 1 ;; esac\n");
     std::fs::write(&timeout, connect).unwrap();
     std::fs::set_permissions(&timeout, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let ss = folder.path().join("ss");
-    let calls = folder.path().join("calls");
+    let ss = directory.path().join("ss");
+    let calls = directory.path().join("calls");
     let print_connections = format!(
         "printf '%s\\n' '{IDLE}' '{WAITING}'\n[ $(wc -l < '{0}') -gt {stuck} ] || echo '{STUCK}'\n",
         calls.display()
@@ -42,19 +42,19 @@ fn peers(stuck: usize, args: &[&str], reachable: &str) -> (Output, usize) {
     )
     .unwrap();
     std::fs::set_permissions(&ss, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let output = run(folder.path(), args);
+    let output = run(directory.path(), args);
     (
         output,
         std::fs::read_to_string(calls).unwrap().lines().count(),
     )
 }
 
-fn run(folder: &Path, args: &[&str]) -> Output {
+fn run(directory: &Path, args: &[&str]) -> Output {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/execute/peers.sh");
     let arguments = [script.to_str().unwrap()]
         .into_iter()
         .chain(args.iter().copied());
-    common::bash(arguments, folder).run().unwrap()
+    common::bash(arguments, directory).run().unwrap()
 }
 
 #[test]
@@ -65,11 +65,11 @@ fn idle_connections_and_first_attempts_are_healthy() {
 
 #[test]
 fn a_failing_ss_is_an_error() {
-    let folder = tempfile::tempdir().unwrap();
-    let ss = folder.path().join("ss");
+    let directory = tempfile::tempdir().unwrap();
+    let ss = directory.path().join("ss");
     std::fs::write(&ss, "#!/bin/sh\necho 'ss: cannot' >&2\nexit 1\n").unwrap();
     std::fs::set_permissions(&ss, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let output = run(folder.path(), &[]);
+    let output = run(directory.path(), &[]);
     assert!(
         !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("ss: cannot"),
         "{output:?}"

@@ -129,11 +129,11 @@ pub(crate) fn assert_valid(value: &impl Written) {
     }
 }
 
-/// The YAML in the docs of all constructors in a folder.
-fn documented_in(folder: &str) -> Vec<Json> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+/// The YAML in the docs of all constructors in a directory.
+fn documented_in(directory: &str) -> Vec<Json> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
     let mut all = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         // The targets in `constructors.rs` have a test of their own.
         if path.extension().is_some_and(|it| it == "rs") && !path.ends_with("constructors.rs") {
@@ -246,8 +246,8 @@ fn missing(schema: &Json, values: &[&Json], path: &str) -> Vec<String> {
 #[test]
 fn every_key_and_word_of_the_language_has_a_constructor() {
     let mut values = combinations();
-    for folder in ["src/fault", "src/check", "src/constructors", "src"] {
-        values.extend(documented_in(folder));
+    for directory in ["src/fault", "src/check", "src/constructors", "src"] {
+        values.extend(documented_in(directory));
     }
     let values: Vec<&Json> = values.iter().collect();
     let keys = &SCENARIO.schema()["properties"];

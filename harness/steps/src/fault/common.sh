@@ -53,15 +53,15 @@ etcd_option() {
   fail "$1/etcd.yaml does not exist"
 }
 
-# Prints the folders of the volumes that Quorate has created for these pods, and fails if one of them has none: volumes_of UID...
+# Prints the directories of the volumes that Quorate has created for these pods, and fails if one of them has none: volumes_of UID...
 volumes_of() {
-  local pod mounted folder found
+  local pod mounted directory found
   for pod; do
     found=no
     for mounted in "/var/lib/kubelet/pods/$pod/volumes/kubernetes.io~local-volume"/*; do
-      folder=$(readlink "/disks/${mounted##*/}") || continue
+      directory=$(readlink "/disks/${mounted##*/}") || continue
       found=yes
-      echo "$folder"
+      echo "$directory"
     done
     [ "$found" = yes ] || fail "one of the pods has no volume of the storage class \`standard\`"
   done | sort --unique

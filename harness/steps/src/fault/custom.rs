@@ -101,7 +101,7 @@ fn decode(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<FaultAction>
         let text = command::decode(node, CommandLocation::OnMachines, problems)?;
         // `command::decode` has already reported files that cannot be copied.
         if !problems.is_incomplete() {
-            files.extend(command::files(&text, node.place.source.folder()).unwrap_or_default());
+            files.extend(command::files(&text, node.place.source.directory()).unwrap_or_default());
         }
         Some(text)
     });
@@ -182,14 +182,14 @@ mod tests {
     const VERIFY: &str = "test -e $FLAG";
     const REVERT: &str = "rm $FLAG";
 
-    /// A folder that stands in for a machine.
+    /// A directory that stands in for a machine.
     struct Machine(TempDir);
 
     impl Machine {
         fn new() -> Self {
             let root = tempfile::tempdir().unwrap();
-            for folder in ["run", "var/lib"] {
-                std::fs::create_dir_all(root.path().join(folder)).unwrap();
+            for directory in ["run", "var/lib"] {
+                std::fs::create_dir_all(root.path().join(directory)).unwrap();
             }
             Self(root)
         }
@@ -200,7 +200,7 @@ mod tests {
 
         /// Whether the machine has the commands of a fault, or their output.
         fn has_traces(&self) -> bool {
-            let entries = |folder| self.0.path().join(folder).read_dir().unwrap().count();
+            let entries = |directory| self.0.path().join(directory).read_dir().unwrap().count();
             entries("run") + entries("var/lib") > 0
         }
 

@@ -6,7 +6,7 @@
 verb=$1 name=$2 limit=$3 patience=$4
 root=${FAKE_ROOT-} # only tests set this
 # Not in /run, which may forbid programs, and which a reboot empties.
-folder=$root/var/lib/quorate-fault-$name
+directory=$root/var/lib/quorate-fault-$name
 unanswered='connect to the server|connection to the server|Error from server \((Timeout|Internal|ServiceUnavailable)|etcdserver:'
 
 # Runs a command of the fault. Sets `status`, and `said` to the end of its output: run COMMAND SECONDS
@@ -16,7 +16,7 @@ run() {
   status=0
   # What the command leaves in the background must keep neither the connection nor the lock.
   (
-    cd "$folder/work" || exit 125
+    cd "$directory/work" || exit 125
     # shellcheck disable=SC1091 # `stage` writes it
     source ../variables
     exec timeout --kill-after 5 "$2" bash "../$1"
@@ -56,15 +56,15 @@ await() {
 
 stage() {
   local index path
-  mkdir --mode 700 "$folder" "$folder/work"
+  mkdir --mode 700 "$directory" "$directory/work"
   for ((index = 0; index < ${#files[@]}; index += 2)); do
-    path=$folder/${files[index]}
+    path=$directory/${files[index]}
     mkdir -p "${path%/*}"
     printf '%s' "${files[index + 1]}" > "$path"
     chmod +x "$path"
   done
   # The fault may take the address from the interface.
-  (eval "$exports" && printf '%s\nINTERFACE=%q\n' "$exports" "${INTERFACE-}") > "$folder/variables"
+  (eval "$exports" && printf '%s\nINTERFACE=%q\n' "$exports" "${INTERFACE-}") > "$directory/variables"
 }
 
 # Fails with a message that needs no other words.
@@ -73,7 +73,7 @@ report() {
   exit 5
 }
 
-forget() { rm -rf --one-file-system "$folder"; }
+forget() { rm -rf --one-file-system "$directory"; }
 
 # Reverts the fault and verifies that. Sets `error` if `revert` itself has failed: undo EARLIER_PROBLEM
 undo() {
@@ -94,7 +94,7 @@ give_up() {
 
 case $verb in
   inject)
-    [ ! -e "$folder" ] || refuse "an earlier run has left this fault: run \`quorate clean\`, or revert it and delete $folder"
+    [ ! -e "$directory" ] || refuse "an earlier run has left this fault: run \`quorate clean\`, or revert it and delete $directory"
     trap 'forget; exit 4' EXIT
     stage
     verify
@@ -106,8 +106,8 @@ case $verb in
     outcome verify
     ;;
   revert)
-    [ -e "$folder" ] || gone "it was reverted before"
-    if [ -e "$folder/reverted" ]; then
+    [ -e "$directory" ] || gone "it was reverted before"
+    if [ -e "$directory/reverted" ]; then
       forget
       echo "it was reverted before"
       exit
@@ -118,7 +118,7 @@ case $verb in
     undo ''
     if [[ $status_before == 0 && -n $error ]]; then
       # Quorate will try again, but a second `revert` could do harm.
-      touch "$folder/reverted"
+      touch "$directory/reverted"
       report "the fault is no longer active, but $error"
     fi
     forget

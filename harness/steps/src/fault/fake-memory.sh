@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Replaces programs in the test of stress-memory.sh, which follows this text. The files of the machine are in the folder $FAKE_ROOT. What
+# Replaces programs in the test of stress-memory.sh, which follows this text. The files of the machine are in the directory $FAKE_ROOT. What
 # `head` writes counts as used memory, unless there is a file `uncounted`.
 readlink() { cat "$FAKE_ROOT/namespace"; }
 mount() { touch "$FAKE_ROOT/mounted"; }

@@ -5,7 +5,7 @@
 verb=$2 leave=${3:-0}
 state=/run/quorate/fill-disk # after a reboot, only the manifest says where etcd's data is
 free() { df --output=avail --block-size=1 "$1" | tail -n 1 | tr -d ' '; }
-# is_full FOLDER LEAVE
+# is_full DIRECTORY LEAVE
 is_full() { [ "$(free "$1")" -le "$(($2 + 1048576))" ]; }
 # Whether etcd has been running for a minute. If it started later, the full disk may be about to stop it.
 runs() { [ "$(ps -o etimes= -p "$(static_pod_pid etcd)" 2> /dev/null || echo 0)" -ge 60 ]; }
@@ -18,7 +18,7 @@ asks_itself() {
   [ -n "$server" ] && [ -n "$(ip -o address show to "$server" 2> /dev/null)" ]
 }
 
-# Takes the free space of a folder's file system, unless somebody has deleted Quorate's file: top_up FOLDER LEAVE
+# Takes the free space of a directory's file system, unless somebody has deleted Quorate's file: top_up DIRECTORY LEAVE
 top_up() {
   # Write through the descriptor, so that a deleted file is not created again.
   local fill=/dev/fd/3 extra=$(($(free "$1") - $2))
@@ -60,27 +60,27 @@ fill() {
 case $verb in
 fill)
   looking
-  if [ $# -gt 3 ]; then folders=$(volumes_of "${@:4}"); else folders=$(etcd_option "$1" data-dir); fi
+  if [ $# -gt 3 ]; then directories=$(volumes_of "${@:4}"); else directories=$(etcd_option "$1" data-dir); fi
   while read -r data; do
     # Otherwise, this could fill the host's disk.
     mountpoint -q "$data" || refuse "refusing to fill the disk: $data is not a separate file system"
     [ ! -e "$data/quorate-fill" ] || refuse "$data/quorate-fill already exists"
     [ "$(free "$data")" -gt "$leave" ] || refuse "only $(free "$data") bytes are free, so there is nothing to fill"
-  done <<< "$folders"
+  done <<< "$directories"
   changing
   mkdir -p "$(dirname "$state")"
-  echo "$folders" > "$state"
+  echo "$directories" > "$state"
   echo "$leave" > "$state.leave"
-  while read -r data; do fill "$data"; done <<< "$folders"
+  while read -r data; do fill "$data"; done <<< "$directories"
   { declare -f free top_up keep_full && echo "keep_full $leave $state"; } > "$state.sh"
   systemd-run --quiet --collect --unit quorate-fill-disk bash "$state.sh"
   ;;
 free)
-  if [ -e "$state" ]; then folders=$(cat "$state"); else folders=$(etcd_option "$1" data-dir); fi
+  if [ -e "$state" ]; then directories=$(cat "$state"); else directories=$(etcd_option "$1" data-dir); fi
   systemctl stop quorate-fill-disk 2> /dev/null || true
   leave=$(cat "$state.leave" 2> /dev/null || echo 0)
   ran=yes missing='' told='' was_full=no
-  [[ $folders == /var/lib/quorate/volumes/* ]] || runs || ran=no
+  [[ $directories == /var/lib/quorate/volumes/* ]] || runs || ran=no
   while read -r data; do
     if [ ! -e "$data/quorate-fill" ]; then
       missing=$data/quorate-fill
@@ -93,7 +93,7 @@ free)
     rm "$data/quorate-fill"
     sync "$data"
     told="${told:+$told; }$(free "$data") bytes are free again"
-  done <<< "$folders"
+  done <<< "$directories"
   rm -f "$state" "$state.sh" "$state.leave"
   [ -z "$missing" ] || [ "$was_full" = no ] || partly_gone "$missing does not exist"
   [ -z "$missing" ] || gone "$missing does not exist"

@@ -89,7 +89,7 @@ resume() { # START_TIME PID UID
     return 0
   fi
   is_stopped "$2" && kill -CONT "$2" || return
-  # The sandbox does no work, and no restart of a container replaces it. Only containers mount something from this folder.
+  # The sandbox does no work, and no restart of a container replaces it. Only containers mount something from this directory.
   if grep -qsF "/$3/containers/" "/proc/$2/mountinfo"; then was_active=yes has_pods=yes; fi
 }
 

@@ -6,30 +6,30 @@
 set -euo pipefail
 verb=$1
 shift
-folder=/run/quorate/leases
+directory=/run/quorate/leases
 unit=quorate-lease
 
 case $verb in
 take)
   seconds=$1 name=$2 script=$3
   shift 3
-  mkdir -p "$folder"
+  mkdir -p "$directory"
   # The names sort by time, so the latest fault ends first.
   {
     declare -f static_pod_pid pod_pid quorate_processes quorate_oldest
     printf 'set --'
     printf ' %q' "$@"
     printf '\n%s\n' "$script"
-  } > "$folder/$(date +%s%N) $name"
+  } > "$directory/$(date +%s%N) $name"
   if ! systemctl is-active --quiet "$unit.timer"; then
     # shellcheck disable=SC2016 # expands when the time is over
     systemd-run --quiet --collect --unit "$unit" --on-active "$seconds" --timer-property AccuracySec=1s \
-      bash -c 'ls -r "$0" | while read -r lease; do flock /run bash "$0/$lease" < /dev/null; rm -f "$0/$lease"; done' "$folder"
+      bash -c 'ls -r "$0" | while read -r lease; do flock /run bash "$0/$lease" < /dev/null; rm -f "$0/$lease"; done' "$directory"
   fi
   ;;
 renew) systemctl restart "$unit.timer" ;;
 end)
-  rm -f "$folder"/*" $1"
-  if rmdir "$folder" 2> /dev/null; then systemctl stop "$unit.timer" 2> /dev/null || true; fi
+  rm -f "$directory"/*" $1"
+  if rmdir "$directory" 2> /dev/null; then systemctl stop "$unit.timer" 2> /dev/null || true; fi
   ;;
 esac

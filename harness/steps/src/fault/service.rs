@@ -57,7 +57,7 @@ pub(super) static KILL_PROCESS: Key = Key {
         ON,
         Field::required(
             "name: calico-node",
-            "File name of the program, without its folder",
+            "File name of the program, without its directory",
             || json!({ "type": "string", "pattern": "^[A-Za-z0-9._-]+$", "examples": ["calico-node"] }),
         ),
     ],
@@ -142,7 +142,7 @@ fn decode_process(given: &FaultYaml<'_>, problems: &mut Problems) -> Option<Faul
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
     let problem = format!("{} is not the file name of a program", quoted(&name));
-    let fix = "write it without its folder and arguments: `name: calico-node`";
+    let fix = "write it without its directory and arguments: `name: calico-node`";
     given.check("name", is_good, problem, fix, problems)?;
     Some(given.fault(json!({ "name": name })))
 }
@@ -258,7 +258,7 @@ impl constructors::Fault {
     }
 
     /// Kills all processes of a program, in containers too. `name` is its file name, without the
-    /// folder.
+    /// directory.
     ///
     /// YAML: `kill-process: { name: calico-node, on: master2 }`
     pub fn kill_process(name: impl Into<String>, on: impl Into<constructors::Target>) -> Self {

@@ -12,8 +12,8 @@ use super::*;
 
 /// The actions of the examples of all steps, in the order of the registry.
 pub(super) fn all() -> Vec<FaultAction> {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("scenario.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("scenario.yaml");
     let steps: String = KEYS
         .iter()
         .map(|key| format!("  - {}\n", key.field.example))

@@ -11,19 +11,19 @@ use super::{quote, words};
 /// The most text in the files of a command, in bytes. For a fault, the ledger and the events repeat it.
 const MAX_TEXT_BYTES: usize = 64 << 10;
 
-/// The text of each file, by its path below the folder of the scenario.
+/// The text of each file, by its path below the directory of the scenario.
 pub type Files = BTreeMap<PathBuf, String>;
 
 /// Reads the files that a command names, or says why one cannot be copied. A name that does not exist
-/// in the folder means something on the machine.
-pub fn files(command: &str, folder: &Path) -> Result<Files, String> {
+/// in the directory means something on the machine.
+pub fn files(command: &str, directory: &Path) -> Result<Files, String> {
     let mut files = Files::new();
     for (word, path) in words(command).filter_map(|word| Some((word, path_of(word)?))) {
-        if files.contains_key(&path) || !folder.join(&path).exists() {
+        if files.contains_key(&path) || !directory.join(&path).exists() {
             continue;
         }
         let room = MAX_TEXT_BYTES - files.values().map(String::len).sum::<usize>();
-        let text = read(&path, folder, room)
+        let text = read(&path, directory, room)
             .map_err(|reason| format!("cannot copy {} to the machines: {reason}", quoted(word)))?;
         files.insert(path, text);
     }
@@ -49,11 +49,11 @@ fn path_of(word: &str) -> Option<PathBuf> {
     (word.starts_with("./") && path.file_name().is_some()).then_some(path)
 }
 
-fn read(path: &Path, folder: &Path, most: usize) -> Result<String, String> {
+fn read(path: &Path, directory: &Path, most: usize) -> Result<String, String> {
     if path.components().any(|part| part == Component::ParentDir) {
-        return Err("it is outside the folder of this file".to_owned());
+        return Err("it is outside the directory of this file".to_owned());
     }
-    match Source::open_up_to(&folder.join(path), folder, most as u64) {
+    match Source::open_up_to(&directory.join(path), directory, most as u64) {
         Ok(file) if file.text.contains('\0') => Err("it is not text".to_owned()),
         Ok(file) => Ok(file.text.clone()),
         Err(error) => Err(error.to_string()),

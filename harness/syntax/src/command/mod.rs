@@ -66,7 +66,7 @@ pub fn decode(node: &Node, runs: CommandLocation, problems: &mut Problems) -> Op
             .fix("close every quote, bracket, `if` and loop; in YAML, write `|` and put the command on the next lines to keep it as it is");
     }
     if let Some(program) = words(command).next().filter(|word| word.starts_with("./"))
-        && !place.source.folder().join(program).exists()
+        && !place.source.directory().join(program).exists()
     {
         let problem = format!("there is no file {} next to this one", quoted(program));
         problems
@@ -75,10 +75,10 @@ pub fn decode(node: &Node, runs: CommandLocation, problems: &mut Problems) -> Op
     }
     if runs == CommandLocation::OnMachines
         && !problems.is_incomplete()
-        && let Err(problem) = files(command, place.source.folder())
+        && let Err(problem) = files(command, place.source.directory())
     {
         problems.error(place, problem).fix(
-            "name text files in this folder or below, with at most 64KiB together. For a file on the machine, leave out `./`",
+            "name text files in this directory or below, with at most 64KiB together. For a file on the machine, leave out `./`",
         );
     }
     Some(command.to_owned())

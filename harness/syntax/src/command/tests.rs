@@ -51,10 +51,10 @@ fn a_mistake_is_reported_where_it_is() {
 
 #[test]
 fn nothing_of_a_command_runs() {
-    let folder = tempfile::tempdir().unwrap();
-    let touch = format!("touch {}/ran", folder.path().display());
+    let directory = tempfile::tempdir().unwrap();
+    let touch = format!("touch {}/ran", directory.path().display());
     problems(&format!(
         "set +n\n{touch}\necho $({touch}) <({touch}) ${{a[`{touch}`]}}"
     ));
-    assert!(!folder.path().join("ran").exists());
+    assert!(!directory.path().join("ran").exists());
 }

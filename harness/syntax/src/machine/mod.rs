@@ -104,7 +104,7 @@ pub(crate) static POWER: Table = Table {
     fields: &[
         Field::required(
             "off: virsh destroy m1",
-            "Cuts the power at once. All three commands run in the folder of this file",
+            "Cuts the power at once. All three commands run in the directory of this file",
             text_schema,
         ),
         Field::required("on: virsh start m1", "Switches the machine on", text_schema),

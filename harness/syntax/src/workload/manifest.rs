@@ -22,7 +22,7 @@ pub(super) fn decode(
     if let Some(line) = source.text.lines().position(is_helm_tag) {
         problems
             .error(&source.line(line), "this is a template, not a manifest")
-            .fix("name the folder of its Helm chart instead");
+            .fix("name the directory of its Helm chart instead");
         return None;
     }
     let documents = yaml::documents(source, problems)?;

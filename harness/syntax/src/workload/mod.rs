@@ -1,13 +1,13 @@
 //! `workload` in a topology or a scenario. Reading it installs and renders nothing.
 
-mod folder;
+mod directory;
 pub mod manifest;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use folder::FolderKind;
+use directory::DirectoryKind;
 use quorate_model::source::{MAX_MANIFEST_BYTES, Place, Source};
 use quorate_model::url::is_safe;
 use quorate_model::{Chart, DEFAULT_WORKLOAD, Manifest, Workload, WorkloadPart, WorkloadSource};
@@ -24,7 +24,7 @@ use crate::{
 /// This crate links to `scenarios/workloads/`, so the files are part of its package.
 static WORKLOADS: Catalog = Catalog {
     what: "manifest",
-    folder: "workloads",
+    directory: "workloads",
     max_bytes: MAX_MANIFEST_BYTES,
     shipped: &[
         ("sh-cgi", include_str!("../../workloads/sh-cgi.yaml")),
@@ -55,7 +55,7 @@ pub static APPLY: Table = Table {
     fields: &[
         Field::required(
             "apply: deploy/shop.yaml",
-            "A manifest, a folder of manifests, a Kustomize folder, or the `https` address of a manifest",
+            "A manifest, a directory of manifests, a Kustomize directory, or the `https` address of a manifest",
             text_schema,
         ),
         NAMESPACE,
@@ -69,7 +69,7 @@ pub static CHART: Table = Table {
     fields: &[
         Field::required(
             "chart: ./charts/shop",
-            "Helm chart as `helm install` takes it: a folder, an archive, a name in a repository, or an `oci://` address",
+            "Helm chart as `helm install` takes it: a directory, an archive, a name in a repository, or an `oci://` address",
             text_schema,
         ),
         Field::optional(
@@ -108,7 +108,7 @@ pub static COMMAND: Table = Table {
     fields: &[
         Field::required(
             "command: ./install.sh",
-            "Bash commands that run on this host, in the folder of this file, with the variables of `run`. Only in a topology",
+            "Bash commands that run on this host, in the directory of this file, with the variables of `run`. Only in a topology",
             text_schema,
         ),
         WITHIN,
@@ -204,7 +204,7 @@ impl Reader {
             "chart" => WorkloadSource::Chart(decode_chart(&fields, problems)?),
             _ => WorkloadSource::Command {
                 command: command::decode(value, CommandLocation::OnHost, problems)?,
-                folder: Path::new(".").join(value.place.source.folder()),
+                directory: Path::new(".").join(value.place.source.directory()),
             },
         };
         Some(WorkloadPart {
@@ -229,8 +229,8 @@ impl Reader {
             return check_url(written, place, problems)
                 .then(|| WorkloadSource::Url(written.into()));
         }
-        let folder = place.source.folder().join(written);
-        if !folder.is_dir() {
+        let directory = place.source.directory().join(written);
+        if !directory.is_dir() {
             let source = WORKLOADS.find(written, place, problems)?;
             let manifest = self.manifest(&[Arc::clone(&source)], namespace, place, problems)?;
             return Some(if source.path.is_file() {
@@ -239,19 +239,19 @@ impl Reader {
                 WorkloadSource::Shipped(manifest)
             });
         }
-        let folder = existing(node, problems)?;
-        Some(match FolderKind::of(&folder) {
-            FolderKind::Kustomization => WorkloadSource::Kustomization(folder),
-            FolderKind::Chart => WorkloadSource::Chart(Chart {
-                reference: folder.display().to_string(),
-                release: release_of(&folder.display().to_string()),
+        let directory = existing(node, problems)?;
+        Some(match DirectoryKind::of(&directory) {
+            DirectoryKind::Kustomization => WorkloadSource::Kustomization(directory),
+            DirectoryKind::Chart => WorkloadSource::Chart(Chart {
+                reference: directory.display().to_string(),
+                release: release_of(&directory.display().to_string()),
                 repo: None,
                 version: None,
                 values: Vec::new(),
                 set: Vec::new(),
             }),
-            FolderKind::Plain => {
-                let paths = folder::manifests(&folder, node, problems)?;
+            DirectoryKind::Plain => {
+                let paths = directory::manifests(&directory, node, problems)?;
                 let files = read_manifests(paths, place, problems)?;
                 WorkloadSource::Manifest(self.manifest(&files, namespace, place, problems)?)
             }
@@ -272,7 +272,7 @@ impl Reader {
             if self.text > MAX_TEXT_BYTES {
                 problems
                     .error(by, "the manifests of this workload have more than 32 MiB")
-                    .fix("put some of them into a Kustomize folder");
+                    .fix("put some of them into a Kustomize directory");
                 return None;
             }
             all.append(manifest::decode(file, namespace, problems)?);
@@ -280,7 +280,7 @@ impl Reader {
         if all.objects.is_empty() && all.companions.is_empty() && !problems.has_errors() {
             problems
                 .error(by, "this has no objects of Kubernetes")
-                .fix("name a manifest, or a folder with manifests, a `kustomization.yaml` or a `Chart.yaml`");
+                .fix("name a manifest, or a directory with manifests, a `kustomization.yaml` or a `Chart.yaml`");
         }
         Some(all)
     }
@@ -337,7 +337,7 @@ fn decode_chart(fields: &Fields<'_>, problems: &mut Problems) -> Option<Chart> {
         || written.contains("://")
         || written.split('/').count() == 2
             && !written.starts_with(['.', '/'])
-            && !node.place.source.folder().join(written).exists();
+            && !node.place.source.directory().join(written).exists();
     let reference = if is_remote {
         written.to_owned()
     } else {
@@ -390,7 +390,7 @@ fn local_chart(node: &Node, problems: &mut Problems) -> Option<PathBuf> {
     if !is_chart {
         problems
             .error(&node.place, "this is not a Helm chart")
-            .fix("name the folder with its `Chart.yaml`, or its `.tgz` archive");
+            .fix("name the directory with its `Chart.yaml`, or its `.tgz` archive");
     }
     is_chart.then_some(path)
 }

@@ -92,6 +92,6 @@ fn candidates(place: &Place, path: &Path) -> impl Iterator<Item = PathBuf> {
         .iter()
         .filter(|part| *part != "/" && *part != "..")
         .collect();
-    let folder = place.source.folder();
-    (0..parts.len()).map(move |from| folder.join(parts[from..].iter().collect::<PathBuf>()))
+    let directory = place.source.directory();
+    (0..parts.len()).map(move |from| directory.join(parts[from..].iter().collect::<PathBuf>()))
 }

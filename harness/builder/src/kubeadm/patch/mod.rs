@@ -57,7 +57,7 @@ pub(crate) fn decode(node: &Node, problems: &mut Problems) -> Option<Patches> {
     let mut documents = Vec::new();
     for node in node.items().unwrap_or(std::slice::from_ref(node)) {
         if let Value::Scalar(path) = &node.value {
-            let path = node.place.source.folder().join(path);
+            let path = node.place.source.directory().join(path);
             let source = file::read_named(&path, &node.place, "kubeadm file", problems)?;
             documents.extend(yaml::documents(&source, problems)?);
         } else {

@@ -7,15 +7,15 @@ use crate::topology::LoadOptions;
 
 /// Loads a topology with these extra keys in `kubernetes`, these patches, and other files next to them.
 fn load_patches(keys: &str, patches: &str, files: &[(&str, &str)]) -> Result<Kubernetes, Problems> {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let scenario = format!(
         "name: a\ntopology: {{ extends: single, workload: {{ command: install }}, kubernetes: {{ kubeadm: k.yaml, {keys} }} }}\nsteps: [kill: master1]\n"
     );
     let own = [("a.yaml", scenario.as_str()), ("k.yaml", patches)];
     for (name, text) in files.iter().chain(&own) {
-        std::fs::write(folder.path().join(name), text).unwrap();
+        std::fs::write(directory.path().join(name), text).unwrap();
     }
-    let loaded = load(&folder.path().join("a.yaml"), &LoadOptions::default())?;
+    let loaded = load(&directory.path().join("a.yaml"), &LoadOptions::default())?;
     let recipe = Recipe::of(&loaded.scenario.cluster).unwrap();
     Ok(recipe.kubernetes.clone())
 }

@@ -6,7 +6,7 @@ use quorate_remote::process::Command;
 use sha2::{Digest, Sha256};
 
 use super::*;
-use crate::artifact::cache::{Cache, create_folder};
+use crate::artifact::cache::{Cache, create_directory};
 use crate::artifact::download::testing::{Site, archive};
 use crate::artifact::kubernetes::tests::kubernetes;
 use crate::artifact::source::tests::{context, obtain_from, refusal};
@@ -23,7 +23,7 @@ fn program(name: &str, version: &str) -> String {
 }
 
 pub(in crate::artifact) fn fake_etcd(path: &Path, version: &str) {
-    create_folder(path).unwrap();
+    create_directory(path).unwrap();
     std::fs::write(path.join("origin"), "test").unwrap();
     for name in ETCD.binaries {
         install(&path.join(name), program(name, version));
@@ -43,12 +43,12 @@ fn install(path: &Path, program: String) {
 }
 
 fn site(version: &str, binaries: &[&str]) -> Site {
-    let folder = format!("etcd-v{version}-linux-{}", architecture());
+    let directory = format!("etcd-v{version}-linux-{}", architecture());
     let files = binaries
         .iter()
-        .map(|name| (format!("{folder}/{name}"), program(name, version)));
+        .map(|name| (format!("{directory}/{name}"), program(name, version)));
     let content = archive(files);
-    let name = format!("{folder}.tar.gz");
+    let name = format!("{directory}.tar.gz");
     let mut sums = Vec::new();
     writeln!(
         sums,
@@ -91,7 +91,7 @@ async fn debians_etcd_is_used_only_if_it_is_new_enough() {
     let old = obtain_from(&sources, &needed_by("1.31.3", "3.5.12-0"), &cache)
         .await
         .unwrap();
-    assert_eq!((old.version, old.folder), (Version::new(3, 5, 16), None));
+    assert_eq!((old.version, old.directory), (Version::new(3, 5, 16), None));
     insta::assert_snapshot!(
         obtain_from(&sources, &needed_by("1.36.2", "3.6.8-0"), &cache)
             .await
@@ -100,14 +100,14 @@ async fn debians_etcd_is_used_only_if_it_is_new_enough() {
 }
 
 #[tokio::test]
-async fn a_folder_must_have_programs_that_are_new_enough() {
+async fn a_directory_must_have_programs_that_are_new_enough() {
     let (temp, cache) = cache();
     let needed = needed_by("1.36.2", "3.6.8-0");
     let path = temp.path().join("etcd");
-    let source = SoftwareSource::Folder(path.clone());
+    let source = SoftwareSource::Directory(path.clone());
     assert_eq!(
         refusal(source.clone(), &needed, &cache).await,
-        "is not a folder"
+        "is not a directory"
     );
     fake_etcd(&path, "3.5.30");
     assert_eq!(refusal(source.clone(), &needed, &cache).await, "has 3.5.30");
@@ -126,16 +126,16 @@ async fn a_folder_must_have_programs_that_are_new_enough() {
 #[tokio::test]
 async fn the_needed_containerd_depends_on_the_version_of_kubernetes() {
     let (temp, cache) = cache();
-    let folder = SoftwareSource::Folder(temp.path().join("containerd"));
+    let directory = SoftwareSource::Directory(temp.path().join("containerd"));
     for name in CONTAINERD.binaries {
         let text =
             "#!/bin/sh\necho containerd github.com/containerd/containerd/v2 v2.3.8 0f1c2b3\n";
-        create_folder(&temp.path().join("containerd")).unwrap();
+        create_directory(&temp.path().join("containerd")).unwrap();
         install(&temp.path().join("containerd").join(name), text.to_owned());
     }
     for (kubernetes_version, version) in [("1.37.2", "1.7.24"), ("1.38.0", "2.3.8")] {
         let needed = RequiredVersion::containerd(&kubernetes(kubernetes_version, &[]));
-        let containerd = obtain_from(&[SoftwareSource::Debian, folder.clone()], &needed, &cache)
+        let containerd = obtain_from(&[SoftwareSource::Debian, directory.clone()], &needed, &cache)
             .await
             .unwrap();
         assert_eq!(containerd.version.to_string(), version);
@@ -153,16 +153,16 @@ async fn a_release_is_downloaded_once_and_then_found_in_the_cache() {
         (&etcd.version, &etcd.source),
         (&Version::new(3, 6, 8), &url)
     );
-    let folder = etcd.folder.clone().unwrap();
+    let directory = etcd.directory.clone().unwrap();
     assert_eq!(
-        std::fs::metadata(folder.join("etcdutl"))
+        std::fs::metadata(directory.join("etcdutl"))
             .unwrap()
             .permissions()
             .mode()
             & 0o777,
         0o755
     );
-    let files = std::fs::read_dir(&folder).unwrap().flatten();
+    let files = std::fs::read_dir(&directory).unwrap().flatten();
     let others = files.filter(|it| it.path().extension().is_some());
     assert_eq!(
         Vec::from_iter(others.map(|it| it.file_name())),
@@ -208,7 +208,7 @@ async fn a_damaged_or_incomplete_release_is_refused() {
 }
 
 fn fake_coredns(path: &Path, version: &str) {
-    create_folder(path).unwrap();
+    create_directory(path).unwrap();
     std::fs::write(path.join("origin"), "test").unwrap();
     install(&path.join("coredns"), coredns_binary(version));
 }
@@ -229,12 +229,12 @@ async fn the_coredns_of_kubeadm_is_preferred_to_the_one_on_conda_forge() {
             .version
             .to_string()
     };
-    fake_coredns(&cache.folder("coredns").join("mirror-x-v1.11.3"), "1.11.3");
+    fake_coredns(&cache.directory("coredns").join("mirror-x-v1.11.3"), "1.11.3");
     assert_eq!(
         refusal(SoftwareSource::Cache, &needed, &cache).await,
         "does not have 1.12.1"
     );
-    fake_coredns(&cache.folder("coredns").join("conda-forge-v1.8.4"), "1.8.4");
+    fake_coredns(&cache.directory("coredns").join("conda-forge-v1.8.4"), "1.8.4");
     for source in [SoftwareSource::Cache, SoftwareSource::CondaForge] {
         assert_eq!(version(source).await, "1.8.4");
     }
@@ -349,7 +349,7 @@ async fn debians_etcd_is_only_a_substitute_for_that_of_kubeadm() {
         .unwrap();
     let found = etcd(&kubernetes, &[], &context).await.unwrap();
     assert_eq!(found.version, Version::new(3, 5, 16));
-    fake_etcd(&cache.folder("etcd").join("test-v3.5.21"), "3.5.21");
+    fake_etcd(&cache.directory("etcd").join("test-v3.5.21"), "3.5.21");
     let found = etcd(&kubernetes, &[], &context).await.unwrap();
     assert_eq!(found.version, Version::new(3, 5, 21));
 }

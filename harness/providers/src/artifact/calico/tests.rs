@@ -4,7 +4,7 @@ use quorate_model::ImageName;
 use sha2::{Digest, Sha256};
 
 use super::*;
-use crate::artifact::cache::{Cache, create_folder};
+use crate::artifact::cache::{Cache, create_directory};
 use crate::artifact::download::testing::Site;
 use crate::artifact::source::tests::{obtain_from, refusal};
 
@@ -95,7 +95,7 @@ async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_ke
         ),
         (VERSION, &[(archive_name(VERSION), sum.clone())].into())
     );
-    let folder = calico.binaries.folder.clone().unwrap();
+    let directory = calico.binaries.directory.clone().unwrap();
     let names: Vec<_> = calico
         .images
         .iter()
@@ -112,13 +112,13 @@ async fn a_release_is_downloaded_once_and_only_the_images_of_its_manifest_are_ke
         std::fs::read_to_string(&calico.manifest).unwrap(),
         MANIFEST_TEXT
     );
-    let mut left: Vec<_> = std::fs::read_dir(folder.join(IMAGES))
+    let mut left: Vec<_> = std::fs::read_dir(directory.join(IMAGES))
         .unwrap()
         .map(|it| it.unwrap().file_name())
         .collect();
     left.sort();
     assert_eq!(left, ["calico-cni.tar", "calico-node.tar"]);
-    assert!(!folder.join(archive_name(VERSION)).exists());
+    assert!(!directory.join(archive_name(VERSION)).exists());
     for release in [wanted(None), wanted(Some(&sum))] {
         assert_eq!(
             obtain_from(&sources, &release, &cache).await.unwrap(),
@@ -174,35 +174,35 @@ async fn a_damaged_download_is_not_kept() {
 }
 
 #[tokio::test]
-async fn damaged_folders_in_the_cache_are_replaced() {
+async fn damaged_directories_in_the_cache_are_replaced() {
     let (_temp, cache) = cache();
     let (site, sum) = site(&["cni", "node"]);
     let (url, site) = site.serve();
     let name = format!("{}-v{VERSION}", cache::site_name(&url));
-    let folder = cache.folder("calico");
+    let directory = cache.directory("calico");
     // An interrupted attempt left another archive, and the release lacks its images.
-    create_folder(&folder.join(format!("{name}.part"))).unwrap();
+    create_directory(&directory.join(format!("{name}.part"))).unwrap();
     std::fs::write(
-        folder
+        directory
             .join(format!("{name}.part"))
             .join(archive_name(VERSION)),
         "another",
     )
     .unwrap();
-    create_folder(&folder.join(&name).join("manifests")).unwrap();
+    create_directory(&directory.join(&name).join("manifests")).unwrap();
     for (file, text) in [
         (MANIFEST, MANIFEST_TEXT),
         (CHECKSUM, &sum),
         ("origin", "test"),
     ] {
-        std::fs::write(folder.join(&name).join(file), text).unwrap();
+        std::fs::write(directory.join(&name).join(file), text).unwrap();
     }
     let calico = obtain_from(&[SoftwareSource::Mirror(url)], &wanted(Some(&sum)), &cache)
         .await
         .unwrap();
     assert_eq!(
-        (calico.images.len(), calico.binaries.folder),
-        (2, Some(folder.join(name)))
+        (calico.images.len(), calico.binaries.directory),
+        (2, Some(directory.join(name)))
     );
     assert_eq!(site.asked_for(".tgz").len(), 1);
 }
@@ -226,14 +226,14 @@ async fn a_release_must_have_all_images_of_its_manifest() {
 async fn an_unpacked_release_is_used_where_it_is() {
     let (temp, cache) = cache();
     let path = temp.path().join("calico");
-    let source = SoftwareSource::Folder(path.clone());
+    let source = SoftwareSource::Directory(path.clone());
     assert_eq!(
         refusal(source.clone(), &wanted(None), &cache).await,
         "lacks manifests/calico.yaml"
     );
     for (name, content) in files(&["cni", "node"]) {
         let file = path.join(name);
-        create_folder(file.parent().unwrap()).unwrap();
+        create_directory(file.parent().unwrap()).unwrap();
         std::fs::write(file, content).unwrap();
     }
     let calico = obtain_from(std::slice::from_ref(&source), &wanted(None), &cache)

@@ -45,7 +45,7 @@ async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) 
     for name in cached {
         match name.split_once(' ').unwrap() {
             ("etcd", version) => fake_etcd(
-                &cache.folder("etcd").join(format!("mirror-a-v{version}")),
+                &cache.directory("etcd").join(format!("mirror-a-v{version}")),
                 version,
             ),
             (origin, version) => {
@@ -56,7 +56,7 @@ async fn decide(kubernetes: bool, etcd: bool, has_conda: bool, cached: &[&str]) 
                 };
                 fake_binaries(
                     &cache
-                        .folder("kubernetes")
+                        .directory("kubernetes")
                         .join(format!("{origin}-v{version}")),
                     version,
                 );

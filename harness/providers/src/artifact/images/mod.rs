@@ -50,7 +50,7 @@ pub type Digests = BTreeMap<String, String>;
 #[derive(Debug, Clone)]
 pub struct Images {
     recorder: Recorder,
-    /// The folder of the cache.
+    /// The directory of the cache.
     cache: PathBuf,
     /// The address of the registry that takes the place of all others.
     mirror: Option<String>,
@@ -172,7 +172,7 @@ impl Images {
     }
 
     fn store(&self) -> Option<Store> {
-        Some(Store::new(&Cache::in_folder(&self.cache).ok()?))
+        Some(Store::new(&Cache::in_directory(&self.cache).ok()?))
     }
 
     async fn resolve(
@@ -314,7 +314,7 @@ impl Images {
     }
 
     fn context(&self, cancel: &CancellationToken) -> Result<Context> {
-        let cache = Cache::in_folder(&self.cache)?.create()?;
+        let cache = Cache::in_directory(&self.cache)?.create()?;
         Ok(Context::new(cache, &self.recorder, cancel))
     }
 

@@ -17,9 +17,9 @@ use crate::artifact::tools;
 
 /// The variable with the address of a registry that takes the place of all others.
 pub(super) const MIRROR: &str = "QUORATE_REGISTRY_MIRROR";
-/// The name of an archive in the work folder. skopeo cannot read a path with a colon.
+/// The name of an archive in the work directory. skopeo cannot read a path with a colon.
 pub(super) const ARCHIVE: &str = "archive.tar";
-/// The manifest that a name stands for, in the work folder. It may list one for each platform.
+/// The manifest that a name stands for, in the work directory. It may list one for each platform.
 const MANIFEST: &str = "manifest.json";
 /// How long a copy may take.
 const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -65,7 +65,7 @@ impl Origin {
         })
     }
 
-    /// The archive in the work folder.
+    /// The archive in the work directory.
     pub(super) fn archive(wanted: &ImageName, index: usize) -> Self {
         Self {
             wanted: wanted.clone(),

@@ -1,6 +1,6 @@
 //! The images in the cache, which several processes may use at once.
 //!
-//! An image is a folder `sha256-DIGITS`, which appears only when it is complete. Its manifests and
+//! An image is a directory `sha256-DIGITS`, which appears only when it is complete. Its manifests and
 //! layers are named after their digests too. A file `name-HASH` holds the digest that a name last
 //! stood for, and then the version of its source. Both can be deleted at any time: then the image is
 //! copied again.
@@ -43,31 +43,31 @@ impl Store {
     /// The file with this digest, in any complete image.
     pub(super) fn file(&self, digest: &str) -> Option<PathBuf> {
         let digits = digits_of(digest)?;
-        std::fs::read_dir(self.cache.folder(IMAGES))
+        std::fs::read_dir(self.cache.directory(IMAGES))
             .ok()?
             .flatten()
             .map(|entry| entry.path())
-            .filter(|folder| folder.extension().is_none())
-            .map(|folder| folder.join(digits))
+            .filter(|directory| directory.extension().is_none())
+            .map(|directory| directory.join(digits))
             .find(|file| file.is_file())
     }
 
     /// Keeps [`Store::discard`] from deleting an image until the result is dropped.
     pub(super) fn hold(&self, digest: &str) -> Option<File> {
-        let folder = File::open(self.file(digest)?.parent()?).ok()?;
-        folder.try_lock_shared().ok().map(|()| folder)
+        let directory = File::open(self.file(digest)?.parent()?).ok()?;
+        directory.try_lock_shared().ok().map(|()| directory)
     }
 
     /// Deletes an image, unless a name stands for it or a run holds it.
     pub(super) fn discard(&self, digest: &str) {
-        let folder = self.cache.folder(IMAGES);
-        let mut entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
+        let directory = self.cache.directory(IMAGES);
+        let mut entries = std::fs::read_dir(&directory).into_iter().flatten().flatten();
         let is_named = entries
             .any(|it| std::fs::read_to_string(it.path()).is_ok_and(|it| it.starts_with(digest)));
         let Some(digits) = digits_of(digest).filter(|_| !is_named) else {
             return;
         };
-        let image = folder.join(format!("sha256-{digits}"));
+        let image = directory.join(format!("sha256-{digits}"));
         let deleted = File::open(&image).and_then(|lock| {
             lock.try_lock()?;
             std::fs::remove_dir_all(&image)
@@ -80,12 +80,12 @@ impl Store {
     /// Waits until no other task or process works on a name.
     pub(super) async fn lock(&self, name: &str, cancel: &CancellationToken) -> Result<Entry> {
         let file = format!("name-{:.32x}", Sha256::digest(name));
-        let path = self.cache.folder(IMAGES).join(file);
+        let path = self.cache.directory(IMAGES).join(file);
         let lock = cache::lock(&path.with_extension("lock"), cancel, || {}).await?;
         let work = path.with_extension("work");
         // A process that was killed may have left it.
         let _ = std::fs::remove_dir_all(&work);
-        cache::create_folder(&work)?;
+        cache::create_directory(&work)?;
         Ok(Entry {
             store: self.clone(),
             path,
@@ -103,7 +103,7 @@ impl Entry {
         self
     }
 
-    /// An empty folder for temporary files.
+    /// An empty directory for temporary files.
     pub(super) fn work(&self) -> &Path {
         &self.work
     }
@@ -123,13 +123,13 @@ impl Entry {
         std::fs::rename(&part, &self.path).map_err(ArtifactError::file("rename", &part))
     }
 
-    /// Moves a folder with the manifests and layers of an image into the store.
-    pub(super) fn add(&self, folder: &Path, digest: &str) -> Result<()> {
+    /// Moves a directory with the manifests and layers of an image into the store.
+    pub(super) fn add(&self, directory: &Path, digest: &str) -> Result<()> {
         let image = self.path.with_file_name(digest.replace(':', "-"));
-        match std::fs::rename(folder, &image) {
+        match std::fs::rename(directory, &image) {
             // Somebody else has added the same image under another name.
             Err(_) if image.is_dir() => Ok(()),
-            renamed => renamed.map_err(ArtifactError::file("rename", folder)),
+            renamed => renamed.map_err(ArtifactError::file("rename", directory)),
         }
     }
 }
@@ -151,7 +151,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let cache = Cache::at(root.path());
         let digits = "a".repeat(64);
-        let image = cache.folder(IMAGES).join(format!("sha256-{digits}"));
+        let image = cache.directory(IMAGES).join(format!("sha256-{digits}"));
         std::fs::create_dir_all(&image).unwrap();
         std::fs::write(image.join(&digits), "").unwrap();
         let store = Store::new(&cache);

@@ -1,4 +1,4 @@
-//! Kubernetes: a folder with its programs, and the version and images that they report.
+//! Kubernetes: a directory with its programs, and the version and images that they report.
 
 pub(super) mod release;
 
@@ -14,7 +14,7 @@ use super::context::Context;
 use super::download::checksums;
 use super::error::{ArtifactError, Result};
 use super::release::Binaries;
-use super::source::{Component, SoftwareSource, require_files, upstream_url, user_folder};
+use super::source::{Component, SoftwareSource, require_files, upstream_url, user_directory};
 use super::{cache, conda, parse_version};
 
 /// <https://kubernetes.io/releases/download/#binaries>
@@ -69,8 +69,8 @@ impl Component for Wanted {
     }
 
     async fn get(&self, source: &SoftwareSource, context: &Context) -> Result<Kubernetes> {
-        let folder = match source {
-            SoftwareSource::Folder(path) => return in_folder(path, self, context).await,
+        let directory = match source {
+            SoftwareSource::Directory(path) => return in_directory(path, self, context).await,
             SoftwareSource::Cache => in_cache(self, context)?,
             SoftwareSource::Mirror(url) => release::download(url, self, context).await?,
             SoftwareSource::Upstream => {
@@ -82,14 +82,14 @@ impl Component for Wanted {
                 return Err(ArtifactError::Unavailable(reason.to_owned()));
             }
         };
-        Kubernetes::in_cache(&folder, &context.cancel).await
+        Kubernetes::in_cache(&directory, &context.cancel).await
     }
 }
 
-/// Uses a folder of the user, without copying it.
-async fn in_folder(path: &Path, wanted: &Wanted, context: &Context) -> Result<Kubernetes> {
+/// Uses a directory of the user, without copying it.
+async fn in_directory(path: &Path, wanted: &Wanted, context: &Context) -> Result<Kubernetes> {
     require_files(path, &BINARIES)?;
-    let (path, source) = user_folder(path)?;
+    let (path, source) = user_directory(path)?;
     let kubernetes = Kubernetes::inspect(&path, source, &context.cancel).await?;
     match &kubernetes.binaries.version {
         version if is_wanted(wanted, version) => Ok(kubernetes),
@@ -103,7 +103,7 @@ fn in_cache(wanted: &Wanted, context: &Context) -> Result<PathBuf> {
         .cache
         .newest("kubernetes", "", |version| is_wanted(wanted, version))
         .ok_or_else(|| {
-            let releases = cache::releases(&context.cache.folder("kubernetes"), "");
+            let releases = cache::releases(&context.cache.directory("kubernetes"), "");
             let versions: Vec<String> = releases
                 .iter()
                 .map(|(version, _)| version.to_string())
@@ -166,28 +166,28 @@ impl Kubernetes {
     }
 
     /// A release in the cache.
-    pub(super) async fn in_cache(folder: &Path, cancel: &CancellationToken) -> Result<Self> {
-        let inspect = async { Self::inspect(folder, cache::origin(folder)?, cancel).await };
-        let mut kubernetes = cache::remembered(&folder.join("kubernetes.json"), inspect).await?;
-        kubernetes.binaries.folder = Some(folder.to_owned());
+    pub(super) async fn in_cache(directory: &Path, cancel: &CancellationToken) -> Result<Self> {
+        let inspect = async { Self::inspect(directory, cache::origin(directory)?, cancel).await };
+        let mut kubernetes = cache::remembered(&directory.join("kubernetes.json"), inspect).await?;
+        kubernetes.binaries.directory = Some(directory.to_owned());
         Ok(kubernetes)
     }
 
-    /// Asks the programs in a folder.
-    async fn inspect(folder: &Path, source: String, cancel: &CancellationToken) -> Result<Self> {
-        let version = ask_version(folder, cancel).await?;
+    /// Asks the programs in a directory.
+    async fn inspect(directory: &Path, source: String, cancel: &CancellationToken) -> Result<Self> {
+        let version = ask_version(directory, cancel).await?;
         if Release::of(&version).is_none() {
             return Err(ArtifactError::Failed(
                 Release::unsupported(&version).to_string(),
             ));
         }
-        let images = ask_images(folder, &version, cancel).await?;
-        let sha256 = checksums(&BINARIES.map(|name| folder.join(name)), cancel).await?;
+        let images = ask_images(directory, &version, cancel).await?;
+        let sha256 = checksums(&BINARIES.map(|name| directory.join(name)), cancel).await?;
         Ok(Self {
             binaries: Binaries {
                 version,
                 source,
-                folder: Some(folder.to_owned()),
+                directory: Some(directory.to_owned()),
                 sha256,
             },
             images,
@@ -195,15 +195,15 @@ impl Kubernetes {
     }
 }
 
-async fn ask_version(folder: &Path, cancel: &CancellationToken) -> Result<Version> {
-    let kubeadm = Command::new(folder.join("kubeadm"))
+async fn ask_version(directory: &Path, cancel: &CancellationToken) -> Result<Version> {
+    let kubeadm = Command::new(directory.join("kubeadm"))
         .args(["version", "--output", "short"])
         .run_async(cancel)
         .await;
     let kubeadm = kubeadm
         .map_err(ArtifactError::command("get the version of kubeadm"))?
         .stdout;
-    let kubelet = Command::new(folder.join("kubelet"))
+    let kubelet = Command::new(directory.join("kubelet"))
         .arg("--version")
         .run_async(cancel)
         .await;
@@ -216,19 +216,19 @@ async fn ask_version(folder: &Path, cancel: &CancellationToken) -> Result<Versio
     parse_version(kubeadm).filter(|_| same).ok_or_else(|| {
         let problem = format!(
             "the programs in {} come from different releases: kubeadm reports `{kubeadm}`, kubelet `{kubelet}`",
-            folder.display()
+            directory.display()
         );
         ArtifactError::new(problem, "take all of them from the same release")
     })
 }
 
 async fn ask_images(
-    folder: &Path,
+    directory: &Path,
     version: &Version,
     cancel: &CancellationToken,
 ) -> Result<Vec<String>> {
     let version = format!("v{version}");
-    let list = Command::new(folder.join("kubeadm")).args([
+    let list = Command::new(directory.join("kubeadm")).args([
         "config",
         "images",
         "list",
@@ -254,7 +254,7 @@ pub(super) mod tests {
     use crate::artifact::source::tests::{obtain_from, refusal};
 
     /// Creates scripts that answer like the programs of a release.
-    pub(in crate::artifact) fn fake_binaries(folder: &Path, version: &str) {
+    pub(in crate::artifact) fn fake_binaries(directory: &Path, version: &str) {
         let staged = tempfile::tempdir().unwrap();
         for name in BINARIES {
             std::fs::write(staged.path().join(name), fake_binary(name, version)).unwrap();
@@ -264,10 +264,10 @@ pub(super) mod tests {
         let files = BINARIES.map(|name| staged.path().join(name));
         let install = Command::new("install")
             .args(["-D", "-m", "755", "-t"])
-            .arg(folder)
+            .arg(directory)
             .args(files);
         install.run(&CancellationToken::new()).unwrap();
-        std::fs::write(folder.join("origin"), "test").unwrap();
+        std::fs::write(directory.join("origin"), "test").unwrap();
     }
 
     pub(in crate::artifact) fn fake_binary(name: &str, version: &str) -> String {
@@ -286,7 +286,7 @@ pub(super) mod tests {
         let binaries = Binaries {
             version: version.parse().unwrap(),
             source: "test".into(),
-            folder: Some("/k".into()),
+            directory: Some("/k".into()),
             sha256: [("kubelet".to_owned(), "aa".to_owned())].into(),
         };
         Kubernetes {
@@ -301,9 +301,9 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_release_in_the_cache_is_inspected_once_and_a_folder_every_time() {
-        let folder = tempfile::tempdir().unwrap();
-        let bin = folder.path().join("bin");
+    async fn a_release_in_the_cache_is_inspected_once_and_a_directory_every_time() {
+        let directory = tempfile::tempdir().unwrap();
+        let bin = directory.path().join("bin");
         let cancel = CancellationToken::new();
         fake_binaries(&bin, "1.32.2");
         let first = Kubernetes::in_cache(&bin, &cancel).await.unwrap();
@@ -318,22 +318,22 @@ pub(super) mod tests {
         assert_eq!(first.binaries.sha256.len(), BINARIES.len());
         fake_binaries(&bin, "1.32.15");
         assert_eq!(Kubernetes::in_cache(&bin, &cancel).await.unwrap(), first);
-        let cache = Cache::at(folder.path());
-        let changed = obtain_from(&[SoftwareSource::Folder(bin)], &None, &cache)
+        let cache = Cache::at(directory.path());
+        let changed = obtain_from(&[SoftwareSource::Directory(bin)], &None, &cache)
             .await
             .unwrap();
         assert_eq!(changed.binaries.version.to_string(), "1.32.15");
     }
 
     #[tokio::test]
-    async fn a_folder_must_have_all_programs_of_one_supported_release() {
+    async fn a_directory_must_have_all_programs_of_one_supported_release() {
         let temp = tempfile::tempdir().unwrap();
         let cache = Cache::at(&temp.path().join("cache"));
         let path = temp.path().join("bin");
-        let source = SoftwareSource::Folder(path.clone());
+        let source = SoftwareSource::Directory(path.clone());
         assert_eq!(
             refusal(source.clone(), &None, &cache).await,
-            "is not a folder"
+            "is not a directory"
         );
         fake_binaries(&path, "1.32.2");
         std::fs::remove_file(path.join("kubelet")).unwrap();
@@ -352,7 +352,7 @@ pub(super) mod tests {
             "{error}"
         );
         fake_binaries(&path, "1.99.4");
-        // The next source is not tried: the user named this folder first.
+        // The next source is not tried: the user named this directory first.
         let error = obtain_from(&[source, SoftwareSource::Cache], &None, &cache)
             .await
             .unwrap_err();
@@ -375,7 +375,7 @@ pub(super) mod tests {
         for version in ["1.31.9", "1.31.10", "1.99.0"] {
             fake_binaries(
                 &cache
-                    .folder("kubernetes")
+                    .directory("kubernetes")
                     .join(format!("mirror-b-v{version}")),
                 version,
             );

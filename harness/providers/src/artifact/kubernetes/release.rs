@@ -18,7 +18,7 @@ use crate::artifact::{download, parse_version};
 /// The space that a release needs, rounded up.
 const SPACE: u64 = 1 << 30;
 
-/// Downloads the wanted release, and returns its folder in the cache.
+/// Downloads the wanted release, and returns its directory in the cache.
 pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> Result<PathBuf> {
     let release = wanted
         .as_ref()
@@ -57,7 +57,7 @@ pub(super) async fn download(url: &str, wanted: &Wanted, context: &Context) -> R
     release
         .get(
             context,
-            |folder| require_files(folder, &BINARIES).is_ok(),
+            |directory| require_files(directory, &BINARIES).is_ok(),
             fill,
         )
         .await

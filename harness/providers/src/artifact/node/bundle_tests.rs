@@ -31,7 +31,7 @@ fn bundle_downloads_packages_on_a_host_without_a_debian_mirror() {
     let directory = temp.path().display().to_string();
     let config = include_str!("../apt.conf")
         .replace("@SOURCES@", &format!("{directory}/host.sources"))
-        .replace("@FOLDER@", &directory);
+        .replace("@DIRECTORY@", &directory);
     fs::write(temp.path().join("apt.conf"), config).unwrap();
     fs::write(temp.path().join("bundle.sh"), include_str!("bundle.sh")).unwrap();
     let output = duct::cmd!("bash", "-euc", FIXTURE).dir(temp.path()).read();

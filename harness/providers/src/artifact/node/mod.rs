@@ -176,7 +176,7 @@ impl ImageFormat {
         } else {
             "tar"
         };
-        cache.folder(NODE).join(format!("{reference}.{extension}"))
+        cache.directory(NODE).join(format!("{reference}.{extension}"))
     }
 
     /// Whether this is a box or bundle of which the user's cache has no version yet. Getting one
@@ -191,7 +191,7 @@ impl ImageFormat {
             Self::Box(provider) => format!("-{provider}.tar"),
             Self::Bundle => ".tar.gz".to_owned(),
         };
-        let entries = std::fs::read_dir(cache.folder(NODE)).into_iter().flatten();
+        let entries = std::fs::read_dir(cache.directory(NODE)).into_iter().flatten();
         !entries
             .flatten()
             .any(|entry| entry.file_name().to_string_lossy().ends_with(&suffix))
@@ -261,7 +261,7 @@ impl ImageFormat {
         }
         let work = context
             .cache
-            .folder(NODE)
+            .directory(NODE)
             .join(format!("{}.work", reference.replace(['/', ':'], "-")));
         let scripts = write_scripts(&context.cache)?;
         let command = as_root(
@@ -313,10 +313,10 @@ pub(crate) async fn image_id(
 /// Builds the Debian tree that images are made from, unless it is in the cache. Returns the path
 /// of its tar archive.
 pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, ArtifactError> {
-    let folder = context.cache.folder(NODE);
+    let directory = context.cache.directory(NODE);
     let name = tree_name();
-    let out = folder.join(format!("{name}.tar"));
-    let work = folder.join(format!("{name}.work"));
+    let out = directory.join(format!("{name}.tar"));
+    let work = directory.join(format!("{name}.work"));
     if out.is_file() {
         return Ok(out);
     }
@@ -340,7 +340,7 @@ pub(super) async fn tree(apt: &Apt, context: &Context) -> Result<PathBuf, Artifa
     Ok(out)
 }
 
-/// The folders with the programs of Kubernetes, containerd, etcd, CoreDNS and crictl. Empty for
+/// The directories with the programs of Kubernetes, containerd, etcd, CoreDNS and crictl. Empty for
 /// Debian's programs, which are in the tree, and for those that the machines do without.
 fn binary_directories(software: &Software) -> [&Path; 5] {
     let binaries = [
@@ -351,12 +351,12 @@ fn binary_directories(software: &Software) -> [&Path; 5] {
         software.crictl.as_ref(),
     ];
     binaries.map(|it| {
-        it.and_then(|binaries| binaries.folder.as_deref())
+        it.and_then(|binaries| binaries.directory.as_deref())
             .unwrap_or(Path::new(""))
     })
 }
 
-/// The folder where the docker engine keeps its images, if it is on this host.
+/// The directory where the docker engine keeps its images, if it is on this host.
 async fn docker_root(cancel: &CancellationToken) -> Result<Option<PathBuf>, ArtifactError> {
     let info = Command::new("docker")
         .args(["info", "--format", "{{.DockerRootDir}}"])
@@ -364,31 +364,31 @@ async fn docker_root(cancel: &CancellationToken) -> Result<Option<PathBuf>, Arti
     let info = info
         .run_async(cancel)
         .await
-        .map_err(ArtifactError::command("find Docker's data folder"))?;
+        .map_err(ArtifactError::command("find Docker's data directory"))?;
     Ok(Some(PathBuf::from(info.stdout.trim())).filter(|root| root.is_dir()))
 }
 
-/// Writes the scripts to a temporary folder in the cache.
+/// Writes the scripts to a temporary directory in the cache.
 fn write_scripts(cache: &Cache) -> Result<TempDir, ArtifactError> {
-    let folder = tempfile::Builder::new()
+    let directory = tempfile::Builder::new()
         .prefix("scripts-")
         .suffix(".part")
-        .tempdir_in(cache.folder(NODE));
-    let folder = folder.map_err(ArtifactError::file(
-        "create a folder in",
-        &cache.folder(NODE),
+        .tempdir_in(cache.directory(NODE));
+    let directory = directory.map_err(ArtifactError::file(
+        "create a directory in",
+        &cache.directory(NODE),
     ))?;
     let write = || {
         for (name, content) in [TREE_FILES, IMAGE_FILES, VM_FILES, BOX_FILES, BUNDLE_FILES]
             .into_iter()
             .flatten()
         {
-            std::fs::write(folder.path().join(name), content)?;
+            std::fs::write(directory.path().join(name), content)?;
         }
-        std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o755))
+        std::fs::set_permissions(directory.path(), std::fs::Permissions::from_mode(0o755))
     };
-    write().map_err(ArtifactError::file("write to", folder.path()))?;
-    Ok(folder)
+    write().map_err(ArtifactError::file("write to", directory.path()))?;
+    Ok(directory)
 }
 
 #[cfg(test)]
@@ -411,7 +411,7 @@ mod tests {
         let etcd = Binaries {
             version: Version::new(3, 5, 16),
             source: "test".into(),
-            folder: None,
+            directory: None,
             sha256: BTreeMap::new(),
         };
         let mut software = Software {
@@ -434,9 +434,9 @@ mod tests {
             "{name}"
         );
         let elsewhere = software(|it| {
-            it.kubernetes.binaries.folder = Some("/other".into());
+            it.kubernetes.binaries.directory = Some("/other".into());
             it.kubernetes.binaries.source = "elsewhere".into();
-            it.etcd.folder = Some("/e".into());
+            it.etcd.directory = Some("/e".into());
         });
         assert_eq!(ImageFormat::Image.reference(&elsewhere), name);
         let coredns = |version| {

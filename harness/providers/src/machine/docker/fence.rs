@@ -1,7 +1,7 @@
 //! The fence around containers: a table in the packet filter of the host, where the machines cannot
 //! change it. See docs/decisions/0050.
 //!
-//! Its rules are saved in the run's folder before they are loaded, and deleted after the table is gone.
+//! Its rules are saved in the run's directory before they are loaded, and deleted after the table is gone.
 
 use std::path::{Path, PathBuf};
 
@@ -27,13 +27,13 @@ pub(in crate::machine) async fn raise(
         allowed => Serde(allowed),
     };
     let rules = render(include_str!("fence.nft"), values).map_err(cannot("render the fence"))?;
-    std::fs::write(file(&site.folder), rules).map_err(cannot("save the fence"))?;
+    std::fs::write(file(&site.directory), rules).map_err(cannot("save the fence"))?;
     load(site).await
 }
 
 /// Loads the saved rules, for example after the host has reloaded its firewall.
 pub(in crate::machine) async fn load(site: &MachineSite) -> Result<(), MachineError> {
-    let rules = std::fs::read_to_string(file(&site.folder)).map_err(cannot("read the fence"))?;
+    let rules = std::fs::read_to_string(file(&site.directory)).map_err(cannot("read the fence"))?;
     let loaded = root::command("nft").arg(rules).label("nft").output().await;
     loaded.map(drop).map_err(|error| {
         MachineError::new(
@@ -43,9 +43,9 @@ pub(in crate::machine) async fn load(site: &MachineSite) -> Result<(), MachineEr
     })
 }
 
-/// Removes the fence of the run in `folder`, if it has one. Its machines must be gone.
-pub(in crate::machine) async fn remove(folder: &Path, table: &str) -> Result<(), MachineError> {
-    if !file(folder).exists() {
+/// Removes the fence of the run in `directory`, if it has one. Its machines must be gone.
+pub(in crate::machine) async fn remove(directory: &Path, table: &str) -> Result<(), MachineError> {
+    if !file(directory).exists() {
         return Ok(());
     }
     match root::command("nft")
@@ -56,10 +56,10 @@ pub(in crate::machine) async fn remove(folder: &Path, table: &str) -> Result<(),
         Err(error) if !error.mentions("No such file") && !error.mentions("not supported") => {
             Err(cannot("remove the fence")(error))
         }
-        _ => std::fs::remove_file(file(folder)).map_err(cannot("delete the rules of the fence")),
+        _ => std::fs::remove_file(file(directory)).map_err(cannot("delete the rules of the fence")),
     }
 }
 
-fn file(folder: &Path) -> PathBuf {
-    folder.join("fence.nft")
+fn file(directory: &Path) -> PathBuf {
+    directory.join("fence.nft")
 }

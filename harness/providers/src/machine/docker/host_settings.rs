@@ -100,12 +100,12 @@ fn path() -> PathBuf {
             .filter(|path| rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok())
             .map_or_else(paths::cache, PathBuf::from)
     };
-    let folder = if rustix::process::geteuid().is_root() {
+    let directory = if rustix::process::geteuid().is_root() {
         PathBuf::from("/run")
     } else {
         own()
     };
-    folder.join("quorate-host-changes.json")
+    directory.join("quorate-host-changes.json")
 }
 
 /// Keeps other processes from changing and restoring settings until the file is dropped. A run

@@ -142,8 +142,8 @@ mod tests {
 
     #[test]
     fn either_version_of_control_groups_can_limit_writes() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = folder.path();
+        let directory = tempfile::tempdir().unwrap();
+        let at = directory.path();
         assert!(!throttles(at));
         std::fs::write(at.join("cgroup.controllers"), "cpu memory\n").unwrap();
         assert!(!throttles(at));

@@ -19,27 +19,27 @@ use constant {
     IFF_UP                      => 1,
 };
 
-# Opens the folder of a disk. The shutdown stops whatever file system is behind the descriptor, even the host's. So this proves on the
+# Opens the directory of a disk. The shutdown stops whatever file system is behind the descriptor, even the host's. So this proves on the
 # descriptor itself that it belongs to a loop device, and that the device reads this machine's image.
 sub open_disk {
     my ($link) = @_;
     my $refusal = 'refusing to stop ' . readlink($link) . ": it is not on this machine's disk $link.img\n";
-    sysopen(my $folder, $link, O_RDONLY | O_DIRECTORY) or die $refusal;
-    my $number = (stat $folder)[0];
+    sysopen(my $directory, $link, O_RDONLY | O_DIRECTORY) or die $refusal;
+    my $number = (stat $directory)[0];
     die $refusal if ($number >> 8 & 0xfff) != LOOP_MAJOR;
     my ($path) = grep { -b $_ && (stat _)[6] == $number } glob '/dev/loop*';
     open(my $device, '<', $path // die $refusal) or die $refusal;
     ioctl($device, LOOP_GET_STATUS64, my $status = "\0" x 232) or die $refusal;
     die $refusal if join(' ', unpack 'QQ', $status) ne join(' ', (stat "$link.img")[0, 1]);
-    return $folder;
+    return $directory;
 }
 
 sub stop_disk {
-    my ($link, $folder) = @_;
+    my ($link, $directory) = @_;
     # After `fsfreeze`, the kernel would keep the disk forever. This fails if it is not frozen.
-    ioctl($folder, FITHAW, 0);
-    ioctl($folder, EXT4_IOC_SHUTDOWN, my $how = pack 'L', EXT4_GOING_FLAGS_NOLOGFLUSH) or die "cannot stop $link: $!\n";
-    die "$link still accepts writes\n" if utime undef, undef, $folder;
+    ioctl($directory, FITHAW, 0);
+    ioctl($directory, EXT4_IOC_SHUTDOWN, my $how = pack 'L', EXT4_GOING_FLAGS_NOLOGFLUSH) or die "cannot stop $link: $!\n";
+    die "$link still accepts writes\n" if utime undef, undef, $directory;
 }
 
 sub take_down {
@@ -52,7 +52,7 @@ sub take_down {
 
 -e '/run/boot-id' or die "this is not a machine of Quorate's\n";
 my %disks = map { $_ => open_disk($_) } grep { -l } glob '/disks/*';
-my @folders = sort map { readlink } keys %disks;
+my @directories = sort map { readlink } keys %disks;
 # The other interface only carries Quorate's own logins.
 my @interfaces = uniq map { (split)[1] } `ip -oneline -4 address show to $ARGV[0]`;
 # A custom fault may have taken the address away.
@@ -64,4 +64,4 @@ defined <STDIN> or exit;
 kill STOP => -1;
 take_down($_) for @interfaces;
 stop_disk($_, $disks{$_}) for keys %disks;
-print join('; ', "network down: @interfaces", @folders ? "disks stopped without a flush: @folders" : ()), "\n";
+print join('; ', "network down: @interfaces", @directories ? "disks stopped without a flush: @directories" : ()), "\n";

@@ -2,10 +2,10 @@
 # The changes of `quorate setup`, which need root:
 #
 #   setup.sh install PACKAGE...
-#   setup.sh start-docker FOLDER
-#   setup.sh stop-docker FOLDER
+#   setup.sh start-docker DIRECTORY
+#   setup.sh stop-docker DIRECTORY
 #
-# FOLDER exists as long as a Docker daemon runs that this script has started.
+# DIRECTORY exists as long as a Docker daemon runs that this script has started.
 # shellcheck disable=SC2016 # messages quote commands
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
@@ -53,28 +53,28 @@ answers() { docker version > /dev/null 2>&1; }
 # Prints the process id of a daemon that was started without systemd, if it still runs.
 own_daemon() {
   local pid
-  pid=$(cat "$folder/pid" 2> /dev/null) && grep -qsF "$folder/pid" "/proc/$pid/cmdline" && echo "$pid"
+  pid=$(cat "$directory/pid" 2> /dev/null) && grep -qsF "$directory/pid" "/proc/$pid/cmdline" && echo "$pid"
 }
 
 start_docker() {
   local tries
   if [[ -d /run/systemd/system ]]; then
     systemctl start docker || die 'see `journalctl --unit docker`'
-    mkdir -p "$folder"
+    mkdir -p "$directory"
     return
   fi
-  mkdir -p "$folder"
+  mkdir -p "$directory"
   # Installing the package may have started it.
   if answers; then return; fi
-  own_daemon > /dev/null || rm -f "$folder/pid"
-  setsid --fork dockerd --pidfile "$folder/pid" > "$folder/log" 2>&1 < /dev/null
+  own_daemon > /dev/null || rm -f "$directory/pid"
+  setsid --fork dockerd --pidfile "$directory/pid" > "$directory/log" 2>&1 < /dev/null
   for tries in $(seq 300); do
     if answers; then return; fi
     # A daemon that cannot start ends within seconds.
     if [[ $tries -gt 15 ]] && ! own_daemon > /dev/null; then break; fi
     sleep 0.2
   done
-  die "$(grep -vE ' level=(debug|info) |module=grpc' "$folder/log" | tail -n 10)" "the full output is in $folder/log"
+  die "$(grep -vE ' level=(debug|info) |module=grpc' "$directory/log" | tail -n 10)" "the full output is in $directory/log"
 }
 
 stop_docker() {
@@ -91,14 +91,14 @@ stop_docker() {
       sleep 0.2
     done
     ! own_daemon > /dev/null || die "the daemon (process $pid) does not stop"
-  elif [[ ! -e $folder/log ]]; then
+  elif [[ ! -e $directory/log ]]; then
     service docker stop > /dev/null
   fi
-  rm -r "$folder"
+  rm -r "$directory"
 }
 
 case $1 in
   install) install_packages "${@:2}" ;;
-  start-docker) folder=$2 && start_docker ;;
-  stop-docker) folder=$2 && stop_docker ;;
+  start-docker) directory=$2 && start_docker ;;
+  stop-docker) directory=$2 && stop_docker ;;
 esac

@@ -65,13 +65,13 @@ mod tests {
     use super::*;
 
     fn finding_with(written: Option<&str>, version: &Version) -> Finding {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         if let Some(text) = written {
-            std::fs::create_dir_all(folder.path().join("etc/vbox")).unwrap();
-            std::fs::write(folder.path().join("etc/vbox/networks.conf"), text).unwrap();
+            std::fs::create_dir_all(directory.path().join("etc/vbox")).unwrap();
+            std::fs::write(directory.path().join("etc/vbox/networks.conf"), text).unwrap();
         }
         finding(
-            &Host::at(folder.path(), ""),
+            &Host::at(directory.path(), ""),
             version,
             "172.27.11.0/24".parse().unwrap(),
         )

@@ -33,7 +33,7 @@ use super::rows::{about, numbers};
 use super::formatting::{moment, wall};
 use crate::report::Summary;
 
-/// The page, in the folder of a run or a batch.
+/// The page, in the directory of a run or a batch.
 pub const PAGE: &str = "report.html";
 
 /// Longer lists of events omit changes that Quorate only observed.
@@ -71,7 +71,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         headline => summary.headline(),
         counts_as => summary.counts_as().as_str(),
         explanation => value(&explanation(&summary)),
-        // The page may be read somewhere else, so it names no folders.
+        // The page may be read somewhere else, so it names no directories.
         next_steps => value(&next_steps(&summary, None)),
         about => value(&about(&summary)),
         numbers => value(&numbers(&summary)),

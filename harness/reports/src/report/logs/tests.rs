@@ -49,10 +49,10 @@ fn tar(files: &[(&str, &str)]) -> Vec<u8> {
 /// A run that starts at 06:01:34 and kills master2 at 70.1 s, with files of that machine.
 fn evidence(files: &[(&str, Vec<u8>)]) -> (tempfile::TempDir, Log) {
     let temp = tempfile::tempdir().unwrap();
-    let folder = temp.path().join("machines/master2");
-    std::fs::create_dir_all(&folder).unwrap();
+    let directory = temp.path().join("machines/master2");
+    std::fs::create_dir_all(&directory).unwrap();
     for (name, content) in files {
-        std::fs::write(folder.join(name), content).unwrap();
+        std::fs::write(directory.join(name), content).unwrap();
     }
     let mut log = LogBuilder::new("kill-master2");
     log.fault_since(70.1, 70.4, action("kill"), "master2");

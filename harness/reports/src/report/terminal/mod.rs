@@ -122,9 +122,9 @@ impl Terminal {
         });
     }
 
-    /// Shows the verdict. Call this when the report in the run's folder has been written, so that
+    /// Shows the verdict. Call this when the report in the run's directory has been written, so that
     /// it can be mentioned.
-    pub fn conclude(&mut self, folder: &Path) {
+    pub fn conclude(&mut self, directory: &Path) {
         self.guarded(|terminal| {
             if !matches!(
                 terminal.events.last().map(|event| &event.what),
@@ -133,7 +133,7 @@ impl Terminal {
                 return Ok(());
             }
             terminal.progress = None;
-            let lines = verdict(&Summary::of(&terminal.events), Some(folder), terminal.width);
+            let lines = verdict(&Summary::of(&terminal.events), Some(directory), terminal.width);
             writeln!(terminal.out, "\n{}", lines.join("\n"))?;
             terminal.out.flush()
         });

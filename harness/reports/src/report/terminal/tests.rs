@@ -81,8 +81,8 @@ fn quiet_shows_only_the_verdict() {
 
 #[test]
 fn the_verdict_names_the_report() {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("report.html"), "").unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("report.html"), "").unwrap();
     let buffer = Buffer::default();
     let mut terminal = Terminal::on(Mode::Normal, None, Box::new(buffer.clone()));
     testing::failed()
@@ -93,8 +93,8 @@ fn the_verdict_names_the_report() {
         !text().contains("FAILED"),
         "the verdict must wait for the report"
     );
-    terminal.conclude(folder.path());
-    let page = folder.path().join("report.html");
+    terminal.conclude(directory.path());
+    let page = directory.path().join("report.html");
     assert!(
         text().contains("FAILED") && text().contains(&page.display().to_string()),
         "{}",

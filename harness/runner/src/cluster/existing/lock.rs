@@ -148,8 +148,8 @@ mod tests {
     impl FakeMachine {
         fn new() -> Self {
             let machine = Self(tempfile::tempdir().unwrap());
-            for folder in ["var/lib", "proc/sys/kernel/random"] {
-                fs::create_dir_all(machine.0.path().join(folder)).unwrap();
+            for directory in ["var/lib", "proc/sys/kernel/random"] {
+                fs::create_dir_all(machine.0.path().join(directory)).unwrap();
             }
             machine.at("first-boot", 1000);
             machine

@@ -26,7 +26,7 @@ use super::{Context, Outcome, prepare};
 use crate::attach::credentials;
 use crate::execute::{Execution, require_support};
 use crate::render::Workloads;
-use crate::state::{Entry, RunFolder};
+use crate::state::{Entry, RunDirectory};
 use crate::testbed::Testbed;
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::workload::owned;
@@ -42,7 +42,7 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
     let span = context.recorder.span(Phase::Prepare, "check the machines");
     let (fleet, lock) = end(&span, check_and_lock(context, attachment).await)?;
     context.record_settings(Some("attached"));
-    let testbed = &context.testbed(fleet, context.folder(), None, None);
+    let testbed = &context.testbed(fleet, context.directory(), None, None);
     let work = async {
         let execution = Execution::new(testbed);
         let scenario = async {
@@ -63,27 +63,27 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
 
 /// Checks the machines, and locks them for this run.
 async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(Fleet, Lock)> {
-    let folder = &context.own.folder;
+    let directory = &context.own.directory;
     let attached =
         AttachedMachines::new(attachment, context.scenario.cluster.network).map_err(broken)?;
-    folder.create_sockets().map_err(broken)?;
+    directory.create_sockets().map_err(broken)?;
     let fleet = Fleet::new(
         attached,
         &context.scenario.cluster,
-        folder.path(),
-        folder.sockets(),
+        directory.path(),
+        directory.sockets(),
         context.recorder.clone(),
     );
     let locked = async {
         // First, because the faults of another run would explain all other problems.
-        Lock::of(folder.run(), &fleet, &context.cancel)
+        Lock::of(directory.run(), &fleet, &context.cancel)
             .await
             .look()
             .await
             .map_err(broken)?;
         require_support(&context.scenario, None, &context.recorder, &context.cancel).await?;
         require_running(&fleet, &context.cancel).await?;
-        take_lock(folder, &fleet, attachment, &context.cancel).await
+        take_lock(directory, &fleet, attachment, &context.cancel).await
     };
     let locked = locked.await;
     if locked.is_err() {
@@ -105,9 +105,9 @@ async fn require_running(fleet: &Fleet, cancel: &CancellationToken) -> Result<()
     Ok(())
 }
 
-/// Connects to all machines, and locks them for the run in `folder`.
+/// Connects to all machines, and locks them for the run in `directory`.
 async fn take_lock(
-    folder: &RunFolder,
+    directory: &RunDirectory,
     fleet: &Fleet,
     attachment: &Attachment,
     cancel: &CancellationToken,
@@ -116,13 +116,13 @@ async fn take_lock(
         .connect(cancel)
         .await
         .map_err(|error| stopped(&error, cancel))?;
-    let lock = Lock::of(folder.run(), fleet, cancel).await;
-    let copy = folder.cluster_file();
+    let lock = Lock::of(directory.run(), fleet, cancel).await;
+    let copy = directory.cluster_file();
     std::fs::write(&copy, &attachment.text)
         .and_then(|()| File::open(&copy)?.sync_all())
         .map_err(broken)?;
     let created = vagrant::created(&attachment.vagrant).into_values();
-    folder
+    directory
         .enter(&Entry::Locked {
             vagrant_ids: created.map(|(_, id)| id).collect(),
             file: attachment.file.clone(),
@@ -161,7 +161,7 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
         .map_err(broken)?;
         // From here on, there can be something to remove from the cluster.
         testbed
-            .folder
+            .directory
             .enter(&Entry::Attached {
                 file: attachment.file.clone(),
             })

@@ -1,6 +1,6 @@
 //! Brings a cluster that somebody else built back to what it was before a run.
 //!
-//! This needs nothing but the folder of the run. It goes on after each error, so a sick machine
+//! This needs nothing but the directory of the run. It goes on after each error, so a sick machine
 //! never keeps another one from getting its power back.
 
 use std::cell::RefCell;
@@ -29,13 +29,13 @@ use tokio_util::sync::CancellationToken;
 use super::LIMIT;
 use super::lock::Lock;
 use crate::attach::api;
-use crate::state::{Entry, OwnedObjects, RunFolder, active_faults, undeleted_writes};
+use crate::state::{Entry, OwnedObjects, RunDirectory, active_faults, undeleted_writes};
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::workload::{foreign, owned};
 
 /// The time limit for logging in to a machine that should have been running all along.
 const LOGIN: Duration = Duration::from_secs(10);
-/// Only removes empty folders.
+/// Only removes empty directories.
 const TIDY: &str = "rmdir /etc/kubernetes/quorate-stopped /run/quorate 2> /dev/null || true";
 
 /// What became of all that a run left, in sentences.
@@ -63,7 +63,7 @@ impl RestorationNotes {
 
 /// The cluster of a run that has ended.
 pub(in crate::cluster) struct Restoration<'a> {
-    folder: &'a RunFolder,
+    directory: &'a RunDirectory,
     ledger: Vec<Entry>,
     cluster: Cluster,
     attachment: Attachment,
@@ -76,10 +76,10 @@ pub(in crate::cluster) struct Restoration<'a> {
 impl<'a> Restoration<'a> {
     /// Finds the cluster that `file` described when the run began. None if it no longer exists.
     pub(in crate::cluster) fn open(
-        folder: &'a RunFolder,
+        directory: &'a RunDirectory,
         file: &Path,
     ) -> Result<Option<Self>, Error> {
-        let copy = folder.cluster_file();
+        let copy = directory.cluster_file();
         let text = std::fs::read_to_string(&copy).map_err(|error| {
             format!(
                 "cannot read {}: {error}. Copy the cluster file of that run there",
@@ -88,23 +88,23 @@ impl<'a> Restoration<'a> {
         })?;
         let cluster = cluster_file::load(file, &text)
             .map_err(|problems| problems.render(Rendering::Plain))?;
-        let ledger = folder.ledger()?;
+        let ledger = directory.ledger()?;
         let attachment = cluster.attachment().filter(|it| !is_gone(it, &ledger));
         let Some(attachment) = attachment.cloned() else {
             return Ok(None);
         };
-        folder.restore_sockets()?;
+        directory.restore_sockets()?;
         let fleet = Fleet::new(
             AttachedMachines::new(&attachment, cluster.network)?,
             &cluster,
-            folder.path(),
-            folder.sockets(),
+            directory.path(),
+            directory.sockets(),
             Recorder::unwritten(),
         );
         Ok(Some(Self {
-            access: Access::new(folder.credentials(), cluster.api_port),
+            access: Access::new(directory.credentials(), cluster.api_port),
             cancel: CancellationToken::new(),
-            folder,
+            directory,
             ledger,
             cluster,
             attachment,
@@ -135,7 +135,7 @@ impl<'a> Restoration<'a> {
 
     /// The lock on the machines that answer now.
     async fn lock(&self) -> Lock {
-        Lock::of(self.folder.run(), &self.fleet, &self.cancel).await
+        Lock::of(self.directory.run(), &self.fleet, &self.cancel).await
     }
 
     async fn restore(&self) -> RestorationNotes {
@@ -164,7 +164,7 @@ impl<'a> Restoration<'a> {
             recorder: &Recorder::unwritten(),
             cancel: &self.cancel,
             step: None,
-            active: &self.folder.fault_tracker(faults.clone()),
+            active: &self.directory.fault_tracker(faults.clone()),
             layout: self.cluster.layout,
             exports: BTreeMap::new(),
         };
@@ -224,7 +224,7 @@ impl<'a> Restoration<'a> {
 
     /// The time of the last event. If the log is damaged, the time of its file has to do.
     fn end_of_run(&self) -> Result<Timestamp, Error> {
-        let path = self.folder.path().join(EVENTS);
+        let path = self.directory.path().join(EVENTS);
         match log::read(&path).ok().and_then(|mut log| log.events.pop()) {
             Some(last) => Ok(last.wall),
             None => Ok(path.metadata()?.modified()?.try_into()?),
@@ -241,7 +241,7 @@ impl<'a> Restoration<'a> {
         Ok(self.access.through_balancer().await?)
     }
 
-    /// Removes Quorate's folders from a machine, or says how to do that.
+    /// Removes Quorate's directories from a machine, or says how to do that.
     async fn tidy(&self, machine: &MachineName) -> Option<String> {
         if self.is_running(machine).await
             && let Ok(ssh) = self.fleet.connect_to(machine, LOGIN, &self.cancel).await

@@ -42,7 +42,7 @@ pub(in crate::cluster) async fn run(
     let Some(borrowed) = take(context, standing, image).await? else {
         return Ok(None);
     };
-    let owner = borrowed.folder().clone();
+    let owner = borrowed.directory().clone();
     let record = borrowed.record.clone();
     context.borrowed = Some(borrowed);
     context.scenario.cluster.move_to(record.network);
@@ -51,7 +51,7 @@ pub(in crate::cluster) async fn run(
 
     let context = &*context;
     let standing = Some(StandingCluster {
-        folder: owner.clone(),
+        directory: owner.clone(),
         objects: record.objects.clone(),
     });
     let cluster = DisposableCluster::new(

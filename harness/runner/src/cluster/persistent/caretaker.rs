@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use super::{ClusterRecord, SERVING, Standing, is_clean};
 use crate::cluster::images;
 use crate::cluster::volumes::Volumes;
-use crate::state::{LEDGER, RunFolder, StoreError};
+use crate::state::{LEDGER, RunDirectory, StoreError};
 
 /// The lock that the caretaker holds for as long as it runs.
 pub(super) const RUNNING: &str = "caretaker.lock";
@@ -26,19 +26,19 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 impl Standing {
     /// Whether the cluster should have a caretaker, but has none.
     pub fn needs_caretaker(&self) -> Result<bool, StoreError> {
-        Ok(ClusterRecord::exists(&self.folder) && self.folder.try_lock(RUNNING)?.is_some())
+        Ok(ClusterRecord::exists(&self.directory) && self.directory.try_lock(RUNNING)?.is_some())
     }
 
     /// Serves images and volumes whenever no run does, and cleans up after runs that were killed. Ends
     /// when the cluster is removed.
     pub async fn take_care(&self) -> Result<(), Error> {
-        let Some(_running) = self.folder.try_lock(RUNNING)? else {
+        let Some(_running) = self.directory.try_lock(RUNNING)? else {
             return Ok(());
         };
         while let Some(record) = self.record() {
             // If that fails, the next command tries again, and shows the error.
             let has_failed = self.clean_up().await.is_err();
-            if has_failed || is_clean(&self.folder)? {
+            if has_failed || is_clean(&self.directory)? {
                 self.serve(&record).await?;
             }
             sleep(INTERVAL).await;
@@ -48,55 +48,55 @@ impl Standing {
 
     /// Serves until the ledger gets another entry.
     async fn serve(&self, record: &ClusterRecord) -> Result<(), Error> {
-        let folder = &self.folder;
+        let directory = &self.directory;
         let before = self.ledger_size();
         // A run that holds the cluster now may have written its entry already.
-        let Some(_serving) = self.try_hold()?.and(folder.try_lock(SERVING)?) else {
+        let Some(_serving) = self.try_hold()?.and(directory.try_lock(SERVING)?) else {
             return Ok(());
         };
         let recorder = Recorder::unwritten();
         let images = Images::new(&recorder);
-        images.adopt(images::used(folder)?);
+        images.adopt(images::used(directory)?);
         let cluster = record.cluster()?;
         let nodes = cluster.nodes().map(|it| it.name.as_str());
         let registry = Registry::start(
             &images,
             nodes,
-            &folder.path().join("ssh"),
-            &folder.sockets(),
+            &directory.path().join("ssh"),
+            &directory.sockets(),
             &recorder,
         );
         let volumes = Volumes::new(
-            folder,
-            &ClusterRecord::access(folder),
+            directory,
+            &ClusterRecord::access(directory),
             cluster.masters().map(|it| it.ip).collect(),
         );
-        let fleet = record.fleet(folder)?;
+        let fleet = record.fleet(directory)?;
         let unchanged = async {
-            while self.ledger_size() == before && ClusterRecord::exists(folder) {
+            while self.ledger_size() == before && ClusterRecord::exists(directory) {
                 sleep(INTERVAL).await;
             }
         };
         tokio::select! {
             () = unchanged => {}
-            never = Box::pin(keep_trimming(&fleet, folder)) => match never {},
+            never = Box::pin(keep_trimming(&fleet, directory)) => match never {},
             never = Box::pin(volumes.provide()) => match never {},
         }
         registry.stop().await;
-        Ok(images::add(&images, folder)?)
+        Ok(images::add(&images, directory)?)
     }
 
     fn ledger_size(&self) -> Option<u64> {
-        Some(self.folder.path().join(LEDGER).metadata().ok()?.len())
+        Some(self.directory.path().join(LEDGER).metadata().ok()?.len())
     }
 }
 
 /// Returns the space of deleted files to the host. Otherwise, the disks of the machines only grow.
-async fn keep_trimming(fleet: &Fleet, folder: &RunFolder) -> Infallible {
+async fn keep_trimming(fleet: &Fleet, directory: &RunDirectory) -> Infallible {
     loop {
         sleep(TRIM_INTERVAL).await;
         for machine in fleet.machines() {
-            let ssh = Ssh::new(machine.name.as_str(), fleet.logins(), &folder.sockets());
+            let ssh = Ssh::new(machine.name.as_str(), fleet.logins(), &directory.sockets());
             if let Err(error) = disk::trim(&ssh).output().await {
                 tracing::debug!(%error, "the disks of {} were not trimmed", machine.name);
             }

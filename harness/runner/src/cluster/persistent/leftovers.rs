@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterRecord;
-use crate::state::{OwnedObjects, RunFolder, active_faults};
+use crate::state::{OwnedObjects, RunDirectory, active_faults};
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::workload::owned;
 
@@ -24,14 +24,14 @@ const CLEAR_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Starts all machines, reverts the faults in the ledger, and removes its objects. Returns what was done.
 pub(super) async fn remove(
-    folder: &RunFolder,
+    directory: &RunDirectory,
     record: &ClusterRecord,
 ) -> Result<Vec<String>, Error> {
-    let fleet = record.fleet(folder)?;
+    let fleet = record.fleet(directory)?;
     if let Some(server) = record.server {
-        ClusterRecord::access(folder).use_server(server)?;
+        ClusterRecord::access(directory).use_server(server)?;
     }
-    let notes = revert(&record.machines(folder)?, &fleet, folder).await;
+    let notes = revert(&record.machines(directory)?, &fleet, directory).await;
     fleet.close().await;
     notes
 }
@@ -39,11 +39,11 @@ pub(super) async fn remove(
 async fn revert(
     machines: &BuiltMachines,
     fleet: &Fleet,
-    folder: &RunFolder,
+    directory: &RunDirectory,
 ) -> Result<Vec<String>, Error> {
     let cancel = &CancellationToken::new();
-    let access = &ClusterRecord::access(folder);
-    let ledger = folder.ledger()?;
+    let access = &ClusterRecord::access(directory);
+    let ledger = directory.ledger()?;
     let switched = try_join_all(
         fleet
             .machines()
@@ -61,7 +61,7 @@ async fn revert(
             recorder: &Recorder::unwritten(),
             cancel,
             step: None,
-            active: &folder.fault_tracker(faults),
+            active: &directory.fault_tracker(faults),
             layout: Layout::KUBEADM,
             exports: BTreeMap::new(),
         };
@@ -112,8 +112,8 @@ async fn switch_on(
 }
 
 /// Deletes what the observers and a test have written, so that the next run can begin at once.
-pub(super) async fn clear_writes(folder: &RunFolder) {
-    if let Ok(client) = ClusterRecord::access(folder).through_balancer().await {
+pub(super) async fn clear_writes(directory: &RunDirectory) {
+    if let Ok(client) = ClusterRecord::access(directory).through_balancer().await {
         let _ = timeout(
             CLEAR_TIMEOUT,
             clear_until_done(client, ClearScope::Writes, drop),

@@ -24,7 +24,7 @@ use quorate_remote::fleet::Fleet;
 pub use record::ClusterRecord;
 use tokio_util::sync::CancellationToken;
 
-use crate::state::{Entry, RunFolder, RunLock, StoreError};
+use crate::state::{Entry, RunDirectory, RunLock, StoreError};
 
 /// The fix for a persistent cluster that is no longer usable.
 const REBUILD: &str = "run `quorate down` and then `quorate up`";
@@ -38,13 +38,13 @@ const QUIET_ATTEMPTS: u32 = 10;
 /// The cluster of `quorate up`.
 #[derive(Debug)]
 pub struct Standing {
-    folder: RunFolder,
+    directory: RunDirectory,
 }
 
 /// The cluster while no other command can use it.
 #[derive(Debug)]
 pub struct LockedCluster {
-    folder: RunFolder,
+    directory: RunDirectory,
     _alive: RunLock,
 }
 
@@ -60,29 +60,29 @@ impl Standing {
     /// The cluster, if one is up on this host.
     pub fn find() -> Result<Option<Self>, StoreError> {
         // `quorate runs --machines` reports ledgers that cannot be read.
-        let mut folders = RunFolder::all()?.into_iter();
-        let found = folders.rfind(|it| it.ledger().is_ok_and(|it| it.contains(&Entry::Up)));
-        Ok(found.map(|folder| Self { folder }))
+        let mut directories = RunDirectory::all()?.into_iter();
+        let found = directories.rfind(|it| it.ledger().is_ok_and(|it| it.contains(&Entry::Up)));
+        Ok(found.map(|directory| Self { directory }))
     }
 
     /// Fails if a cluster is up that [`Self::find`] misses, because its ledger cannot be read.
     pub fn check_ledgers() -> Result<(), StoreError> {
-        let mut folders = RunFolder::all()?;
-        folders.retain(ClusterRecord::exists);
-        folders.iter().try_for_each(|it| it.ledger().map(drop))
+        let mut directories = RunDirectory::all()?;
+        directories.retain(ClusterRecord::exists);
+        directories.iter().try_for_each(|it| it.ledger().map(drop))
     }
 
     /// What it was built from. `None` if Kubernetes could not be installed on its machines.
     pub fn record(&self) -> Option<ClusterRecord> {
-        ClusterRecord::read(&self.folder)
+        ClusterRecord::read(&self.directory)
     }
 
     /// Returns its machines, its kubeconfig, and the directory with its ssh configurations, without
     /// taking its lock.
     pub(crate) fn for_reading(&self) -> Option<(Cluster, PathBuf, PathBuf)> {
         let cluster = self.record()?.cluster().ok()?;
-        let kubeconfig = ClusterRecord::access(&self.folder).identity();
-        Some((cluster, kubeconfig, self.folder.path().join("ssh")))
+        let kubeconfig = ClusterRecord::access(&self.directory).identity();
+        Some((cluster, kubeconfig, self.directory.path().join("ssh")))
     }
 
     /// Waits until no other command uses it. Says so if that takes a while.
@@ -103,8 +103,8 @@ impl Standing {
     }
 
     fn try_hold(&self) -> Result<Option<LockedCluster>, StoreError> {
-        Ok(self.folder.hold()?.map(|_alive| LockedCluster {
-            folder: self.folder.clone(),
+        Ok(self.directory.hold()?.map(|_alive| LockedCluster {
+            directory: self.directory.clone(),
             _alive,
         }))
     }
@@ -112,7 +112,7 @@ impl Standing {
     /// Reverts what a killed run has left, unless another command has the cluster. Returns what was done.
     pub async fn clean_up(&self) -> Result<Vec<String>, Error> {
         match self.try_hold()? {
-            Some(held) if !is_clean(&self.folder)? && held.record().is_some() => {
+            Some(held) if !is_clean(&self.directory)? && held.record().is_some() => {
                 let (taken, notes) = held.take().await?;
                 taken.give_back(true).await.map(|()| notes)
             }
@@ -123,27 +123,27 @@ impl Standing {
 
 impl LockedCluster {
     pub(super) fn record(&self) -> Option<ClusterRecord> {
-        ClusterRecord::read(&self.folder)
+        ClusterRecord::read(&self.directory)
     }
 
     /// Removes the cluster, and waits until its caretaker has ended.
     pub async fn remove(self) -> Result<(), StoreError> {
-        ClusterRecord::forget(&self.folder)?;
-        lock(&self.folder, caretaker::RUNNING).await?;
-        self.folder.remove().await.map(drop)
+        ClusterRecord::forget(&self.directory)?;
+        lock(&self.directory, caretaker::RUNNING).await?;
+        self.directory.remove().await.map(drop)
     }
 
     /// Takes the cluster for a run, after cleaning up what an earlier run has left. Returns a note for
     /// each cleanup action, and fails if a machine has stopped outside of a run.
     pub(super) async fn take(self) -> Result<(BorrowedCluster, Vec<String>), Error> {
         let record = self.record().ok_or("the cluster is gone")?;
-        self.folder.restore_sockets()?;
-        let was_clean = is_clean(&self.folder)?;
+        self.directory.restore_sockets()?;
+        let was_clean = is_clean(&self.directory)?;
         if was_clean {
-            require_running(&record.fleet(&self.folder)?).await?;
+            require_running(&record.fleet(&self.directory)?).await?;
         }
-        self.folder.enter(&Entry::Taken)?;
-        let _serving = lock(&self.folder, SERVING).await?;
+        self.directory.enter(&Entry::Taken)?;
+        let _serving = lock(&self.directory, SERVING).await?;
         let taken = BorrowedCluster {
             held: self,
             record,
@@ -154,30 +154,30 @@ impl LockedCluster {
         }
         let notes = taken.remove_leftovers().await?;
         // The objects of earlier runs are gone now, and the user may create others with their names.
-        taken.folder().enter(&Entry::Up)?;
-        taken.folder().enter(&Entry::Taken)?;
+        taken.directory().enter(&Entry::Up)?;
+        taken.directory().enter(&Entry::Taken)?;
         Ok((taken, notes))
     }
 }
 
 impl BorrowedCluster {
-    pub(super) fn folder(&self) -> &RunFolder {
-        &self.held.folder
+    pub(super) fn directory(&self) -> &RunDirectory {
+        &self.held.directory
     }
 
     /// Gives it back to its caretaker. `is_clean` says whether the run cleaned up after itself.
     pub(super) async fn give_back(self, is_clean: bool) -> Result<(), Error> {
         // A machine can also stop without a fault, for example if a `run` step powers it off.
-        let fleet = self.record.fleet(self.folder())?;
+        let fleet = self.record.fleet(self.directory())?;
         if !is_clean || require_running(&fleet).await.is_err() {
             self.remove_leftovers().await?;
         }
-        leftovers::clear_writes(self.folder()).await;
-        Ok(self.folder().enter(&Entry::Up)?)
+        leftovers::clear_writes(self.directory()).await;
+        Ok(self.directory().enter(&Entry::Up)?)
     }
 
     async fn remove_leftovers(&self) -> Result<Vec<String>, Problem> {
-        Box::pin(leftovers::remove(self.folder(), &self.record))
+        Box::pin(leftovers::remove(self.directory(), &self.record))
             .await
             .map_err(|error| {
                 Problem::new(
@@ -204,14 +204,14 @@ async fn require_running(fleet: &Fleet) -> Result<(), Error> {
     Ok(())
 }
 
-fn is_clean(folder: &RunFolder) -> Result<bool, StoreError> {
-    Ok(folder.ledger()?.last() == Some(&Entry::Up))
+fn is_clean(directory: &RunDirectory) -> Result<bool, StoreError> {
+    Ok(directory.ledger()?.last() == Some(&Entry::Up))
 }
 
 /// Waits for a lock that the caretaker is about to release.
-async fn lock(folder: &RunFolder, name: &str) -> Result<RunLock, StoreError> {
+async fn lock(directory: &RunDirectory, name: &str) -> Result<RunLock, StoreError> {
     loop {
-        if let Some(lock) = folder.try_lock(name)? {
+        if let Some(lock) = directory.try_lock(name)? {
             return Ok(lock);
         }
         tokio::time::sleep(POLL).await;

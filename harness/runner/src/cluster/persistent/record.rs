@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use crate::Options;
 use crate::cluster::{balancer, settings};
 use crate::render::{HELM_OVERRIDES, RenderedPart, Workloads};
-use crate::state::{RunFolder, StoreError};
+use crate::state::{RunDirectory, StoreError};
 use crate::testbed::Testbed;
 use crate::workload::{self, owned};
 
@@ -85,7 +85,7 @@ impl ClusterRecord {
         mut self,
         testbed: &Testbed,
     ) -> Result<(), Failure> {
-        self.save(testbed, &testbed.folder).map_err(broken)?;
+        self.save(testbed, &testbed.directory).map_err(broken)?;
         workload::install_shared(testbed).await?;
         for rendered in &testbed.workloads.shared {
             self.objects
@@ -93,50 +93,50 @@ impl ClusterRecord {
             self.parts
                 .insert(rendered.digest(), rendered.part.name.clone());
         }
-        self.save(testbed, &testbed.folder).map_err(broken)
+        self.save(testbed, &testbed.directory).map_err(broken)
     }
 
     /// It is among the credentials, because the command may contain passwords.
-    fn path(folder: &RunFolder) -> PathBuf {
-        folder.credentials().join("up.json")
+    fn path(directory: &RunDirectory) -> PathBuf {
+        directory.credentials().join("up.json")
     }
 
-    pub(super) fn exists(folder: &RunFolder) -> bool {
-        Self::path(folder).exists()
+    pub(super) fn exists(directory: &RunDirectory) -> bool {
+        Self::path(directory).exists()
     }
 
-    pub(super) fn read(folder: &RunFolder) -> Option<Self> {
-        serde_json::from_slice(&std::fs::read(Self::path(folder)).ok()?).ok()
+    pub(super) fn read(directory: &RunDirectory) -> Option<Self> {
+        serde_json::from_slice(&std::fs::read(Self::path(directory)).ok()?).ok()
     }
 
-    /// Writes the record into `folder`, together with a new kubeconfig for the user.
-    pub(super) fn save(&mut self, testbed: &Testbed, folder: &RunFolder) -> Result<(), Error> {
+    /// Writes the record into `directory`, together with a new kubeconfig for the user.
+    pub(super) fn save(&mut self, testbed: &Testbed, directory: &RunDirectory) -> Result<(), Error> {
         self.exports = exports(testbed, &testbed.access.hand_out(Recipient::Person)?);
-        let file = tempfile::NamedTempFile::new_in(folder.credentials())?;
+        let file = tempfile::NamedTempFile::new_in(directory.credentials())?;
         serde_json::to_writer(&file, &*self)?;
         file.as_file().sync_all()?;
-        file.persist(Self::path(folder))?;
+        file.persist(Self::path(directory))?;
         Ok(())
     }
 
-    pub(super) fn forget(folder: &RunFolder) -> Result<(), StoreError> {
-        let path = Self::path(folder);
+    pub(super) fn forget(directory: &RunDirectory) -> Result<(), StoreError> {
+        let path = Self::path(directory);
         if path.exists() {
             std::fs::remove_file(&path).map_err(StoreError::file(&path))?;
         }
         Ok(())
     }
 
-    pub(super) fn access(folder: &RunFolder) -> Access {
-        Access::new(folder.credentials(), API_PORT)
+    pub(super) fn access(directory: &RunDirectory) -> Access {
+        Access::new(directory.credentials(), API_PORT)
     }
 
     /// Its machines.
-    pub(super) fn machines(&self, folder: &RunFolder) -> Result<BuiltMachines, Error> {
+    pub(super) fn machines(&self, directory: &RunDirectory) -> Result<BuiltMachines, Error> {
         let site = MachineSite {
-            run: folder.run().to_owned(),
-            folder: folder.path().to_owned(),
-            log: folder.path().join("logs/leftovers.log"),
+            run: directory.run().to_owned(),
+            directory: directory.path().to_owned(),
+            log: directory.path().join("logs/leftovers.log"),
             network: self.network,
             vm_box: VmBox::default(),
         };
@@ -146,9 +146,9 @@ impl ClusterRecord {
         ))
     }
 
-    pub(super) fn fleet(&self, folder: &RunFolder) -> Result<Fleet, Error> {
-        let machines = self.machines(folder)?;
-        Ok(machines.fleet(&self.cluster()?, folder.sockets(), Recorder::unwritten()))
+    pub(super) fn fleet(&self, directory: &RunDirectory) -> Result<Fleet, Error> {
+        let machines = self.machines(directory)?;
+        Ok(machines.fleet(&self.cluster()?, directory.sockets(), Recorder::unwritten()))
     }
 
     /// A topology with its machines. That is enough to start them and to revert faults, whatever has

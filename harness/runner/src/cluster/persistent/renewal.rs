@@ -12,7 +12,7 @@ use quorate_model::problem::Error;
 use quorate_providers::artifact::images::Images;
 
 use crate::cluster::images;
-use crate::state::RunFolder;
+use crate::state::RunDirectory;
 use crate::testbed::Testbed;
 use crate::workload::{self, owned};
 
@@ -20,9 +20,9 @@ use crate::workload::{self, owned};
 pub(super) async fn renew_images(
     testbed: &Testbed,
     images: &Images,
-    folder: &RunFolder,
+    directory: &RunDirectory,
 ) -> Result<()> {
-    let used = images::used(folder).map_err(broken)?;
+    let used = images::used(directory).map_err(broken)?;
     let mut changed = images.digests();
     changed.retain(|name, digest| used.get(name).is_some_and(|it| it != digest));
     images.adopt(used.clone());
@@ -34,7 +34,7 @@ pub(super) async fn renew_images(
         end(&span, within(limit, &span, &testbed.cancel, work).await)?;
         images.discard(&used[name]);
     }
-    images::save(images, folder).map_err(broken)
+    images::save(images, directory).map_err(broken)
 }
 
 async fn running_pods(client: &Client) -> kube::Result<Vec<Pod>> {

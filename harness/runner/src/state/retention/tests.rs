@@ -1,18 +1,18 @@
 use jiff::SignedDuration;
 
 use super::*;
-use crate::state::trust::private_folder;
+use crate::state::trust::private_directory;
 use crate::state::{Entry, LEDGER};
 
 const DAY: Duration = Duration::from_secs(86400);
 
 /// Creates a run of 10 kB for each age in days.
 fn runs(ages: &[i64]) -> tempfile::TempDir {
-    let temp = private_folder();
+    let temp = private_directory();
     for days in ages {
-        let folder = temp.path().join(run(*days));
-        std::fs::create_dir_all(folder.join("logs")).unwrap();
-        std::fs::write(folder.join("logs/vagrant.log"), "x".repeat(10_000)).unwrap();
+        let directory = temp.path().join(run(*days));
+        std::fs::create_dir_all(directory.join("logs")).unwrap();
+        std::fs::write(directory.join("logs/vagrant.log"), "x".repeat(10_000)).unwrap();
     }
     temp
 }
@@ -30,10 +30,10 @@ fn now() -> Timestamp {
 
 /// Fails unless exactly the runs with these ages in days are left.
 fn assert_left(temp: &tempfile::TempDir, ages: &[i64]) {
-    let left: Vec<_> = RunFolder::all_in(temp.path())
+    let left: Vec<_> = RunDirectory::all_in(temp.path())
         .unwrap()
         .iter()
-        .map(|folder| folder.run().to_owned())
+        .map(|directory| directory.run().to_owned())
         .collect();
     assert_eq!(left, ages.iter().map(|days| run(*days)).collect::<Vec<_>>());
 }
@@ -72,29 +72,29 @@ fn the_oldest_runs_are_deleted_when_the_total_size_exceeds_the_limit() {
 #[test]
 fn runs_that_are_in_progress_or_may_have_left_machines_are_not_touched() {
     let temp = runs(&[100, 99, 98, 97, 1]);
-    let folders = RunFolder::all_in(temp.path()).unwrap();
-    std::fs::write(folders[0].path().join(LEDGER), "damaged\n").unwrap();
-    let _alive = folders[1].hold().unwrap().unwrap();
-    folders[2]
+    let directories = RunDirectory::all_in(temp.path()).unwrap();
+    std::fs::write(directories[0].path().join(LEDGER), "damaged\n").unwrap();
+    let _alive = directories[1].hold().unwrap().unwrap();
+    directories[2]
         .enter(&Entry::Machines {
             provider: "docker".into(),
         })
         .unwrap();
     tidy_in(temp.path(), DAY, 0, &[], now()).unwrap();
     assert_left(&temp, &[100, 99, 98, 1]);
-    assert!(folders[2].path().join(LEDGER).exists());
+    assert!(directories[2].path().join(LEDGER).exists());
 }
 
 #[test]
-fn folders_that_are_not_runs_are_not_deleted() {
+fn directories_that_are_not_runs_are_not_deleted() {
     let temp = runs(&[2, 1]);
     for name in ["0", "20200101-old"] {
         std::fs::create_dir(temp.path().join(name)).unwrap();
     }
     tidy_in(temp.path(), DAY, 0, &[], now()).unwrap();
-    let left = RunFolder::all_in(temp.path()).unwrap();
+    let left = RunDirectory::all_in(temp.path()).unwrap();
     assert_eq!(
-        left.iter().map(RunFolder::run).collect::<Vec<_>>(),
+        left.iter().map(RunDirectory::run).collect::<Vec<_>>(),
         ["0", "20200101-old", &run(1)]
     );
 }

@@ -78,8 +78,8 @@ impl Power for PoweredOff {
 /// Injects a fault into two machines that are off, and returns the faults that the end of the run
 /// would revert. The second machine takes longer to say so.
 async fn active_after(verb: FaultAction, cancel: &CancellationToken) -> Vec<String> {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path();
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
     let file = path.join("cluster.yaml");
     let cluster = "
 name: theirs

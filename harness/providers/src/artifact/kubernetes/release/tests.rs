@@ -125,7 +125,7 @@ async fn a_file_with_a_wrong_checksum_is_an_error_and_is_deleted() {
     );
     let part = context
         .cache
-        .folder("kubernetes")
+        .directory("kubernetes")
         .join(format!("{}-v1.31.2.part", site_name(&url)));
     assert!(
         part.join("kubelet").is_file()

@@ -1,4 +1,4 @@
-//! The folders of a workload. A directory is a Kustomize base, a Helm chart or a set of manifests.
+//! The directories of a workload. A directory is a Kustomize base, a Helm chart or a set of manifests.
 
 use std::ffi::OsStr;
 use std::io;
@@ -7,25 +7,25 @@ use std::path::{Path, PathBuf};
 use crate::{Node, Problems};
 
 const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
-/// The most files and folders in a folder.
+/// The most files and directories in a directory.
 const MAX_ENTRIES: usize = 10_000;
 
-/// How a folder is installed.
+/// How a directory is installed.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum FolderKind {
+pub(super) enum DirectoryKind {
     Kustomization,
     Chart,
     Plain,
 }
 
-impl FolderKind {
-    pub(super) fn of(folder: &Path) -> Self {
+impl DirectoryKind {
+    pub(super) fn of(directory: &Path) -> Self {
         if KUSTOMIZATIONS
             .iter()
-            .any(|name| folder.join(name).is_file())
+            .any(|name| directory.join(name).is_file())
         {
             Self::Kustomization
-        } else if folder.join("Chart.yaml").is_file() {
+        } else if directory.join("Chart.yaml").is_file() {
             Self::Chart
         } else {
             Self::Plain
@@ -33,19 +33,19 @@ impl FolderKind {
     }
 }
 
-/// The YAML and JSON files in a plain folder, in the order of `kubectl apply`. `by` names the folder.
-pub(super) fn manifests(folder: &Path, by: &Node, problems: &mut Problems) -> Option<Vec<PathBuf>> {
+/// The YAML and JSON files in a plain directory, in the order of `kubectl apply`. `by` names the directory.
+pub(super) fn manifests(directory: &Path, by: &Node, problems: &mut Problems) -> Option<Vec<PathBuf>> {
     let report = |error: io::Error| {
         problems
-            .error(&by.place, format!("cannot apply this folder: {error}"))
-            .fix("list the subfolders and files that you want, in the order in which to install them");
+            .error(&by.place, format!("cannot apply this directory: {error}"))
+            .fix("list the subdirectories and files that you want, in the order in which to install them");
     };
-    list(folder).map_err(report).ok()
+    list(directory).map_err(report).ok()
 }
 
-fn list(folder: &Path) -> io::Result<Vec<PathBuf>> {
+fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for (index, entry) in folder.read_dir()?.enumerate() {
+    for (index, entry) in directory.read_dir()?.enumerate() {
         let entry = entry?;
         let path = entry.path();
         if index == MAX_ENTRIES {
@@ -56,7 +56,7 @@ fn list(folder: &Path) -> io::Result<Vec<PathBuf>> {
             let extension = path.extension().and_then(OsStr::to_str);
             files.extend(matches!(extension, Some("yaml" | "yml" | "json")).then_some(path));
         } else if !entry.file_name().as_encoded_bytes().starts_with(b".") {
-            return Err(io::Error::other("it has subfolders"));
+            return Err(io::Error::other("it has subdirectories"));
         }
     }
     files.sort();
