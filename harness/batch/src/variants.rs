@@ -8,9 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use quorate_reports::compare::baseline::Baseline;
-use quorate_reports::compare::{figure, judge, permutation};
+use quorate_reports::compare::{metric, judge, permutation};
 use quorate_reports::report::Summary;
-use quorate_reports::report::numbers::Name;
+use quorate_reports::report::metrics::MetricName;
 use quorate_reports::report::regression::value;
 
 /// After this many runs of each variant, the batch looks whether the answer is clear. It ends at
@@ -24,10 +24,10 @@ const MOST_BROKEN: usize = 3;
 /// Ends the names of numbers that say in what share of the runs something has happened.
 const SHARE: &str = "-runs";
 /// These measure Quorate and the host, not the cluster.
-const OVERHEAD: [Name; 3] = [
-    Name::CommandToFirstFault,
-    Name::BringUp,
-    Name::LastCheckToExit,
+const OVERHEAD: [MetricName; 3] = [
+    MetricName::CommandToFirstFault,
+    MetricName::BringUp,
+    MetricName::LastCheckToExit,
 ];
 
 /// A scenario on several variants of a cluster.
@@ -50,13 +50,13 @@ pub struct Answer {
     /// The settings and versions in which the variants differ.
     pub differences: Vec<String>,
     /// The numbers, those that differ first.
-    pub figures: Vec<Figure>,
+    pub metrics: Vec<MetricComparison>,
 }
 
 /// One number in all runs.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Figure {
+pub struct MetricComparison {
     /// Its name, as in a baseline.
     pub name: String,
     /// Its unit.
@@ -144,10 +144,10 @@ impl Variants {
         let earlier = judged(first).len();
         let all = table(&[judged(first), judged(other)].concat());
         let runs = all.runs.len();
-        let p_values = permutation::p_values(&all.figures, runs, runs - earlier);
+        let p_values = permutation::p_values(&all.metrics, runs, runs - earlier);
         let alpha = ALPHA / (self.names.len() - 1) as f64;
         let mut changes = IndexMap::new();
-        for ((name, entry), p) in all.figures.iter().zip(p_values) {
+        for ((name, entry), p) in all.metrics.iter().zip(p_values) {
             let (before, after) = entry.samples.0.split_at(earlier);
             let [before, after] =
                 [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<_>>());
@@ -176,8 +176,8 @@ impl Variants {
     pub(crate) fn answer(&self, runs: &[Vec<&Summary>]) -> Answer {
         let mut changes = vec![IndexMap::new()];
         changes.extend(runs[1..].iter().map(|it| self.changes(&runs[0], it)));
-        let mut figures = Vec::new();
-        for (name, entry) in table(&judged(&runs.concat())).figures {
+        let mut metrics = Vec::new();
+        for (name, entry) in table(&judged(&runs.concat())).metrics {
             let mut values = entry.samples.0.into_iter();
             let each = self.names.iter().zip(runs).zip(&changes);
             let samples: Vec<Sample> = each
@@ -189,35 +189,35 @@ impl Variants {
                 .collect();
             let mut all = samples.iter().flat_map(|sample| &sample.values);
             if all.any(|value| *value > 0.0) {
-                figures.push(Figure {
+                metrics.push(MetricComparison {
                     name,
                     unit: entry.unit,
                     samples,
                 });
             }
         }
-        figures.sort_by_key(Figure::shown);
+        metrics.sort_by_key(MetricComparison::shown);
         Answer {
-            conclusion: self.conclusion(runs, &figures),
+            conclusion: self.conclusion(runs, &metrics),
             differences: self.differences(runs),
-            figures,
+            metrics,
         }
     }
 
-    fn conclusion(&self, runs: &[Vec<&Summary>], figures: &[Figure]) -> Vec<String> {
+    fn conclusion(&self, runs: &[Vec<&Summary>], metrics: &[MetricComparison]) -> Vec<String> {
         let mut sentences = Vec::new();
-        for figure in figures {
-            let first = &figure.samples[0];
-            for other in &figure.samples[1..] {
+        for metric in metrics {
+            let first = &metric.samples[0];
+            for other in &metric.samples[1..] {
                 if let Some(Significance::Different) = other.change.map(|it| it.shown)
                     && let Some((before, after)) = first.typical.zip(other.typical)
                 {
                     sentences.push(format!(
                         "{} is {} with {}, and {} with {}.",
-                        figure.name,
-                        value(after, figure.unit),
+                        metric.name,
+                        value(after, metric.unit),
                         other.variant,
-                        value(before, figure.unit),
+                        value(before, metric.unit),
                         first.variant
                     ));
                 }
@@ -235,7 +235,7 @@ impl Variants {
                 "That takes at least {} runs of each variant, and one has only {rounds}.",
                 LOOKS[0]
             )
-        } else if figures
+        } else if metrics
             .iter()
             .all(|it| it.shown() == Significance::Negligible)
         {
@@ -266,7 +266,7 @@ impl Variants {
     }
 }
 
-impl Figure {
+impl MetricComparison {
     /// The clearest difference of any variant.
     pub(crate) fn shown(&self) -> Significance {
         let others = self.samples[1..].iter();
@@ -326,32 +326,32 @@ fn table(runs: &[&Summary]) -> Baseline {
     let is_overhead = |name: &str| OVERHEAD.iter().any(|it| it.as_str() == name);
     let mut all = Baseline::of_run(&Summary::default());
     all.runs.clear();
-    all.figures.clear();
+    all.metrics.clear();
     for run in runs {
         let mut own = Baseline {
-            figures: figure::whatever_the_length(run),
+            metrics: metric::whatever_the_length(run),
             ..Baseline::of_run(run)
         };
-        own.figures
+        own.metrics
             .retain(|name, _| has_passed(run) && !is_overhead(name));
         all.add(&own);
     }
     let mut shares = Vec::new();
     if !runs.iter().all(|run| has_passed(run)) {
         let failed = runs.iter().map(|run| Some(!has_passed(run)));
-        shares.push((format!("failed{SHARE}"), figure::rate(failed)));
+        shares.push((format!("failed{SHARE}"), metric::rate(failed)));
     }
     // A node may become NotReady in one variant only.
-    for (name, entry) in &all.figures {
+    for (name, entry) in &all.metrics {
         let each = runs.iter().zip(&entry.samples.0);
         let happened = each.map(|(run, value)| has_passed(run).then_some(value.is_some()));
-        if let Some(step) = name.strip_suffix(Name::FaultToNotReady.as_str())
+        if let Some(step) = name.strip_suffix(MetricName::FaultToNotReady.as_str())
             && happened.clone().any(|it| it == Some(false))
         {
-            shares.push((format!("{step}not-ready{SHARE}"), figure::rate(happened)));
+            shares.push((format!("{step}not-ready{SHARE}"), metric::rate(happened)));
         }
     }
-    all.figures.extend(shares);
+    all.metrics.extend(shares);
     all
 }
 

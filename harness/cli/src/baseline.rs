@@ -63,8 +63,8 @@ fn save_file(file: &Path, runs: &[String]) -> Exit {
     let s = if runs == 1 { "" } else { "s" };
     writeln!(
         output::stdout(),
-        "saved {file}: {} figures from {runs} run{s} of {scenario}",
-        baseline.figures.len()
+        "saved {file}: {} metrics from {runs} run{s} of {scenario}",
+        baseline.metrics.len()
     )?;
     Ok(ExitCode::SUCCESS)
 }

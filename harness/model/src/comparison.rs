@@ -17,12 +17,12 @@ pub struct Comparison {
     pub after: Side,
     /// The settings that differ between them, sorted by name.
     pub differences: Vec<Difference>,
-    /// Highest accepted probability of a false alarm, for all figures together.
+    /// Highest accepted probability of a false alarm, for all metrics together.
     pub alpha: f64,
     /// How many new runs are needed to tell a change from chance. Only set if there are fewer.
     pub needed: Option<usize>,
-    /// The result for each figure.
-    pub findings: Vec<FigureResult>,
+    /// The result for each metric.
+    pub findings: Vec<MetricResult>,
 }
 
 /// One side of a comparison.
@@ -47,33 +47,33 @@ pub struct Difference {
     pub after: Option<String>,
 }
 
-/// The result for one figure.
+/// The result for one metric.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Finding")]
-pub struct FigureResult {
-    /// Id of the figure.
-    pub figure: String,
+pub struct MetricResult {
+    /// Id of the metric.
+    pub metric: String,
     /// Unit of all values except `p`.
     pub unit: Unit,
     /// The earlier values.
     pub before: Option<Spread>,
     /// The new values.
     pub after: Option<Spread>,
-    /// How much the figure changed: the Hodges-Lehmann estimate.
+    /// How much the metric changed: the Hodges-Lehmann estimate.
     pub change: Option<f64>,
     /// How much worse it may get.
     pub allowed: f64,
-    /// Probability that chance alone makes any figure differ this much.
+    /// Probability that chance alone makes any metric differ this much.
     pub p: Option<f64>,
     /// The conclusion.
     pub judgement: Conclusion,
 }
 
-impl FigureResult {
-    /// The name of a figure such as `step-3.fault-to-not-ready`, without its step.
+impl MetricResult {
+    /// The name of a metric such as `step-3.fault-to-not-ready`, without its step.
     fn without_step(&self) -> Option<&str> {
-        Some(self.figure.strip_prefix("step-")?.split_once('.')?.1)
+        Some(self.metric.strip_prefix("step-")?.split_once('.')?.1)
     }
 }
 
@@ -92,7 +92,7 @@ pub struct Spread {
 }
 
 named! {
-    /// The unit of a figure.
+    /// The unit of a metric.
     #[derive(JsonSchema)]
     pub enum Unit {
         /// Seconds.
@@ -122,7 +122,7 @@ impl Spread {
     }
 }
 
-/// What a comparison concludes about a figure.
+/// What a comparison concludes about a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Judgement")]
@@ -145,7 +145,7 @@ impl Comparison {
     /// Why the baseline says nothing about these runs, with a fix.
     pub fn mismatch(&self) -> Option<&'static str> {
         if self.findings.iter().all(|it| it.change.is_none()) {
-            return Some("the baseline has none of the figures of these runs: save it again");
+            return Some("the baseline has none of the metrics of these runs: save it again");
         }
         let is_in_all = |values: Option<Spread>, side: &Side| {
             values.is_some_and(|it| it.count == side.runs.len())
@@ -158,14 +158,14 @@ impl Comparison {
             .findings
             .iter()
             .filter(|it| it.before.is_none() && is_in_all(it.after, &self.after));
-        let new = Vec::from_iter(new.filter_map(FigureResult::without_step));
+        let new = Vec::from_iter(new.filter_map(MetricResult::without_step));
         let has_moved = old.any(|it| it.without_step().is_some_and(|name| new.contains(&name)));
         // In a few runs, chance decides which step hits a leader.
         (has_moved && self.needed.is_none())
             .then_some("the steps of the scenario have changed since the baseline: save it again")
     }
 
-    /// Whether any figure regressed.
+    /// Whether any metric regressed.
     pub fn regressed(&self) -> bool {
         self.findings
             .iter()

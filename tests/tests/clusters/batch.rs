@@ -66,8 +66,8 @@ fn variants_get_their_own_settings(bench: Bench) {
     let args = ["--vary", "load-balancer.check=tcp,readyz", "-n", "1"];
     bench.run(&scenario, &args).assert_clean(&bench);
     let page = page(&bench);
-    let figures = page["answer"]["figures"].as_array().unwrap();
-    let failed = figures
+    let metrics = page["answer"]["metrics"].as_array().unwrap();
+    let failed = metrics
         .iter()
         .find(|it| it["name"] == "api.failed-requests");
     let change = &failed.unwrap()["samples"][1]["change"];

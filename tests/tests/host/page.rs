@@ -564,7 +564,7 @@ fn variants_page_lists_each_variant_under_each_measurement() {
     let title = browser.eval("document.querySelector('h1').textContent");
     assert_eq!(title, "Which variant is better in <b>?");
     let variants = browser.eval(
-        "[...document.querySelector('.figure').querySelectorAll('dt')].map((term) => term.textContent)",
+        "[...document.querySelector('.metric').querySelectorAll('dt')].map((term) => term.textContent)",
     );
     assert_eq!(variants, json!(["tcp", "readyz"]));
 }

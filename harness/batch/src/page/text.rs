@@ -157,9 +157,9 @@ fn finding(finding: &Finding, number: usize, directory: Option<&Path>) -> Sectio
 /// Each measurement, with one line per variant.
 fn measurements(answer: &Answer) -> Vec<String> {
     let mut lines = Vec::new();
-    for figure in &answer.figures {
-        lines.push(format!("  {}", figure.name));
-        let samples = figure.samples.iter();
+    for metric in &answer.metrics {
+        lines.push(format!("  {}", metric.name));
+        let samples = metric.samples.iter();
         let rows = samples.map(|sample| [format!("  {}", sample.variant), sample.text.clone()]);
         lines.extend(aligned(rows));
     }

@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use quorate_reports::report::numbers::Number;
+use quorate_reports::report::metrics::Metric;
 
 fn variants(count: Option<usize>) -> Variants {
     Variants {
@@ -17,7 +17,7 @@ fn variants(count: Option<usize>) -> Variants {
 /// A run with a grace period. In a third of them, the dead master led the controller manager.
 fn run(grace: f64, random: &mut StdRng) -> Summary {
     let takeover = if random.random_ratio(1, 3) { 17.0 } else { 0.0 };
-    let number = |name, seconds| Number {
+    let number = |name, seconds| Metric {
         name,
         machine: None,
         step: None,
@@ -26,10 +26,10 @@ fn run(grace: f64, random: &mut StdRng) -> Summary {
     let not_ready = grace + takeover - random.random_range(0.0..8.0);
     Summary {
         verdict: Verdict::Passed,
-        numbers: vec![
-            number(Name::FaultToNotReady, not_ready),
-            number(Name::HealToReady, random.random_range(5.0..25.0)),
-            number(Name::BringUp, grace),
+        metrics: vec![
+            number(MetricName::FaultToNotReady, not_ready),
+            number(MetricName::HealToReady, random.random_range(5.0..25.0)),
+            number(MetricName::BringUp, grace),
         ],
         ..Summary::default()
     }
@@ -57,8 +57,8 @@ fn simulate(
 }
 
 fn different(answer: &Answer) -> Vec<&str> {
-    let figures = answer.figures.iter();
-    let different = figures.filter(|it| it.shown() == Significance::Different);
+    let metrics = answer.metrics.iter();
+    let different = metrics.filter(|it| it.shown() == Significance::Different);
     different.map(|it| it.name.as_str()).collect()
 }
 
@@ -134,8 +134,8 @@ fn a_node_that_is_not_ready_in_one_variant_only_is_a_difference() {
     let mut random = StdRng::seed_from_u64(6);
     let (_, answer) = simulate(&variants(None), 40, |turn| {
         let mut run = run(20.0, &mut random);
-        run.numbers
-            .retain(|it| turn == 1 || it.name != Name::FaultToNotReady);
+        run.metrics
+            .retain(|it| turn == 1 || it.name != MetricName::FaultToNotReady);
         run
     });
     assert_eq!(different(&answer), ["not-ready-runs"]);

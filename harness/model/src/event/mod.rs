@@ -1024,7 +1024,7 @@ pub enum EventKind {
     },
     /// The run was compared with a baseline.
     Compared {
-        /// The result for each figure.
+        /// The result for each metric.
         comparison: Comparison,
     },
     /// An event of another version of Quorate.

@@ -1,4 +1,4 @@
-//! Baseline files: the figures of several runs of a scenario. People review them and may edit the
+//! Baseline files: the metrics of several runs of a scenario. People review them and may edit the
 //! limits.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,8 +12,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
-use super::figure;
-pub use super::figure::{BaselineEntry, Tolerance, WorseDirection};
+use super::metric;
+pub use super::metric::{BaselineEntry, Tolerance, WorseDirection};
 use crate::report::Summary;
 
 /// Version of the format. Increase it if older readers would misread the file.
@@ -34,8 +34,8 @@ pub struct Baseline {
     pub made_of: BTreeMap<String, String>,
     /// The ids of the runs, in the order of the samples.
     pub runs: Vec<String>,
-    /// The figures by id.
-    pub figures: IndexMap<String, BaselineEntry>,
+    /// The metrics by id.
+    pub metrics: IndexMap<String, BaselineEntry>,
 }
 
 impl Baseline {
@@ -81,7 +81,7 @@ impl Baseline {
             scenario,
             made_of,
             runs,
-            figures: figure::of(summary),
+            metrics: metric::of(summary),
         }
     }
 
@@ -112,15 +112,15 @@ impl Baseline {
     pub fn add(&mut self, other: &Self) {
         let runs = self.runs.len();
         self.runs.extend_from_slice(&other.runs);
-        for (id, entry) in &other.figures {
+        for (id, entry) in &other.metrics {
             let new = || BaselineEntry {
                 samples: FlowSeq(vec![None; runs]),
                 ..entry.clone()
             };
-            let samples = &mut self.figures.entry(id.clone()).or_insert_with(new).samples.0;
+            let samples = &mut self.metrics.entry(id.clone()).or_insert_with(new).samples.0;
             samples.extend_from_slice(&entry.samples.0);
         }
-        self.figures
+        self.metrics
             .values_mut()
             .for_each(|entry| entry.samples.0.resize(self.runs.len(), None));
     }
@@ -151,8 +151,8 @@ impl Baseline {
     /// Copies the limits of another baseline.
     #[must_use]
     pub fn with_bounds_of(mut self, other: &Self) -> Self {
-        for (id, entry) in &mut self.figures {
-            if let Some(bounds) = other.figures.get(id) {
+        for (id, entry) in &mut self.metrics {
+            if let Some(bounds) = other.metrics.get(id) {
                 entry.worse = bounds.worse;
                 entry.allow = bounds.allow;
             }
@@ -192,7 +192,7 @@ impl Baseline {
         }
         let runs = baseline.runs.len();
         match baseline
-            .figures
+            .metrics
             .iter()
             .find(|(_, entry)| entry.samples.0.len() != runs)
         {
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn a_baseline_survives_a_round_trip() {
         let mut baseline = baseline();
-        baseline.figures[0].samples.0[1] = None;
+        baseline.metrics[0].samples.0[1] = None;
         let text = baseline.text().unwrap();
         assert_eq!(Baseline::parse(&text).unwrap(), baseline);
         insta::assert_snapshot!(text);
@@ -235,17 +235,17 @@ mod tests {
     #[test]
     fn edited_limits_are_kept() {
         let mut old = baseline();
-        old.figures[0].allow = Tolerance {
+        old.metrics[0].allow = Tolerance {
             percent: 99.0,
             at_least: 9.0,
         };
-        old.figures[0].worse = WorseDirection::Lower;
+        old.metrics[0].worse = WorseDirection::Lower;
         let new = testing::baseline(&[1.0, 2.0], 2).with_bounds_of(&old);
         assert_eq!(
-            (new.figures[0].allow, new.figures[0].worse),
-            (old.figures[0].allow, WorseDirection::Lower)
+            (new.metrics[0].allow, new.metrics[0].worse),
+            (old.metrics[0].allow, WorseDirection::Lower)
         );
-        assert_eq!(new.figures[0].samples.0, [Some(1.0), Some(2.0)]);
+        assert_eq!(new.metrics[0].samples.0, [Some(1.0), Some(2.0)]);
     }
 
     #[test]
@@ -255,7 +255,7 @@ mod tests {
         let combined =
             |other: &Baseline| Baseline::combined([one.clone(), other.clone()].into_iter());
         assert_eq!(
-            combined(&other).unwrap().figures[0].samples.0,
+            combined(&other).unwrap().metrics[0].samples.0,
             [Some(1.0), Some(2.0)]
         );
         other

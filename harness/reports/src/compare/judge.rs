@@ -1,6 +1,6 @@
-//! Compares two sets of runs figure by figure, and decides which changes are regressions.
+//! Compares two sets of runs metric by metric, and decides which changes are regressions.
 
-use quorate_model::comparison::{Comparison, Conclusion, FigureResult, Side, Spread};
+use quorate_model::comparison::{Comparison, Conclusion, MetricResult, Side, Spread};
 use quorate_model::problem::Problem;
 
 use super::baseline::{Baseline, BaselineEntry, WorseDirection};
@@ -24,9 +24,9 @@ pub fn compare(
     let new = after.runs.len();
     let mut all = before.clone();
     all.add(after);
-    let p_values = p_values(&all.figures, earlier + new, new);
+    let p_values = p_values(&all.metrics, earlier + new, new);
     let findings = all
-        .figures
+        .metrics
         .iter()
         .zip(p_values)
         .map(|((id, entry), p)| finding(id, entry, earlier, p));
@@ -88,8 +88,8 @@ fn needed(earlier: usize) -> Option<usize> {
     (1..MAX_RUNS).find(|new| lowest_p_value(earlier, *new) <= ALPHA)
 }
 
-/// Judges a figure. Its first samples are of the `earlier` runs.
-fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> FigureResult {
+/// Judges a metric. Its first samples are of the `earlier` runs.
+fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> MetricResult {
     let (before, after) = entry.samples.0.split_at(earlier);
     let [before, after] =
         [before, after].map(|side| side.iter().flatten().copied().collect::<Vec<f64>>());
@@ -97,8 +97,8 @@ fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> FigureRes
     let before = Spread::of(before);
     let after = Spread::of(after);
     let allowed = entry.allow.of(before.map_or(0.0, |before| before.median));
-    FigureResult {
-        figure: id.to_owned(),
+    MetricResult {
+        metric: id.to_owned(),
         unit: entry.unit,
         before,
         after,

@@ -1,12 +1,12 @@
-//! The probability that figures differ this much by chance: a permutation test.
+//! The probability that metrics differ this much by chance: a permutation test.
 //!
 //! If nothing changed, it does not matter which runs are the new ones. So we try every way to pick
 //! them, and count the picks that differ at least as much as the real one. For each pick, only its
-//! largest difference in any figure counts, so the result holds for all figures together (step-down
+//! largest difference in any metric counts, so the result holds for all metrics together (step-down
 //! maxT, Westfall and Young, Resampling-Based Multiple Testing, 1993).
 //!
 //! Differences are measured in standard errors plus the allowed change (after Tusher, Tibshirani
-//! and Chu, PNAS 98, 2001). Without the allowed change, a tiny change of a very stable figure would
+//! and Chu, PNAS 98, 2001). Without the allowed change, a tiny change of a very stable metric would
 //! hide a large change of another one.
 
 use indexmap::IndexMap;
@@ -26,9 +26,9 @@ const SEED: u64 = 0x0051_756f_7261_7465;
 /// Relative differences below this are rounding errors.
 const EPSILON: f64 = 1e-9;
 
-/// The adjusted p-value of each figure. The last `after` of `runs` samples are the new ones.
-pub fn p_values(figures: &IndexMap<String, BaselineEntry>, runs: usize, after: usize) -> Vec<f64> {
-    let columns: Vec<Centered> = figures.values().map(Centered::of).collect();
+/// The adjusted p-value of each metric. The last `after` of `runs` samples are the new ones.
+pub fn p_values(metrics: &IndexMap<String, BaselineEntry>, runs: usize, after: usize) -> Vec<f64> {
+    let columns: Vec<Centered> = metrics.values().map(Centered::of).collect();
     let new: Vec<usize> = (runs - after..runs).collect();
     let observed: Vec<f64> = columns
         .iter()
@@ -64,7 +64,7 @@ pub(super) fn lowest_p_value(before: usize, after: usize) -> f64 {
     equal / (binomial(before + after, after) as f64).min(MAX_PICKS as f64)
 }
 
-/// The samples of a figure minus their mean. Then the sum of the picked values is enough to compute
+/// The samples of a metric minus their mean. Then the sum of the picked values is enough to compute
 /// a difference.
 struct Centered {
     values: Vec<Option<f64>>,
@@ -187,7 +187,7 @@ mod tests {
         runs: usize,
         after: usize,
     ) -> Vec<f64> {
-        let figures = columns.into_iter().enumerate().map(|(column, samples)| {
+        let metrics = columns.into_iter().enumerate().map(|(column, samples)| {
             let unit = Unit::Seconds;
             let worse = WorseDirection::Higher;
             let allow = Tolerance {
@@ -204,7 +204,7 @@ mod tests {
                 },
             )
         });
-        super::p_values(&figures.collect(), runs, after)
+        super::p_values(&metrics.collect(), runs, after)
     }
 
     #[test]

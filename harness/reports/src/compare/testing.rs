@@ -15,9 +15,9 @@ pub(super) fn baseline(bring_ups: &[f64], batch: usize) -> Baseline {
     of_rows(&["bring-up"], &rows, batch)
 }
 
-/// Runs with these figures, one row for each run.
+/// Runs with these metrics, one row for each run.
 pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], batch: usize) -> Baseline {
-    let figure = |(column, id): (usize, &&str)| {
+    let metric = |(column, id): (usize, &&str)| {
         let samples = FlowSeq(rows.iter().map(|row| Some(row[column])).collect());
         let allow = Tolerance {
             percent: 25.0,
@@ -40,7 +40,7 @@ pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], batch: usize) -> Baseline
         runs: (0..rows.len())
             .map(|run| format!("{batch}-{run}"))
             .collect(),
-        figures: ids.iter().enumerate().map(figure).collect(),
+        metrics: ids.iter().enumerate().map(metric).collect(),
     }
 }
 
@@ -52,14 +52,14 @@ impl Noise {
         Self(StdRng::seed_from_u64(seed))
     }
 
-    /// Runs with figures of about 10. The first figure is multiplied by `factor`.
-    pub(super) fn rows(&mut self, runs: usize, figures: usize, factor: f64) -> Vec<Vec<f64>> {
-        (0..runs).map(|_| self.row(figures, factor)).collect()
+    /// Runs with metrics of about 10. The first metric is multiplied by `factor`.
+    pub(super) fn rows(&mut self, runs: usize, metrics: usize, factor: f64) -> Vec<Vec<f64>> {
+        (0..runs).map(|_| self.row(metrics, factor)).collect()
     }
 
-    fn row(&mut self, figures: usize, factor: f64) -> Vec<f64> {
+    fn row(&mut self, metrics: usize, factor: f64) -> Vec<f64> {
         let busy = if self.0.random_bool(0.1) { 1.3 } else { 1.0 };
-        let mut row: Vec<f64> = (0..figures)
+        let mut row: Vec<f64> = (0..metrics)
             .map(|_| {
                 // A sum of three is almost bell-shaped, and its square is skewed like measured
                 // times.

@@ -16,7 +16,7 @@ pub mod junit;
 mod known_failure;
 pub mod logs;
 pub mod markdown;
-pub mod numbers;
+pub mod metrics;
 pub(crate) mod observed;
 pub mod paint;
 mod pressure;

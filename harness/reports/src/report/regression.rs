@@ -1,11 +1,11 @@
 //! A comparison with a baseline, as text and as Markdown.
 
-use quorate_model::comparison::{Comparison, Conclusion, FigureResult, Spread, Unit};
+use quorate_model::comparison::{Comparison, Conclusion, MetricResult, Spread, Unit};
 
 use super::table::{aligned, block};
 
 const HEAD: [&str; 7] = [
-    "FIGURE", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT",
+    "METRIC", "BEFORE", "NOW", "CHANGE", "ALLOWED", "P", "RESULT",
 ];
 
 /// The comparison for a terminal.
@@ -46,7 +46,7 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
         .findings
         .iter()
         .filter(|it| it.judgement == Conclusion::Unclear);
-    let unclear = Vec::from_iter(unclear.map(|it| it.figure.as_str())).join(", ");
+    let unclear = Vec::from_iter(unclear.map(|it| it.metric.as_str())).join(", ");
     match comparison.needed {
         _ if !problems.is_empty() => problems,
         Some(needed) => vec![format!(
@@ -59,7 +59,7 @@ pub fn verdict(comparison: &Comparison) -> Vec<String> {
     }
 }
 
-fn regression(finding: &FigureResult) -> Option<String> {
+fn regression(finding: &MetricResult) -> Option<String> {
     let (before, after) = finding
         .before
         .zip(finding.after)
@@ -69,7 +69,7 @@ fn regression(finding: &FigureResult) -> Option<String> {
     let allowed = value(finding.allowed, finding.unit);
     Some(format!(
         "REGRESSED  {}: {after} instead of {before} (a change of {allowed} is allowed)",
-        finding.figure
+        finding.metric
     ))
 }
 
@@ -87,7 +87,7 @@ fn title(comparison: &Comparison) -> String {
     )
 }
 
-fn row(comparison: &Comparison, finding: &FigureResult) -> [String; 7] {
+fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
     let unit = finding.unit;
     // With too few runs, no p-value can be small, and showing one would mislead.
     let p = finding.p.filter(|_| comparison.needed.is_none());
@@ -100,7 +100,7 @@ fn row(comparison: &Comparison, finding: &FigureResult) -> [String; 7] {
     };
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     [
-        finding.figure.clone(),
+        finding.metric.clone(),
         or_dash(finding.before.map(|before| spread(before, unit))),
         or_dash(finding.after.map(|after| spread(after, unit))),
         or_dash(finding.change.map(signed)),

@@ -3,7 +3,7 @@
 use quorate_model::text::time;
 
 use super::applications::Application;
-use super::numbers::Number;
+use super::metrics::Metric;
 use super::observed::{Watch, Writes};
 use super::requests::Requests;
 use super::summary::Summary;
@@ -44,8 +44,8 @@ pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
 
 /// All numbers of a run. Each row has a name, the number with its unit, and details, which are
 /// often empty.
-pub(super) fn numbers(summary: &Summary) -> Vec<[String; 3]> {
-    let mut rows: Vec<[String; 3]> = summary.numbers.iter().map(duration).collect();
+pub(super) fn metrics(summary: &Summary) -> Vec<[String; 3]> {
+    let mut rows: Vec<[String; 3]> = summary.metrics.iter().map(duration).collect();
     rows.extend(summary.api.iter().flat_map(api));
     rows.extend(summary.apps.iter().map(|app| {
         let Requests {
@@ -92,7 +92,7 @@ fn row(name: &str, value: String, more: impl Into<String>) -> [String; 3] {
 }
 
 /// A duration, with the machine and the step that it belongs to.
-fn duration(number: &Number) -> [String; 3] {
+fn duration(number: &Metric) -> [String; 3] {
     let details = number.step.map(|step| format!("step {}", step + 1));
     [
         label(None, number.machine.as_deref(), number.name.title()),
@@ -237,7 +237,7 @@ mod tests {
             relisted: 1,
         };
         summary.observed.watch = Some(watch);
-        let rows: Vec<_> = numbers(&summary)
+        let rows: Vec<_> = metrics(&summary)
             .iter()
             .map(|[name, value, more]| format!("{name} = {value} ({more})"))
             .collect();

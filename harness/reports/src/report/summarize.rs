@@ -10,7 +10,7 @@ use quorate_model::text::time;
 use quorate_model::{App, Moment};
 
 use super::applications::applications;
-use super::numbers::numbers;
+use super::metrics::metrics;
 use super::observed::observed;
 use super::requests::{ClientRequests, Requests};
 use super::restarts::restarts;
@@ -54,7 +54,7 @@ impl Summary {
         summary.watch_cuts = history.watch_cuts;
         summary.faults = faults(events, &history);
         let end = summary.run.ended.then_some(summary.run.last_event());
-        summary.numbers = numbers(end, &summary.spans, &summary.faults, &history);
+        summary.metrics = metrics(end, &summary.spans, &summary.faults, &history);
         summary.caveats.extend(versions::note(&summary));
         summary.caveats.extend(caveats(&summary));
         summary.caveats.extend(unchecked_health(&summary, &history));
@@ -299,7 +299,7 @@ impl Summary {
 
 /// The requests to each application. It counts from its first answer, because the scenario may
 /// bring it up. The reused API connections on one route are listed as one client with their worst
-/// figures, so that runs with faults on different masters can be compared.
+/// metrics, so that runs with faults on different masters can be compared.
 fn apps(history: &History, from: Moment, to: Moment) -> Vec<ClientRequests> {
     let mut apps: Vec<ClientRequests> = Vec::new();
     for (client, all) in &history.apps {
@@ -356,7 +356,7 @@ fn recorded_caveats(events: &[Event]) -> std::collections::BTreeSet<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::numbers::Name;
+    use crate::report::metrics::MetricName;
     use crate::report::testing;
     use crate::report::testing::LogBuilder;
 
@@ -371,14 +371,14 @@ mod tests {
                 .all(|step| step.outcome == Outcome::Passed)
         );
         for name in [
-            Name::CommandToFirstFault,
-            Name::FaultToNotReady,
-            Name::HealToReady,
-            Name::LastCheckToExit,
+            MetricName::CommandToFirstFault,
+            MetricName::FaultToNotReady,
+            MetricName::HealToReady,
+            MetricName::LastCheckToExit,
         ] {
             assert_eq!(
                 summary
-                    .numbers
+                    .metrics
                     .iter()
                     .filter(|number| number.name == name)
                     .count(),

@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::applications::Application;
-use super::numbers::Number;
+use super::metrics::Metric;
 use super::observed::Observations;
 use super::requests::{ClientRequests, Requests};
 use super::span::{FaultSummary, Span, Step};
@@ -72,7 +72,7 @@ pub struct Summary {
     /// How often watches through the balancer were cut, in the whole run.
     pub watch_cuts: usize,
     /// Durations that are worth comparing between runs.
-    pub numbers: Vec<Number>,
+    pub metrics: Vec<Metric>,
     /// Comparisons with baselines.
     pub comparisons: Vec<Comparison>,
 }

@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn columns_are_aligned() {
         let rows = [
-            ["FIGURE", "NOW", "RESULT"],
+            ["METRIC", "NOW", "RESULT"],
             ["bring-up", "9.0 s", "same"],
             ["api", "10.0 s", ""],
         ];
@@ -55,7 +55,7 @@ mod tests {
         assert_eq!(
             lines,
             [
-                "  FIGURE       NOW  RESULT",
+                "  METRIC       NOW  RESULT",
                 "  bring-up   9.0 s  same",
                 "  api       10.0 s"
             ]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use flate2::read::GzDecoder;
 use jiff::{SignedDuration, Timestamp};
 use quorate_model::comparison::{
-    Comparison, Conclusion, Difference, FigureResult, Side, Spread, Unit,
+    Comparison, Conclusion, Difference, MetricResult, Side, Spread, Unit,
 };
 use quorate_model::event::{
     Etcd, Event, EventKind, FORMAT, FileRole, Phase, Ready, SpanId, Stage, StreamState, Verdict,
@@ -473,8 +473,8 @@ pub(crate) fn regressed() -> Vec<Event> {
             max: median + 1.0,
         })
     };
-    let finding = FigureResult {
-        figure: "bring-up".to_owned(),
+    let finding = MetricResult {
+        metric: "bring-up".to_owned(),
         unit: Unit::Seconds,
         before: spread(5, 40.0),
         after: spread(3, 60.0),

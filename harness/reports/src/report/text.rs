@@ -9,7 +9,7 @@ use quorate_model::text::time;
 
 use super::describe::highlights;
 use super::explanation::{details as text_sections, explanation, next_steps};
-use super::rows::{about, numbers};
+use super::rows::{about, metrics};
 use super::table::aligned;
 use super::{Summary, paint};
 
@@ -73,7 +73,7 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
     sections.extend([
         ("Main events", aligned(events)),
         ("Steps", aligned(steps)),
-        ("Numbers", aligned(numbers(summary))),
+        ("Metrics", aligned(metrics(summary))),
         ("Run", aligned(about(summary))),
     ]);
     let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());

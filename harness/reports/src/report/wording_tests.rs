@@ -8,7 +8,7 @@ use quorate_model::event::{Event, EventKind};
 use serde_json::{Value, json};
 
 use super::{Summary, testing};
-use crate::compare::figure;
+use crate::compare::metric;
 
 const RECORDINGS: [&str; 2] = ["src/report/recorded", "../../bugs/misconfigured/evidence"];
 
@@ -91,7 +91,7 @@ fn results(events: &[Event]) -> Value {
         "invariants": Vec::from_iter(invariants),
         "weaknesses": kinds(&summary.weaknesses),
         "stops": summary.stops,
-        "metrics": figure::whatever_the_length(&summary),
+        "metrics": metric::whatever_the_length(&summary),
     })
 }
 

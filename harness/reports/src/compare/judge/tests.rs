@@ -11,7 +11,7 @@ fn of(rows: &[Vec<f64>], batch: usize) -> Baseline {
     of_rows(&IDS, rows, batch)
 }
 
-fn judged(before: &[f64], after: &[f64]) -> FigureResult {
+fn judged(before: &[f64], after: &[f64]) -> MetricResult {
     compare(&baseline(before, 1), None, &baseline(after, 2))
         .unwrap()
         .findings
@@ -195,8 +195,8 @@ fn a_finding_has_the_size_of_the_change() {
 #[test]
 fn a_figure_that_one_side_lacks_is_absent() {
     let mut before = baseline(&[1.0, 2.0], 1);
-    let gone = before.figures[0].clone();
-    before.figures.insert("gone".to_owned(), gone);
+    let gone = before.metrics[0].clone();
+    before.metrics.insert("gone".to_owned(), gone);
     let found = compare(&before, None, &baseline(&[1.0, 2.0], 2)).unwrap();
     let judgements: Vec<_> = found
         .findings

@@ -29,7 +29,7 @@ use sha2::{Digest, Sha256};
 
 use super::describe::story;
 use super::explanation::{details, explanation, next_steps};
-use super::rows::{about, numbers};
+use super::rows::{about, metrics};
 use super::formatting::{moment, wall};
 use crate::report::Summary;
 
@@ -74,7 +74,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         // The page may be read somewhere else, so it names no directories.
         next_steps => value(&next_steps(&summary, None)),
         about => value(&about(&summary)),
-        numbers => value(&numbers(&summary)),
+        metrics => value(&metrics(&summary)),
         details => value(&details(&summary)),
         end => value(&end),
         ticks => value(&ticks),

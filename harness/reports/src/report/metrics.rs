@@ -15,9 +15,9 @@ use super::span::{FaultSummary, Outcome, Span, leaders};
 /// A duration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Number {
+pub struct Metric {
     /// What it measures.
-    pub name: Name,
+    pub name: MetricName,
     /// The machine, if it is about one.
     pub machine: Option<String>,
     /// The step that injected or reverted the fault, from 0.
@@ -31,7 +31,7 @@ pub struct Number {
 named! {
     /// What a duration measures.
     #[derive(Hash, JsonSchema)]
-    pub enum Name {
+    pub enum MetricName {
         /// From the start of the run until the first fault was injected.
         CommandToFirstFault = "command-to-first-fault",
         /// From the start of the bring-up until the cluster passed the health check.
@@ -53,7 +53,7 @@ named! {
     }
 }
 
-impl Name {
+impl MetricName {
     /// Its name in reports.
     pub fn title(self) -> &'static str {
         match self {
@@ -71,15 +71,15 @@ impl Name {
 }
 
 /// All durations that can be computed. `end` is when the run ended, if it did.
-pub(super) fn numbers(
+pub(super) fn metrics(
     end: Option<Moment>,
     spans: &[Span],
     faults: &[FaultSummary],
     history: &History,
-) -> Vec<Number> {
-    let mut numbers = Vec::new();
+) -> Vec<Metric> {
+    let mut metrics = Vec::new();
     let mut add = |name, duration: Option<Duration>, fault: Option<&FaultSummary>| {
-        numbers.extend(duration.map(|duration| Number {
+        metrics.extend(duration.map(|duration| Metric {
             name,
             machine: fault.map(|fault| fault.machine.clone()),
             step: fault.and_then(|fault| fault.step),
@@ -88,28 +88,28 @@ pub(super) fn numbers(
     };
     let first_fault = faults.iter().find(|fault| !fault.reverts);
     let to_first_fault = first_fault.map(|fault| fault.begun - Moment::START);
-    add(Name::CommandToFirstFault, to_first_fault, None);
+    add(MetricName::CommandToFirstFault, to_first_fault, None);
     let bring_up = brought_up(spans).map(|(start, end)| end - start);
-    add(Name::BringUp, bring_up, None);
+    add(MetricName::BringUp, bring_up, None);
     for (index, fault) in faults.iter().enumerate() {
         let mut later = faults[index + 1..].iter();
         let next = later.find(|next| next.machine == fault.machine);
         let until = next.map_or(Moment::NEVER, |next| next.begun);
         let ready = time_to_status(history, &fault.machine, fault.begun, until, fault.reverts);
         if fault.reverts {
-            add(Name::HealToReady, ready, Some(fault));
+            add(MetricName::HealToReady, ready, Some(fault));
         } else {
-            add(Name::FaultToNotReady, ready, Some(fault));
+            add(MetricName::FaultToNotReady, ready, Some(fault));
             let leader = time_to_another(&leaders(history), &fault.machine, fault.begun, until);
-            add(Name::FaultToNewLeader, leader, Some(fault));
+            add(MetricName::FaultToNewLeader, leader, Some(fault));
             let holder = time_to_another(&history.moves, &fault.machine, fault.begun, until);
-            add(Name::FaultToNewHolder, holder, Some(fault));
+            add(MetricName::FaultToNewHolder, holder, Some(fault));
         }
     }
-    add(Name::LeaseRenewal, lease_renewal(history), None);
-    add(Name::AllWellAgain, recovery(spans), None);
-    add(Name::LastCheckToExit, time_to_exit(spans, end), None);
-    numbers
+    add(MetricName::LeaseRenewal, lease_renewal(history), None);
+    add(MetricName::AllWellAgain, recovery(spans), None);
+    add(MetricName::LastCheckToExit, time_to_exit(spans, end), None);
+    metrics
 }
 
 /// The time from the end of the scenario to the end of the run, if that has ended.
@@ -286,10 +286,10 @@ mod tests {
             log.fault(killed, action("kill"), machine);
             log.node(50.0, machine, Ready::Unknown);
         }
-        let numbers = Summary::of(&log.finish()).numbers;
-        let noticed = numbers
+        let metrics = Summary::of(&log.finish()).metrics;
+        let noticed = metrics
             .iter()
-            .filter(|number| number.name == Name::FaultToNotReady);
+            .filter(|number| number.name == MetricName::FaultToNotReady);
         assert_eq!(
             noticed
                 .map(|number| number.duration.as_secs_f64())

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use serde_saphyr::FlowSeq;
 
 use crate::report::Summary;
-use crate::report::numbers::Name;
+use crate::report::metrics::MetricName;
 use crate::report::requests::ClientRequests;
 
-/// One figure of a baseline.
+/// One metric of a baseline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[schemars(rename = "Entry")]
@@ -29,7 +29,7 @@ pub struct BaselineEntry {
     pub samples: FlowSeq<Vec<Option<f64>>>,
 }
 
-/// The direction in which a figure gets worse.
+/// The direction in which a metric gets worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WorseDirection {
@@ -41,24 +41,24 @@ pub enum WorseDirection {
     Either,
 }
 
-/// How much worse a figure may get: the larger of both values.
+/// How much worse a metric may get: the larger of both values.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Tolerance {
     /// Percentage of the median of the baseline.
     pub percent: f64,
-    /// Absolute value, in the unit of the figure.
+    /// Absolute value, in the unit of the metric.
     pub at_least: f64,
 }
 
 impl Tolerance {
-    /// How much worse a figure with this median may get.
+    /// How much worse a metric with this median may get.
     pub fn of(self, median: f64) -> f64 {
         (median.abs() * self.percent / 100.0).max(self.at_least)
     }
 }
 
-/// How a figure is judged. It may get worse by the larger of a percentage and an absolute amount.
+/// How a metric is judged. It may get worse by the larger of a percentage and an absolute amount.
 #[derive(Clone, Copy)]
 struct Rule {
     unit: Unit,
@@ -84,19 +84,19 @@ impl Rule {
         }
     }
 
-    fn of(name: Name) -> Self {
+    fn of(name: MetricName) -> Self {
         let seconds = |percent, at_least| Self::higher_is_worse(Unit::Seconds, percent, at_least);
         match name {
-            Name::CommandToFirstFault | Name::BringUp | Name::LastCheckToExit => seconds(25.0, 5.0),
+            MetricName::CommandToFirstFault | MetricName::BringUp | MetricName::LastCheckToExit => seconds(25.0, 5.0),
             // A node that becomes NotReady sooner is not better: shorter network problems would
             // then make it NotReady, too.
-            Name::FaultToNotReady => Self {
+            MetricName::FaultToNotReady => Self {
                 worse: WorseDirection::Either,
                 ..seconds(20.0, 3.0)
             },
-            Name::HealToReady | Name::AllWellAgain => seconds(25.0, 3.0),
-            Name::LeaseRenewal => seconds(25.0, 1.0),
-            Name::FaultToNewLeader | Name::FaultToNewHolder => seconds(50.0, 2.0),
+            MetricName::HealToReady | MetricName::AllWellAgain => seconds(25.0, 3.0),
+            MetricName::LeaseRenewal => seconds(25.0, 1.0),
+            MetricName::FaultToNewLeader | MetricName::FaultToNewHolder => seconds(50.0, 2.0),
         }
     }
 }
@@ -110,27 +110,27 @@ const COUNT: Rule = Rule::higher_is_worse(Unit::Times, 50.0, 2.0);
 /// A write or a watch that hangs is only given up after some seconds.
 const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
 
-/// The figures of a run, to compare it with runs of another length. Instead of their share, they
+/// The metrics of a run, to compare it with runs of another length. Instead of their share, they
 /// have the number of failed requests: a run that ends sooner has fewer that succeed. They also
 /// have the requests that failed at each application, and the writes that it lost.
 pub fn whatever_the_length(summary: &Summary) -> IndexMap<String, BaselineEntry> {
-    let mut figures = of(summary);
+    let mut metrics = of(summary);
     let failed = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
     let lost = Rule::higher_is_worse(Unit::Times, 25.0, 0.0);
     if let Some(api) = &summary.api {
-        figures.insert(FAILED.to_owned(), failed.entry(api.failed as f64));
+        metrics.insert(FAILED.to_owned(), failed.entry(api.failed as f64));
     }
     for app in apps(summary) {
         let id = format!("{}.failed-requests", app.id);
-        figures.insert(id, failed.entry(app.requests.failed as f64));
+        metrics.insert(id, failed.entry(app.requests.failed as f64));
     }
     for application in &summary.applications {
         if let Some(read) = &application.read_back {
             let id = format!("{}.lost-writes", application.name);
-            figures.insert(id, lost.entry(read.lost as f64));
+            metrics.insert(id, lost.entry(read.lost as f64));
         }
     }
-    figures
+    metrics
 }
 
 /// What the clients other than that of the API have seen.
@@ -148,12 +148,12 @@ pub fn rate(happened: impl Iterator<Item = Option<bool>>) -> BaselineEntry {
     }
 }
 
-/// All figures of a run, in display order. Their names are for example `bring-up` or
+/// All metrics of a run, in display order. Their names are for example `bring-up` or
 /// `step-3.fault-to-not-ready`.
 pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
-    let mut figures = IndexMap::new();
+    let mut metrics = IndexMap::new();
     let mut add = |id: &str, value: f64, rule: Rule| {
-        let entry = figures
+        let entry = metrics
             .entry(id.to_owned())
             .or_insert_with(|| rule.entry(value));
         // If a step acts on several machines, the slowest counts: a random target may differ in
@@ -161,7 +161,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
         let sample = &mut entry.samples.0[0];
         *sample = sample.map(|other| other.max(value));
     };
-    for number in &summary.numbers {
+    for number in &summary.metrics {
         let id = match number.step {
             Some(step) => format!("step-{}.{}", step + 1, number.name),
             None => number.name.to_string(),
@@ -202,7 +202,7 @@ pub(super) fn of(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     for staleness in measurements.filter(|measured| measured.unit == event::Unit::Staleness) {
         add("reads.staleness", staleness.value, OUTAGE);
     }
-    figures
+    metrics
 }
 
 #[cfg(test)]
@@ -212,11 +212,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::report::numbers::Number;
+    use crate::report::metrics::Metric;
     use crate::report::testing;
 
     #[test]
-    fn figures_of_a_run() {
+    fn metrics_of_a_run() {
         let line = |(id, it): (String, BaselineEntry)| {
             format!(
                 "{id} {} {} {:?}",
@@ -240,9 +240,9 @@ mod tests {
         summary
             .applications
             .push(serde_json::from_value(db).unwrap());
-        let figures = whatever_the_length(&summary);
-        assert_eq!(figures["db.lost-writes"].samples.0, [Some(2.0)]);
-        let failed = &figures["http://master1:30081/.failed-requests"];
+        let metrics = whatever_the_length(&summary);
+        assert_eq!(metrics["db.lost-writes"].samples.0, [Some(2.0)]);
+        let failed = &metrics["http://master1:30081/.failed-requests"];
         assert!(failed.samples.0[0] > Some(20.0), "{failed:?}");
     }
 
@@ -250,16 +250,16 @@ mod tests {
     fn the_slowest_machine_of_a_step_counts() {
         let mut summary = Summary::of(&testing::passed());
         let fault = summary
-            .numbers
+            .metrics
             .iter()
-            .find(|number| number.name == Name::FaultToNotReady)
+            .find(|number| number.name == MetricName::FaultToNotReady)
             .unwrap();
-        let slower = Number {
+        let slower = Metric {
             machine: Some("master3".to_owned()),
             duration: fault.duration + Duration::from_secs(20),
             ..fault.clone()
         };
-        summary.numbers.push(slower.clone());
+        summary.metrics.push(slower.clone());
         assert_eq!(
             of(&summary)["step-3.fault-to-not-ready"].samples.0,
             [Some(seconds::of(slower.duration))]
