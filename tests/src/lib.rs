@@ -211,14 +211,14 @@ impl Bench {
     }
 
     /// The directory of the run that built the cluster of `quorate up`, while that is up.
-    pub fn standing(&self) -> Option<PathBuf> {
+    pub fn persistent_cluster(&self) -> Option<PathBuf> {
         let mut runs = runs(&self.state).into_iter();
         runs.rfind(|it| it.join(RECORD_OF_UP).exists())
     }
 
     /// The network of the cluster that is up.
     pub fn network(&self) -> Ipv4Net {
-        let record = std::fs::read(self.standing().unwrap().join(RECORD_OF_UP)).unwrap();
+        let record = std::fs::read(self.persistent_cluster().unwrap().join(RECORD_OF_UP)).unwrap();
         let record: serde_json::Value = serde_json::from_slice(&record).unwrap();
         record["network"].as_str().unwrap().parse().unwrap()
     }
@@ -226,7 +226,7 @@ impl Bench {
     /// Runs `quorate down`, and asserts that nothing is left.
     #[track_caller]
     pub fn down(&self) {
-        let label = label(&self.standing().unwrap());
+        let label = label(&self.persistent_cluster().unwrap());
         self.succeed(&["down"]);
         self.wait_for_processes(Duration::from_secs(10));
         assert!(self.ls().starts_with("nothing"), "{}", self.ls());
@@ -414,7 +414,7 @@ impl Running<'_> {
 
     /// The label of the containers and networks that the run uses.
     pub fn label(&mut self) -> String {
-        label(&self.bench.standing().unwrap_or_else(|| self.directory()))
+        label(&self.bench.persistent_cluster().unwrap_or_else(|| self.directory()))
     }
 
     /// Waits for an event.
@@ -704,7 +704,7 @@ impl Finished {
             self.details()
         );
         let listed = bench.ls();
-        let is_clean = if bench.standing().is_some() {
+        let is_clean = if bench.persistent_cluster().is_some() {
             !listed.contains("active fault")
         } else {
             self.assert_no_processes(bench);

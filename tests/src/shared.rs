@@ -93,7 +93,7 @@ impl Cluster {
         }
         File::create(&unfinished).unwrap();
 
-        let needs_build = bench.standing().is_none();
+        let needs_build = bench.persistent_cluster().is_none();
         let topology = fixture(&format!("shared/{}.yaml", self.name()));
         if needs_build {
             // First, because `env` may name a proxy that does not answer.

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use quorate_model::output;
 use quorate_model::problem::Problem;
-use quorate_runner::cluster::persistent::Standing;
+use quorate_runner::cluster::persistent::PersistentCluster;
 use quorate_runner::state::{Owner, RunDirectory, StoreError};
 
 use crate::{Exit, fail};
@@ -43,8 +43,8 @@ pub(crate) async fn run(args: Args) -> Exit {
             Err(error) => (is_clean, code) = (false, fail(error)),
         }
     }
-    if let Some(standing) = Standing::find()?.filter(|_| args.runs.is_empty()) {
-        match standing.clean_up().await {
+    if let Some(persistent) = PersistentCluster::find()?.filter(|_| args.runs.is_empty()) {
+        match persistent.clean_up().await {
             Ok(notes) => notes.iter().for_each(|note| _ = writeln!(out, "{note}")),
             Err(error) => code = fail(error.to_string()),
         }

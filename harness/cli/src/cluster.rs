@@ -8,7 +8,7 @@ use ipnet::Ipv4Net;
 use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::Scenario;
 use quorate_model::problem::Problem;
-use quorate_runner::cluster::persistent::Standing;
+use quorate_runner::cluster::persistent::PersistentCluster;
 use quorate_runner::{Ending, Options};
 use quorate_syntax::overrides::Override;
 
@@ -141,7 +141,7 @@ impl Subject {
         options
             .as_written
             .splice(..0, [command.to_owned(), file.display().to_string()]);
-        options.uses_standing = true;
+        options.uses_persistent = true;
         Ok((loaded.scenario, options))
     }
 
@@ -154,7 +154,7 @@ impl Subject {
 
     /// Without a file, these options come after those of the latest `quorate up`.
     fn or_as_before(self) -> Result<Self, Box<dyn Error>> {
-        let record = Standing::find()?.and_then(|it| it.record());
+        let record = PersistentCluster::find()?.and_then(|it| it.record());
         let (None, Some(record)) = (&self.file, record) else {
             return Ok(self);
         };

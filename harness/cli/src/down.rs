@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use quorate_model::output;
-use quorate_runner::cluster::persistent::Standing;
+use quorate_runner::cluster::persistent::PersistentCluster;
 
 use crate::Exit;
 
@@ -15,13 +15,13 @@ use crate::Exit;
 pub(crate) struct Args {}
 
 pub(crate) async fn run() -> Exit {
-    match Standing::find()? {
-        Some(standing) => {
-            standing.hold(say).await?.remove().await?;
+    match PersistentCluster::find()? {
+        Some(persistent) => {
+            persistent.hold(say).await?.remove().await?;
             say("the cluster is removed");
         }
         None => {
-            Standing::check_ledgers()?;
+            PersistentCluster::check_ledgers()?;
             say("no cluster is up");
         }
     }

@@ -17,7 +17,7 @@ use quorate_runner::{Options, Session};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{BuildArgs, CLUSTER};
-use crate::{Exit, boxes, caretaker};
+use crate::{Exit, boxes, daemon};
 
 pub(super) const BATCH: &str = "Several runs";
 const OUTPUT: &str = "Output";
@@ -126,7 +126,7 @@ async fn run(batch: Batch, selection: &[String], output: &Output) -> Exit {
     let listener = tokio::spawn(handle_signals(Signals::listen()?, cancel.clone()));
     let code = batch.run(output, open_session, &cancel).await;
     listener.abort();
-    caretaker::start();
+    daemon::start();
     Ok(code?.into())
 }
 

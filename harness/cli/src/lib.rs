@@ -25,7 +25,7 @@ use tracing_subscriber::EnvFilter;
 mod attach;
 mod baseline;
 mod boxes;
-mod caretaker;
+mod daemon;
 mod check;
 mod clean;
 mod cluster;
@@ -75,7 +75,7 @@ enum Command {
     Console(console::Args),
     Down(down::Args),
     #[command(hide = true)]
-    Caretaker,
+    Daemon,
     Runs(runs::Args),
     Report(report::Args),
     Logs(logs::Args),
@@ -138,7 +138,7 @@ pub fn main() -> ExitCode {
         Command::Up(args) => block_on(up::run(args)),
         Command::Console(args) => block_on(console::run(args)),
         Command::Down(_) => block_on(down::run()),
-        Command::Caretaker => block_on(caretaker::run()),
+        Command::Daemon => block_on(daemon::run()),
         Command::Runs(args) => runs::run(&args),
         Command::Report(args) => report::run(&args),
         Command::Logs(args) => logs::run(&args),

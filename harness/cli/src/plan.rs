@@ -28,7 +28,7 @@ pub(crate) struct Args {
 }
 
 /// What remains open where the host has no fence of its own.
-const FENCE_OF_VMS: &str = ". Virtual machines have this fence only inside: it is missing during their first boot, \
+const VM_FIREWALL_NOTE: &str = ". Virtual machines have this fence only inside: it is missing during their first boot, \
                             `nft flush ruleset` removes it, and network plugins that use eBPF can bypass it";
 
 pub(crate) async fn run(Args { run: args }: Args) -> Exit {
@@ -95,7 +95,7 @@ async fn outline<'a>(
     let scenario = &*scenario;
     let mut outline = Outline::of(scenario);
     if provider != Some("docker") {
-        outline.firewall_note = FENCE_OF_VMS;
+        outline.firewall_note = VM_FIREWALL_NOTE;
     }
     if scenario.cluster.attachment().is_some() {
         outline.creates = quorate_runner::cluster::changes(scenario)

@@ -219,7 +219,7 @@ pub(crate) async fn run(args: Args) -> Exit {
 async fn list(args: &Args, load: &LoadOptions) -> Result<Option<Batch>, Box<dyn Error>> {
     let options = Options {
         // A baseline is about new clusters.
-        uses_standing: !args.fresh && args.baseline.is_none(),
+        uses_persistent: !args.fresh && args.baseline.is_none(),
         ..args.options(load)?
     };
     let suite = if args.suite {

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use quorate_model::problem::Problem;
 use quorate_model::{output, paths};
 use quorate_runner::Ending;
-use quorate_runner::cluster::persistent::Standing;
+use quorate_runner::cluster::persistent::PersistentCluster;
 
 use crate::cluster::Subject;
 use crate::{Exit, driver, print_text};
@@ -31,13 +31,13 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Exit {
-    let (scenario, options) = args.subject.load("up", None, Ending::Stand)?;
+    let (scenario, options) = args.subject.load("up", None, Ending::Persist)?;
     if scenario.upgrades() {
         let fix = "use `quorate console` with this scenario, or name its topology";
         return Err(Problem::new("an upgrade needs a new cluster each time", fix).into());
     }
     let _only_one = lock()?;
-    if Standing::find()?.is_some_and(|it| it.record().is_none()) {
+    if PersistentCluster::find()?.is_some_and(|it| it.record().is_none()) {
         return Err(Problem::new(
             "machines are up, but Quorate cannot use their cluster",
             "run `quorate down` first",
@@ -46,7 +46,7 @@ pub(crate) async fn run(args: Args) -> Exit {
     }
     let code = driver::run_once(scenario.into_cluster(), options).await?;
     let mut out = output::stderr();
-    match Standing::find()?.map(|it| it.record()) {
+    match PersistentCluster::find()?.map(|it| it.record()) {
         Some(Some(record)) => {
             writeln!(
                 out,

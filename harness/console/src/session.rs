@@ -106,7 +106,7 @@ impl<'a> Session<'a> {
             .open(&controls.scenario.cluster)
             .map_err(|error| broken(format!("cannot open the console: {error}")))?;
         frontend.say(greeting);
-        if self.scope.attached {
+        if self.scope.is_existing_cluster {
             frontend.say(&format!(
                 "All faults end if you type nothing for {}.",
                 format_duration(IDLE_TIMEOUT)
@@ -124,7 +124,7 @@ impl<'a> Session<'a> {
                 biased;
                 () = self.controls.cancel.cancelled() => return Err(Failure::Interrupted),
                 line = self.frontend.read() => line,
-                () = tokio::time::sleep(IDLE_TIMEOUT), if self.scope.attached => {
+                () = tokio::time::sleep(IDLE_TIMEOUT), if self.scope.is_existing_cluster => {
                     self.revert_faults_when_idle().await;
                     continue;
                 }

@@ -153,7 +153,7 @@ fn a_false_check_or_a_lost_write_fails_a_session_at_its_end() {
 fn a_forgotten_console_ends_its_faults_only_on_a_cluster_of_the_users() {
     for (attached, minutes) in [(true, 30), (false, 32)] {
         let mut scenario = cluster();
-        scenario.scope.attached = attached;
+        scenario.scope.is_existing_cluster = attached;
         let summary =
             ScriptedFrontend::new(&[(1, "isolate: master2"), (32 * 60, "quit")]).works_on(&scenario, &[]);
         assert_eq!(

@@ -129,8 +129,8 @@ impl HealthCheck<'_> {
     }
 
     fn limit(&self) -> Duration {
-        let is_attached = self.phase == Phase::BringUp && !self.engine.scenario.cluster.disposable;
-        if is_attached { TIMEOUT_EXISTING } else { LIMIT }
+        let is_existing = self.phase == Phase::BringUp && !self.engine.scenario.cluster.disposable;
+        if is_existing { TIMEOUT_EXISTING } else { LIMIT }
     }
 
     /// Waits for a check.

@@ -215,11 +215,11 @@ impl Engine<'_> {
             return Ok(());
         }
         self.note_breaches(history);
-        let is_attached = !self.scenario.cluster.disposable;
+        let is_existing = !self.scenario.cluster.disposable;
         let mut fatal = self
             .invariants
             .iter()
-            .filter(|it| is_attached || !it.shows_known_failure());
+            .filter(|it| is_existing || !it.shows_known_failure());
         fatal
             .find_map(WatchedInvariant::failure)
             .map_or(Ok(()), Err)

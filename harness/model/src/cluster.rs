@@ -71,7 +71,7 @@ pub enum Origin {
     /// The builder creates it.
     Built(Arc<dyn OpaqueRecipe>),
     /// It already exists.
-    Attached(Attachment),
+    Existing(Attachment),
 }
 
 /// The builder's instructions for creating a cluster. Only the builder knows the concrete type, so
@@ -218,7 +218,7 @@ impl Cluster {
 
     /// How to reach the cluster, if somebody else built it.
     pub fn attachment(&self) -> Option<&Attachment> {
-        if let Origin::Attached(attachment) = &self.origin {
+        if let Origin::Existing(attachment) = &self.origin {
             Some(attachment)
         } else {
             None

@@ -199,7 +199,7 @@ impl Job {
         let mut options = self.environment.options.clone();
         options.test = Some(self.name.clone());
         options.ending = self.ending();
-        options.uses_standing = options.ending == Ending::Leave;
+        options.uses_persistent = options.ending == Ending::Leave;
         options
     }
 

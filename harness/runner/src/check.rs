@@ -15,7 +15,7 @@ use quorate_model::problem::{Error, Problem};
 use quorate_model::slowness::slowness;
 use quorate_model::snapshot::{Snapshot, Unknown};
 use quorate_model::{Attachment, Cluster, Layout, Machine};
-use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::existing::ExistingMachines;
 use quorate_remote::access::{client_for, only_certificates};
 use quorate_remote::fleet::Fleet;
 use quorate_remote::ssh::Ssh;
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::attach;
-use crate::cluster::persistent::Standing;
+use crate::cluster::persistent::PersistentCluster;
 
 /// The time limit for one API request. It exceeds the default timeout of admission webhooks.
 const API_TIMEOUT: Duration = Duration::from_secs(12);
@@ -71,7 +71,7 @@ async fn load_file(path: &Path) -> Result<Config, KubeconfigError> {
 /// # Errors
 /// Fails if there are no usable credentials. Failed requests are listed in the snapshot instead.
 pub async fn with_kubeconfig(credentials: &Credentials) -> Result<Snapshot, Error> {
-    let persistent = Standing::find().ok().flatten();
+    let persistent = PersistentCluster::find().ok().flatten();
     let persistent = persistent.and_then(|cluster| cluster.for_reading());
     let persistent_config = match &persistent {
         Some((_, kubeconfig, _)) => load_file(kubeconfig).await.ok(),
@@ -116,7 +116,7 @@ pub async fn with_cluster_file(
 ) -> Result<Snapshot, Error> {
     let attachment = cluster.attachment().ok_or("this is not a cluster file")?;
     let temp = tempfile::tempdir()?;
-    let machines = AttachedMachines::new(attachment, cluster.network)?;
+    let machines = ExistingMachines::new(attachment, cluster.network)?;
     let fleet = attach::visited(machines, cluster, temp.path())?;
     let snapshot = read_fleet(&fleet, attachment, credentials).await;
     fleet.close().await;

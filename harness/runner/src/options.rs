@@ -13,7 +13,7 @@ pub struct Options {
     /// The sources of the cluster's software.
     pub sources: Sources,
     /// Whether to use the cluster of `quorate up` if it fits. That one is never removed.
-    pub uses_standing: bool,
+    pub uses_persistent: bool,
     /// What to do with the cluster when the run ends.
     pub ending: Ending,
     /// The name of the test, if `cargo test` has started the run. Tests share clusters only with
@@ -35,7 +35,7 @@ pub enum Ending {
     #[default]
     Remove,
     /// Keeps the machines until `quorate down`.
-    Stand,
+    Persist,
     /// Leaves the cluster for the next run if it is as it was built, and removes the machines
     /// otherwise.
     Leave,

@@ -72,8 +72,8 @@ impl<'a> Outline<'a> {
         if !self.scenario.workload.parts.is_empty() {
             write!(f, ", and for this scenario {}", self.scenario.workload)?;
         }
-        let fence = fence(recipe);
-        writeln!(f, "\nfence: {fence}{}", self.firewall_note)
+        let firewall = firewall(recipe);
+        writeln!(f, "\nfirewall: {firewall}{}", self.firewall_note)
     }
 
     fn write_step(&self, f: &mut fmt::Formatter<'_>, number: usize, step: &Step) -> fmt::Result {
@@ -108,7 +108,7 @@ impl<'a> Outline<'a> {
     }
 }
 
-fn fence(recipe: &Recipe) -> String {
+fn firewall(recipe: &Recipe) -> String {
     let allowed = Vec::from_iter(recipe.allowed_egress.iter().map(ToString::to_string));
     if allowed.is_empty() {
         "machines and pods reach nothing outside of the cluster".to_owned()

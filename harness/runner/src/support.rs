@@ -4,7 +4,7 @@ use quorate_engine::plan::planner::Planner;
 use quorate_engine::scenario::{Scenario, Step};
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Direction, FaultAction, MachineName, Service};
-use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::existing::ExistingMachines;
 use quorate_providers::machine::providers;
 use quorate_remote::capability::Capability;
 use quorate_remote::power::Power;
@@ -44,7 +44,7 @@ pub async fn unsupported(
     let attached = scenario
         .cluster
         .attachment()
-        .map(|attachment| AttachedMachines::new(attachment, scenario.cluster.network))
+        .map(|attachment| ExistingMachines::new(attachment, scenario.cluster.network))
         .transpose()?;
     let mut problems = Problems::default();
     let mut reported = Vec::new();

@@ -311,7 +311,7 @@ fn cannot_reach(
             "this is the port of Sentinel, which takes no writes".to_owned(),
             "add the name of the primary, such as `sentinel: mymaster`",
         ))
-    } else if scope.complete && !scope.attached && !is_inside {
+    } else if scope.complete && !scope.is_existing_cluster && !is_inside {
         // It could be the user's real database.
         let fix = "write `NAME.NAMESPACE.svc` for a Service, or the name of a machine";
         Some((format!("{host} is not in the test cluster"), fix))
@@ -355,7 +355,7 @@ fn check_exists(object: &Object, place: &Place, scope: &Scope, problems: &mut Pr
     let Some(workload) = scope
         .workload
         .as_ref()
-        .filter(|it| !it.has_unknown_objects() && !scope.attached)
+        .filter(|it| !it.has_unknown_objects() && !scope.is_existing_cluster)
     else {
         return;
     };

@@ -37,7 +37,7 @@ pub static LOAD: Table = Table {
 pub fn decode(node: &Node, scope: &Scope, problems: &mut Problems) -> Option<Load> {
     let fields = LOAD.open(node, problems)?;
     // etcd keeps the earlier values for some minutes, so many writes make its database grow.
-    let most = if scope.attached { 100 } else { 2000 };
+    let most = if scope.is_existing_cluster { 100 } else { 2000 };
     let writes = fields.read("writes", problems, |node, problems| {
         number(node, 1, most, problems)
     });

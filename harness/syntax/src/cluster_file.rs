@@ -67,7 +67,7 @@ pub static CLUSTER: Table = Table {
         Field::required(
             "machines: { master1: { role: master, ip: 10.0.0.11, ssh: root@10.0.0.11 } }",
             "Machines that Quorate may break, by the names of their nodes",
-            || json!({ "type": "object", "additionalProperties": machine::ATTACHED.schema(), "minProperties": 1 }),
+            || json!({ "type": "object", "additionalProperties": machine::EXISTING_MACHINE.schema(), "minProperties": 1 }),
         ),
     ],
 };
@@ -142,7 +142,7 @@ pub fn is_cluster(node: &Node) -> bool {
 
 /// Reads the content of a cluster file.
 pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option<Cluster> {
-    scope.attached = true;
+    scope.is_existing_cluster = true;
     let fields = CLUSTER.open(node, problems)?;
     let name = fields.read("name", problems, |n, p| {
         name::decode_label(n, "a cluster", p)
@@ -185,7 +185,7 @@ pub fn decode(node: &Node, scope: &mut Scope, problems: &mut Problems) -> Option
         vagrant,
         handles: handles?,
     };
-    let origin = Origin::Attached(attachment);
+    let origin = Origin::Existing(attachment);
     let mut cluster = Cluster {
         layout: layout?,
         api_port,

@@ -22,7 +22,7 @@ pub struct Scope {
     /// Whether there are no other machines.
     pub complete: bool,
     /// Whether somebody else built the cluster.
-    pub attached: bool,
+    pub is_existing_cluster: bool,
     /// Whether each worker has its own balancer.
     pub balancers_on_workers: bool,
     /// HAProxy or nginx, if Quorate builds the cluster.
@@ -135,7 +135,7 @@ impl Scope {
 
     /// Whether all manifests of the cluster are known, and none contains all of these words.
     pub fn lacks_in_manifests(&self, words: &[&str]) -> bool {
-        let is_known = |workload: &&Workload| !self.attached && !workload.has_unknown_objects();
+        let is_known = |workload: &&Workload| !self.is_existing_cluster && !workload.has_unknown_objects();
         let has_all = |manifest: &Manifest| {
             let is_separator = |letter: char| !letter.is_alphanumeric() && !"-_./".contains(letter);
             words.iter().all(|word| {

@@ -145,7 +145,7 @@ fn decode_group(
         group(word, scope.roles())?
     });
     if machines.is_empty() && scope.knows_roles() {
-        let fix = match scope.attached {
+        let fix = match scope.is_existing_cluster {
             true => "use another target",
             false => "use another target, or a topology such as `stacked-3-workers`",
         };

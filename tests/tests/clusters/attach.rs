@@ -25,17 +25,17 @@ use tokio_util::sync::CancellationToken;
 
 crate::case::cases! {
     Ci, OneMaster: an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run;
-    Attached, OwnLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
-    Attached, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
-    Attached, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
-    Attached, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
-    Attached, OwnLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
-    Attached, OwnLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
-    Attached, OwnLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
-    Attached, OwnLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
-    Attached, OwnLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
-    Attached, OwnLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
-    Attached, OwnLarge: services_are_found_where_other_distributions_have_them;
+    Existing, OwnLarge: the_cluster_of_the_tutorial_is_broken_and_left_as_it_was;
+    Existing, OwnLarge: a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed;
+    Existing, OwnLarge: machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands;
+    Existing, OwnLarge: an_unusual_cluster_is_as_it_was_after_every_fault;
+    Existing, OwnLarge: clean_reverts_a_fault_of_the_user_and_a_drain_without_the_files_of_the_scenario;
+    Existing, OwnLarge, Root: faults_end_by_themselves_if_this_host_loses_its_network;
+    Existing, OwnLarge: a_cluster_is_as_it_was_after_a_run_was_killed_at_any_moment;
+    Existing, OwnLarge: rust_tests_leave_the_cluster_as_it_was_however_they_end;
+    Existing, OwnLarge: the_workload_of_a_scenario_is_removed_and_takes_nothing_over;
+    Existing, OwnLarge, Helm: clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine;
+    Existing, OwnLarge: services_are_found_where_other_distributions_have_them;
 }
 
 /// The cluster of the tutorial, in a directory of its own.
@@ -73,7 +73,7 @@ impl Tutorial {
         let common = File::options()
             .append(true)
             .open(directory.path().join("provision/common.sh"));
-        let fence = std::fs::read(fixture("fence-tutorial.sh")).unwrap();
+        let fence = std::fs::read(fixture("firewall-tutorial.sh")).unwrap();
         common.unwrap().write_all(&fence).unwrap();
         let env = [("IMAGE", image), ("NETWORK", prefix)];
         let tutorial = Self {
@@ -240,11 +240,11 @@ fn text(output: &Output) -> String {
 
 /// The machines of a shared cluster stand in for the tutorial, which takes minutes to build.
 fn an_attached_cluster_is_only_broken_if_allowed_and_repaired_after_a_killed_run(bench: Bench) {
-    let vagrant = bench.standing().unwrap().join("vagrant");
+    let vagrant = bench.persistent_cluster().unwrap().join("vagrant");
     let file = bench.directory().join("cluster.yaml");
     let [from, to] = [&vagrant, &file].map(|it| it.to_str().unwrap());
     bench.succeed(&["attach", from, "--output", to]);
-    let scenario = fixture("attached-for-a-moment.yaml");
+    let scenario = fixture("existing-cluster.yaml");
     let refused = bench.run_on(&scenario, &file).finish();
     assert_eq!(refused.exit_code(), Some(2), "{}", refused.output);
 

@@ -37,7 +37,7 @@ pub(crate) enum Group {
     /// More ways to build, reuse and remove clusters.
     Lifecycle,
     /// Clusters that somebody else built.
-    Attached,
+    Existing,
     /// Upgrades of Kubernetes.
     Upgrades,
     /// Clusters with Calico, which must be downloaded.

@@ -14,7 +14,7 @@ const LEDGER: &str = "deployment/check/ledger";
 fn check_finds_a_planted_mistake_and_works_with_the_read_only_role(bench: Bench) {
     let kubectl = |args: &str, input: &str| {
         let command = format!("sudo kubectl --kubeconfig /etc/kubernetes/admin.conf {args}");
-        let config = bench.standing().unwrap().join("ssh/master1.conf");
+        let config = bench.persistent_cluster().unwrap().join("ssh/master1.conf");
         let ssh = duct::cmd!("ssh", "-F", config, "master1", command);
         ssh.stdin_bytes(input).read().unwrap()
     };
@@ -35,7 +35,7 @@ fn check_finds_a_planted_mistake_and_works_with_the_read_only_role(bench: Bench)
         "",
     );
 
-    let admin = bench.standing().unwrap().join("credentials/identity");
+    let admin = bench.persistent_cluster().unwrap().join("credentials/identity");
     let read_only = bench.directory().join("read-only");
     let token = kubectl("--namespace kube-system create token quorate-check", "");
     std::fs::write(&read_only, with_token(&admin, &token)).unwrap();

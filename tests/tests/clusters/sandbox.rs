@@ -58,7 +58,7 @@ fn addresses(container: &str) -> String {
 fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_machine(bench: Bench) {
     let host = bench.network().hosts().next().unwrap();
     let _servers = [18070, 18071].map(|port| TcpListener::bind((host, port)).unwrap());
-    let table = label(&bench.standing().unwrap());
+    let table = label(&bench.persistent_cluster().unwrap());
     let master = format!("{table}-master1");
     let image = inspect(&master, "{{.Image}}");
     let stranger = Stranger::start(&image);
@@ -71,7 +71,7 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
     });
     let on_master = |command: &str| bench.succeed(&["ssh", "master1", command]);
 
-    let assert_fenced = || {
+    let assert_isolated = || {
         for (address, port, is_refused) in [
             (host.to_string(), 18070, false),
             (host.to_string(), 18071, true),
@@ -96,7 +96,7 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
         run.assert(Verdict::Passed).summary().caveats.join("\n")
     };
 
-    assert_fenced();
+    assert_isolated();
     let listed = notes();
     for expected in [
         "looked up db.example.test,",
@@ -107,9 +107,9 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
         assert!(listed.contains(expected), "{listed}");
     }
 
-    let flush = "sudo nft flush table inet quorate-fence";
+    let flush = "sudo nft flush table inet quorate-firewall";
     on_master(flush);
-    assert_fenced();
+    assert_isolated();
 
     // As if the firewall of this host had been reloaded.
     let as_root = "run --rm --network host --cap-add NET_ADMIN";
@@ -117,7 +117,7 @@ fn only_what_is_allowed_passes_the_fence_even_without_the_packet_filter_of_a_mac
     host::output("docker", &Vec::from_iter(delete.split(' ')));
     assert!(notes().contains("removed the fence inside master1"));
     on_master(flush);
-    assert_fenced();
+    assert_isolated();
     notes();
 }
 

@@ -20,7 +20,7 @@ fn with_registry(bench: Bench) -> (Bench, Registry) {
 
 /// Runs scenarios with one command. `meanwhile` acts when the first one has got its images.
 fn run<const N: usize>(bench: &Bench, names: [&str; N], meanwhile: impl FnOnce()) -> [Finished; N] {
-    let files = names.map(|name| fixture(&format!("yours/{name}.yaml")));
+    let files = names.map(|name| fixture(&format!("workloads/{name}.yaml")));
     let others = files[1..].iter().map(|it| it.to_str().unwrap());
     let mut running = bench.start(&files[0], &Vec::from_iter(others));
     running.wait_for_start("start the machines");

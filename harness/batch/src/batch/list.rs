@@ -38,7 +38,7 @@ impl Batch {
         let baselines = Baselines::read(&list.scenarios, list.baseline.as_deref())?;
         let mut queue = Queue {
             entries: Vec::new(),
-            reuses_clusters: list.scenarios.len() > 1 && list.options.uses_standing,
+            reuses_clusters: list.scenarios.len() > 1 && list.options.uses_persistent,
             is_repeated: list.count.is_some_and(|count| count > 1),
             has_baseline: list.baseline.is_some(),
         };

@@ -6,7 +6,7 @@ mod calico;
 use crate::kubeadm::{dns, etcd};
 mod etcd_disk;
 use crate::kubeadm::{init, join, validate};
-mod fence;
+mod firewall;
 mod labels;
 mod network;
 mod node;
@@ -21,7 +21,7 @@ impl Provisioner {
     /// Forms the cluster.
     pub async fn run(&self) -> Result {
         software::install(self).await?;
-        fence::raise(self).await?;
+        firewall::enable(self).await?;
         let (driver, ..) = try_join3(
             node::prepare(self),
             balancer::start(self),

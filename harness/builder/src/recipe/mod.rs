@@ -13,7 +13,7 @@ use quorate_model::{
     BalancerKind, Cluster, KubernetesVersion, NetworkPlugin, OpaqueRecipe, Origin, Service,
 };
 use quorate_providers::artifact::images::LocalImage;
-use quorate_providers::machine::fence::Destination;
+use quorate_providers::machine::firewall::Destination;
 
 /// What the builder installs on the machines of a cluster.
 #[derive(Debug, Clone)]

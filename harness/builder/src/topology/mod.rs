@@ -16,7 +16,7 @@ use ipnet::Ipv4Net;
 use library::MergedTopology;
 use quorate_model::source::Place;
 use quorate_model::{Cluster, DEFAULT_NETWORK, Origin, WorkloadPart};
-use quorate_providers::machine::fence::Destination;
+use quorate_providers::machine::firewall::Destination;
 use quorate_syntax::{
     Field, Node, Problems, Scope, Table, Value, list, machine, name, network, text_schema, workload,
 };

@@ -18,7 +18,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
-use super::fence::Destination;
+use super::firewall::Destination;
 use super::provider::{Provider, Switch};
 use super::site::MachineSite;
 use super::vagrant::{self, Vagrant};
@@ -77,7 +77,7 @@ impl BuiltMachines {
             .await
             .map_err(cannot("create an ssh key"))?;
         if self.in_containers() {
-            docker::fence::raise(site, allowed_egress).await?;
+            docker::firewall::enable(site, allowed_egress).await?;
         }
         let warning = provider
             .prepare(site, cancel)
@@ -121,9 +121,9 @@ impl BuiltMachines {
     }
 
     /// Raises the fence on this host again. A reload of the host's firewall may have removed it.
-    pub async fn restore_fence(&self) -> Result<(), MachineError> {
+    pub async fn restore_firewall(&self) -> Result<(), MachineError> {
         if self.in_containers() {
-            docker::fence::load(&self.site).await?;
+            docker::firewall::load(&self.site).await?;
         }
         Ok(())
     }

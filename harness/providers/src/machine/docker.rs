@@ -1,7 +1,7 @@
 //! The provider `docker`: containers that behave like machines, with systemd and sshd.
 
 mod cable;
-pub(super) mod fence;
+pub(super) mod firewall;
 pub(super) mod findings;
 mod host_settings;
 mod kernel;

@@ -1,17 +1,17 @@
 //! Creates, controls and destroys machines.
 //!
-//! [`built`] machines are created with Vagrant and a [`Provider`]. [`attached`] machines belong to
+//! [`built`] machines are created with Vagrant and a [`Provider`]. [`existing`] machines belong to
 //! an existing cluster, and Quorate only switches them. Both implement
 //! [`quorate_remote::power::Power`].
 
 pub mod approval;
-pub mod attached;
+pub mod existing;
 pub mod built;
 mod commands;
 pub mod disk;
 mod docker;
 pub mod doctor;
-pub mod fence;
+pub mod firewall;
 pub mod finding;
 pub mod host;
 pub mod libvirt;
@@ -53,5 +53,5 @@ pub async fn remove(
     // If Vagrant was interrupted while it created a machine, that machine can appear after the
     // first removal.
     provider.remove(&prefix).await?;
-    docker::fence::remove(directory, &prefix).await
+    docker::firewall::remove(directory, &prefix).await
 }

@@ -6,7 +6,7 @@ use kube::Api;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use quorate_model::problem::Error;
 use quorate_model::{Cluster, MachineName};
-use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::existing::ExistingMachines;
 use quorate_remote::access::Access;
 use tokio_util::sync::CancellationToken;
 
@@ -42,7 +42,7 @@ pub(crate) async fn lacks(
     };
     let temp = tempfile::tempdir()?;
     let fleet = visited(
-        AttachedMachines::new(attachment, cluster.network)?,
+        ExistingMachines::new(attachment, cluster.network)?,
         cluster,
         temp.path(),
     )?;

@@ -25,7 +25,7 @@ use quorate_model::{
     API_PORT, Attachment, Cluster, Layout, Login, Machine, MachineAccess, MachineName, Origin, Role,
 };
 use quorate_observers::probe;
-use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::existing::ExistingMachines;
 use quorate_providers::machine::vagrant;
 use quorate_remote::access::Access;
 use quorate_remote::capability::Capability;
@@ -153,15 +153,15 @@ fn fleet(vagrant: &Path, ssh: &[String], temp: &Path) -> Result<Fleet, Error> {
         vagrant,
         handles,
     };
-    let attached = AttachedMachines::new(&attachment, Ipv4Net::default())?;
-    let origin = Origin::Attached(attachment);
+    let attached = ExistingMachines::new(&attachment, Ipv4Net::default())?;
+    let origin = Origin::Existing(attachment);
     let cluster = Cluster::new(String::new(), Ipv4Net::default(), machines, origin);
     Ok(visited(attached, &cluster, temp)?)
 }
 
 /// Machines to look at. Their connections need the empty directory `temp`.
 pub(crate) fn visited(
-    attached: AttachedMachines,
+    attached: ExistingMachines,
     cluster: &Cluster,
     temp: &Path,
 ) -> std::io::Result<Fleet> {

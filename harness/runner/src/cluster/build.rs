@@ -20,7 +20,7 @@ use super::disposable::DisposableCluster;
 use super::persistent::ClusterRecord;
 use super::{Context, Outcome};
 use crate::state::Entry;
-use crate::testbed::{StandingCluster, Testbed};
+use crate::testbed::{PersistentClusterState, Testbed};
 use crate::{Ending, workload};
 
 pub(super) async fn run(
@@ -44,12 +44,12 @@ pub(super) async fn run(
 
     let options = &context.options;
     let directory = context.directory();
-    let standing = (options.ending == Ending::Stand).then(|| StandingCluster {
+    let persistent = (options.ending == Ending::Persist).then(|| PersistentClusterState {
         directory: directory.clone(),
         objects: Vec::new(),
     });
     let vm_box = VmBox::new(options.vm_box.as_deref(), image);
-    let cluster = DisposableCluster::new(context, directory, provider.name(), vm_box, standing)?;
+    let cluster = DisposableCluster::new(context, directory, provider.name(), vm_box, persistent)?;
     let machines = &cluster.machines;
     let testbed = &cluster.testbed;
     let bring_up = async {
@@ -58,7 +58,7 @@ pub(super) async fn run(
         provision(testbed, machines, recipe, image)
             .boxed_local()
             .await?;
-        if testbed.standing.is_some() {
+        if testbed.persistent.is_some() {
             let record = ClusterRecord::new(testbed, options, provider.name(), image);
             return record.install_workload(testbed).boxed_local().await;
         }

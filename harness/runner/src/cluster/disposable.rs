@@ -15,7 +15,7 @@ use super::volumes::Volumes;
 use super::{Context, Outcome, balancer, disk_space, images, refused};
 use crate::execute::Execution;
 use crate::state::RunDirectory;
-use crate::testbed::{ClusterCondition, StandingCluster, Testbed, secrets};
+use crate::testbed::{ClusterCondition, PersistentClusterState, Testbed, secrets};
 use crate::workload::clear::{ClearScope, clear_until_done};
 use crate::{Ending, workload};
 
@@ -34,14 +34,14 @@ pub(super) struct DisposableCluster<'a> {
 }
 
 impl<'a> DisposableCluster<'a> {
-    /// Describes the cluster of the run in `owner`, without touching its machines. `standing` is
+    /// Describes the cluster of the run in `owner`, without touching its machines. `persistent` is
     /// present if the cluster stays until `quorate down`.
     pub(super) fn new(
         context: &'a Context,
         owner: &'a RunDirectory,
         provider: &str,
         vm_box: VmBox,
-        standing: Option<StandingCluster>,
+        persistent: Option<PersistentClusterState>,
     ) -> Result<Self> {
         let cluster = &context.scenario.cluster;
         context.recorder.log_file(VAGRANT_LOG, FileRole::Log, None);
@@ -55,7 +55,7 @@ impl<'a> DisposableCluster<'a> {
         let machines = BuiltMachines::new(providers::by_name(provider).map_err(broken)?, site);
         let fleet = machines.fleet(cluster, owner.sockets(), context.recorder.clone());
         Ok(Self {
-            testbed: context.testbed(fleet, owner, Some(machines.provider.name()), standing),
+            testbed: context.testbed(fleet, owner, Some(machines.provider.name()), persistent),
             machines,
             is_replaceable: false,
             context,
@@ -78,7 +78,7 @@ impl<'a> DisposableCluster<'a> {
         let registry = images::serve(&self.context.images, testbed, self.owner);
         let masters = testbed.scenario.cluster.masters().map(|master| master.ip);
         let volumes = Volumes::new(self.owner, &testbed.access, masters.collect());
-        let needs_volumes = testbed.standing.is_some() || testbed.scenario.runs_user_code();
+        let needs_volumes = testbed.persistent.is_some() || testbed.scenario.runs_user_code();
 
         let execution = Execution::new(testbed);
         let work = async {
@@ -140,7 +140,7 @@ impl<'a> DisposableCluster<'a> {
             ),
             ClusterCondition::Unchecked | ClusterCondition::Changed => ended.is_ok(),
         };
-        self.testbed.standing.is_some()
+        self.testbed.persistent.is_some()
             || (self.context.options.ending == Ending::Leave && is_unchanged)
     }
 
@@ -152,7 +152,7 @@ impl<'a> DisposableCluster<'a> {
         let work = async {
             let machines = async {
                 try_join(
-                    self.machines.restore_fence(),
+                    self.machines.restore_firewall(),
                     fleet.connect(&testbed.cancel),
                 )
                 .await

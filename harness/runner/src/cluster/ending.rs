@@ -12,13 +12,13 @@ use crate::state::{Entry, RunDirectory};
 /// ending that applied, and whether it succeeded.
 pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, Result<()>) {
     if let Some(borrowed) = context.borrowed.take() {
-        return (Ending::Stand, give_back(context, borrowed, is_intact).await);
+        return (Ending::Persist, give_back(context, borrowed, is_intact).await);
     }
     let is_cancelled = context.cancel.is_cancelled();
     let is_reusable =
         is_intact && !context.scenario.upgrades() && context.recorder.failure().is_none();
     let ending = match context.options.ending {
-        Ending::Stand if is_cancelled || context.directory().logins().is_empty() => Ending::Remove,
+        Ending::Persist if is_cancelled || context.directory().logins().is_empty() => Ending::Remove,
         Ending::Leave if is_cancelled || !is_reusable => Ending::Remove,
         wanted => wanted,
     };
@@ -48,7 +48,7 @@ async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
             directory.remove().await.map(drop).map_err(broken)
         }
         Ending::Restore => remove(context, directory, Phase::CleanUp, "restore the cluster").await,
-        Ending::Stand => {
+        Ending::Persist => {
             images::save(&context.images, directory).map_err(broken)?;
             directory.enter(&Entry::Up).map_err(broken)
         }

@@ -34,7 +34,7 @@ pub(crate) use ending::release;
 pub use existing::changes;
 use futures::FutureExt;
 pub use held::{HeldCluster, can_share_cluster};
-use persistent::{BorrowedCluster, Standing};
+use persistent::{BorrowedCluster, PersistentCluster};
 use quorate_builder::recipe::Recipe;
 use quorate_engine::Monitor;
 use quorate_engine::failure::{Failure, Result, broken};
@@ -51,7 +51,7 @@ use tokio_util::sync::CancellationToken;
 use crate::execute::StepInput;
 use crate::render::Workloads;
 use crate::state::{RunDirectory, RunLock};
-use crate::testbed::{StandingCluster, Testbed};
+use crate::testbed::{PersistentClusterState, Testbed};
 use crate::{Ending, Options};
 
 /// Gets a cluster and runs the scenario on it. `left` is the cluster of the previous run.
@@ -63,8 +63,8 @@ pub(crate) async fn run(context: &mut Context, left: Option<HeldCluster>) -> Res
     }
     let recipe = Recipe::of(&context.scenario.cluster).cloned();
     let recipe = recipe.ok_or_else(|| broken("bug: the cluster has no recipe"))?;
-    let standing = persistent::find(context)?;
-    let running = standing.as_ref().and_then(Standing::record);
+    let persistent = persistent::find(context)?;
+    let running = persistent.as_ref().and_then(PersistentCluster::record);
     let running = running.map(|record| record.provider);
     let provider = prepare::provider(context, running.as_deref())
         .boxed_local()
@@ -73,8 +73,8 @@ pub(crate) async fn run(context: &mut Context, left: Option<HeldCluster>) -> Res
     let image = prepare::software(context, provider, &recipe)
         .boxed_local()
         .await?;
-    if let Some(standing) = standing
-        && let Some(outcome) = persistent::run(context, standing, &image)
+    if let Some(persistent) = persistent
+        && let Some(outcome) = persistent::run(context, persistent, &image)
             .boxed_local()
             .await?
     {
@@ -168,7 +168,7 @@ impl Context {
     pub(crate) fn into_next_cluster(self, ending: Ending) -> Option<HeldCluster> {
         match ending {
             Ending::Leave => Some(self.left.unwrap_or(self.own)),
-            Ending::Stand => self.left,
+            Ending::Persist => self.left,
             Ending::Remove | Ending::Restore => None,
         }
     }
@@ -188,17 +188,17 @@ impl Context {
         fleet: Fleet,
         owner: &RunDirectory,
         provider: Option<&'static str>,
-        standing: Option<StandingCluster>,
+        persistent: Option<PersistentClusterState>,
     ) -> Testbed {
         let cluster = &self.scenario.cluster;
         // Faults end with the machines, unless those outlive the run.
-        let active = if standing.is_some() || !cluster.disposable {
+        let active = if persistent.is_some() || !cluster.disposable {
             owner.fault_tracker(Vec::new())
         } else {
             FaultTracker::default()
         };
         Testbed {
-            standing,
+            persistent,
             scenario: self.scenario.clone(),
             directory: self.own.directory.clone(),
             access: Access::new(owner.credentials(), cluster.api_port),

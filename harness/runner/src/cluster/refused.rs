@@ -17,7 +17,7 @@ use crate::testbed::Testbed;
 
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// An entry of the set `refused` in fence.nft.
+/// An entry of the set `refused` in firewall.nft.
 #[derive(Debug, Deserialize)]
 struct RefusedConnection {
     from: String,
@@ -33,7 +33,7 @@ impl RefusedConnection {
 }
 
 /// What a machine says about its fence.
-struct FenceReport {
+struct FirewallReport {
     /// `None` if something has removed or changed the fence.
     connections: Option<Vec<RefusedConnection>>,
     /// The address of each pod that has looked up an outside name, with that name.
@@ -105,14 +105,14 @@ fn by_sender(
 }
 
 /// `None` if the machine does not answer, or has not got its fence yet.
-async fn ask(testbed: &Testbed, machine: &MachineName) -> Option<FenceReport> {
+async fn ask(testbed: &Testbed, machine: &MachineName) -> Option<FirewallReport> {
     let age = testbed.recorder.now().since_start().ceil().to_string();
     let ssh = testbed.fleet.ssh(machine).ok()?;
     let script = ssh.script(include_str!("refused.sh"), &[&age]);
     let output = script.deadline(testbed.fleet.timeout(DEADLINE)).output();
     let printed = output.await.ok()?.stdout;
     let mut lines = printed.lines();
-    Some(FenceReport {
+    Some(FirewallReport {
         connections: lines.next().and_then(parse),
         lookups: lines.filter_map(outside_lookup).collect(),
     })

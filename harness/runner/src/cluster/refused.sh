@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Prints the connections that the fence of this machine has refused, as one line of JSON. That line is empty if something has changed the
 # fence. Then prints `POD_ADDRESS NAME` for each outside name that the DNS was asked for in the last SECONDS: refused.sh SECONDS
-[ -e /etc/quorate-fence.nft ] || exit 1
-rules() { nft --terse list table inet quorate-fence 2> /dev/null; }
+[ -e /etc/quorate-firewall.nft ] || exit 1
+rules() { nft --terse list table inet quorate-firewall 2> /dev/null; }
 
-before=$(rules) refused=$(nft --json list set inet quorate-fence refused 2> /dev/null)
+before=$(rules) refused=$(nft --json list set inet quorate-firewall refused 2> /dev/null)
 # The next run starts with an empty list.
-nft --file /etc/quorate-fence.nft || exit 1
+nft --file /etc/quorate-firewall.nft || exit 1
 if [ "$before" = "$(rules)" ]; then echo "$refused"; else echo; fi
 
 cat /var/log/pods/kube-system_coredns*/coredns/*.log 2> /dev/null |

@@ -68,7 +68,7 @@ impl RunDirectory {
                         restoration.unlock().await;
                     }
                 }
-                Entry::Attached { file } => notes = self.restore(file).await?,
+                Entry::Existing { file } => notes = self.restore(file).await?,
                 _ => {}
             }
         }

@@ -4,7 +4,7 @@ use quorate_builder::recipe::{Kubernetes, Recipe};
 use quorate_engine::scenario::Scenario;
 use quorate_providers::artifact::{SoftwareRequest, Sources, Upgrade};
 
-use super::persistent::Standing;
+use super::persistent::PersistentCluster;
 use crate::Options;
 
 /// The software for a scenario. `kubernetes` comes from the recipe of the scenario's topology.
@@ -26,8 +26,8 @@ pub fn request(scenario: &Scenario, kubernetes: &Kubernetes, sources: &Sources) 
 pub fn request_for_new_cluster(scenario: &Scenario, options: &Options) -> Option<SoftwareRequest> {
     let recipe = Recipe::of(&scenario.cluster)?;
     // The run itself reports a persistent cluster that cannot be read.
-    let persistent = Standing::find().ok().flatten();
-    let uses_persistent = options.uses_standing
+    let persistent = PersistentCluster::find().ok().flatten();
+    let uses_persistent = options.uses_persistent
         && persistent
             .and_then(|cluster| cluster.record())
             .is_some_and(|record| record.other_topology(scenario, options).is_none());

@@ -111,7 +111,7 @@ impl<'a> Execution<'a> {
     /// fault could not be reverted.
     pub(crate) async fn wind_down(&self, ended: &Result<()>) -> Result<()> {
         let reverted = backend::wind_down(self.testbed, ended).await;
-        if self.testbed.standing.is_some() && ended.is_ok() && reverted.is_ok() {
+        if self.testbed.persistent.is_some() && ended.is_ok() && reverted.is_ok() {
             // A persistent cluster keeps its logs. The output of commands must still be masked.
             secrets::learn(self.testbed).await;
         } else if self.testbed.scenario.steps_from != StepSource::NoSteps || ended.is_err() {

@@ -50,7 +50,7 @@ pub enum Entry {
         vagrant_ids: Vec<String>,
     },
     /// A cluster that somebody else built, by its cluster file.
-    Attached { file: PathBuf },
+    Existing { file: PathBuf },
     /// The faults that are active there or in the cluster of `quorate up`, in the order in which they were injected.
     Faults {
         active: Vec<(MachineName, FaultAction)>,
@@ -340,7 +340,7 @@ impl RunDirectory {
         self.ledger().is_ok_and(|ledger| {
             ledger
                 .iter()
-                .any(|entry| matches!(entry, Entry::Attached { .. }))
+                .any(|entry| matches!(entry, Entry::Existing { .. }))
         })
     }
 
@@ -381,7 +381,7 @@ impl RunDirectory {
                 Entry::Locked { file, .. } => {
                     remains.push(format!("the lock of the cluster of {}", file.display()));
                 }
-                Entry::Attached { file } => {
+                Entry::Existing { file } => {
                     remains.push(format!(
                         "objects and faults in the cluster of {}",
                         file.display()

@@ -38,7 +38,7 @@ pub(crate) struct Testbed {
     /// The directory of this run.
     pub(crate) directory: RunDirectory,
     /// Present if the cluster is that of `quorate up`.
-    pub(crate) standing: Option<StandingCluster>,
+    pub(crate) persistent: Option<PersistentClusterState>,
     pub(crate) access: Access,
     pub(crate) fleet: Arc<Fleet>,
     /// The name of the provider. `None` for an existing cluster.
@@ -72,7 +72,7 @@ pub(crate) enum ClusterCondition {
 }
 
 /// What a run must know about the cluster of `quorate up`.
-pub(crate) struct StandingCluster {
+pub(crate) struct PersistentClusterState {
     /// The directory of the run that built it.
     pub(crate) directory: RunDirectory,
     /// The objects that `quorate up` has installed.
@@ -87,8 +87,8 @@ impl Testbed {
 
     /// The directory whose ledger lists the run's objects, unless they go with the machines.
     pub(crate) fn ledger(&self) -> Option<&RunDirectory> {
-        match &self.standing {
-            Some(standing) => Some(&standing.directory),
+        match &self.persistent {
+            Some(persistent) => Some(&persistent.directory),
             None => (!self.fleet.cluster().disposable).then_some(&self.directory),
         }
     }

@@ -103,7 +103,7 @@ pub(crate) async fn remove_own(testbed: &Testbed) -> bool {
     let work = async {
         let client = testbed.access.through_balancer().await.map_err(broken)?;
         let kept = owned::remove(&client, &owned, None, |message| span.progress(message)).await;
-        if kept.is_empty() || testbed.standing.is_some() {
+        if kept.is_empty() || testbed.persistent.is_some() {
             kept.iter().for_each(|it| testbed.recorder.notice(it));
             return Ok(());
         }

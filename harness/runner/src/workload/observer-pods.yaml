@@ -23,7 +23,7 @@ spec:
         # The relay finds the pod by this variable.
         env:
         - {name: QUORATE_OBSERVER, value: "1"}
-{%- if attached_nodes %}
+{%- if existing_nodes %}
         # The cluster may enforce the Pod Security Standard `restricted`.
         securityContext:
           runAsNonRoot: true
@@ -35,7 +35,7 @@ spec:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             nodeSelectorTerms:
-{%- for node in attached_nodes %}
+{%- for node in existing_nodes %}
             - matchFields: [{key: metadata.name, operator: In, values: ["{{ node }}"]}]
 {%- endfor %}
 {%- endif %}

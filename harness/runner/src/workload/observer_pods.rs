@@ -149,9 +149,9 @@ async fn apply(testbed: &Testbed, client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-fn manifest(image: &str, attached_nodes: &[Node]) -> Result<Json, Error> {
-    let attached_nodes: Vec<String> = attached_nodes.iter().map(Node::name_any).collect();
-    let values = context! { image, attached_nodes };
+fn manifest(image: &str, existing_nodes: &[Node]) -> Result<Json, Error> {
+    let existing_nodes: Vec<String> = existing_nodes.iter().map(Node::name_any).collect();
+    let values = context! { image, existing_nodes };
     let text = render(include_str!("observer-pods.yaml"), values)?;
     Ok(serde_saphyr::from_str(&text)?)
 }

@@ -55,7 +55,7 @@ pub(crate) async fn save_or_compare(testbed: &Testbed, client: &Client) -> Resul
             .await?
             .save(&file(testbed));
     }
-    if testbed.standing.is_none() {
+    if testbed.persistent.is_none() {
         return compare(testbed, client).await;
     }
     let current = Versions::current(testbed, client).await?;
@@ -114,7 +114,7 @@ impl Versions {
         let machines = testbed
             .fleet
             .machines()
-            .filter(|_| testbed.standing.is_some());
+            .filter(|_| testbed.persistent.is_some());
         let each = machines.map(async |machine| {
             let ssh = testbed.fleet.ssh(&machine.name).map_err(broken)?;
             let sums = ssh
@@ -142,11 +142,11 @@ impl Versions {
             }
         }
         let parts = testbed.workloads.shared.iter();
-        let standing = testbed.standing.as_ref().map_or(&[][..], |it| &it.objects);
+        let persistent = testbed.persistent.as_ref().map_or(&[][..], |it| &it.objects);
         let others = parts
             .flat_map(|it| &it.manifest.objects)
-            .filter(|it| !standing.contains(it));
-        for object in others.chain(standing) {
+            .filter(|it| !persistent.contains(it));
+        for object in others.chain(persistent) {
             if !kinds.iter().any(|listed| listed.kind == object.kind)
                 && let Some(found) = objects::get(client, object).await?
             {
@@ -154,7 +154,7 @@ impl Versions {
             }
         }
         // On a persistent cluster, earlier faults move pods all the time, so that is not worth a note.
-        if testbed.standing.is_none() {
+        if testbed.persistent.is_none() {
             for pod in Api::<Pod>::all(client.clone()).list(&all).await? {
                 versions.add_pod(&pod);
             }

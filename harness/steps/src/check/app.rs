@@ -141,7 +141,7 @@ fn decode_address(
         || host == "one-master"
         || host.parse::<IpAddr>().is_ok()
         || is_service;
-    if scope.complete && !scope.attached && !is_inside {
+    if scope.complete && !scope.is_existing_cluster && !is_inside {
         let machines = listed(scope.machines.keys().map(MachineName::as_str));
         problems
             .warning(

@@ -67,7 +67,7 @@ static MACHINE: Table = Table {
 };
 
 /// A machine in a cluster file.
-pub(crate) static ATTACHED: Table = Table {
+pub(crate) static EXISTING_MACHINE: Table = Table {
     what: "a machine",
     fields: &[
         ROLE_KEY,
@@ -198,9 +198,9 @@ fn decode_one(
     scope: &mut Scope,
     problems: &mut Problems,
 ) -> Option<Machine> {
-    let attached = scope.attached;
+    let attached = scope.is_existing_cluster;
     let role = scope.machines.entry(name.clone()).or_default();
-    let fields = if attached { &ATTACHED } else { &MACHINE }.open_part(node, complete, problems)?;
+    let fields = if attached { &EXISTING_MACHINE } else { &MACHINE }.open_part(node, complete, problems)?;
     *role = fields.read("role", problems, |n, p| ROLE.decode(n, p));
     let ip = fields.read("ip", problems, |node, problems| {
         let ip = network::decode_address(node, problems)?;

@@ -17,7 +17,7 @@ use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
 use quorate_model::{Attachment, Machine, State};
 use quorate_observers::probe::NAMESPACE;
-use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::existing::ExistingMachines;
 use quorate_providers::machine::vagrant;
 use quorate_remote::fleet::Fleet;
 use tokio_util::sync::CancellationToken;
@@ -41,7 +41,7 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
     let context = &*context;
     let span = context.recorder.span(Phase::Prepare, "check the machines");
     let (fleet, lock) = end(&span, check_and_lock(context, attachment).await)?;
-    context.record_settings(Some("attached"));
+    context.record_settings(Some("existing"));
     let testbed = &context.testbed(fleet, context.directory(), None, None);
     let work = async {
         let execution = Execution::new(testbed);
@@ -65,7 +65,7 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
 async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(Fleet, Lock)> {
     let directory = &context.own.directory;
     let attached =
-        AttachedMachines::new(attachment, context.scenario.cluster.network).map_err(broken)?;
+        ExistingMachines::new(attachment, context.scenario.cluster.network).map_err(broken)?;
     directory.create_sockets().map_err(broken)?;
     let fleet = Fleet::new(
         attached,
@@ -162,7 +162,7 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
         // From here on, there can be something to remove from the cluster.
         testbed
             .directory
-            .enter(&Entry::Attached {
+            .enter(&Entry::Existing {
                 file: attachment.file.clone(),
             })
             .map_err(broken)

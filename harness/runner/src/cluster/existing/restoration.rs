@@ -16,7 +16,7 @@ use quorate_model::history::log;
 use quorate_model::problem::Error;
 use quorate_model::record::{EVENTS, Recorder};
 use quorate_model::{Attachment, Cluster, Login, MachineName, State};
-use quorate_providers::machine::attached::AttachedMachines;
+use quorate_providers::machine::existing::ExistingMachines;
 use quorate_providers::machine::vagrant;
 use quorate_remote::access::Access;
 use quorate_remote::fleet::Fleet;
@@ -95,7 +95,7 @@ impl<'a> Restoration<'a> {
         };
         directory.restore_sockets()?;
         let fleet = Fleet::new(
-            AttachedMachines::new(&attachment, cluster.network)?,
+            ExistingMachines::new(&attachment, cluster.network)?,
             &cluster,
             directory.path(),
             directory.sockets(),

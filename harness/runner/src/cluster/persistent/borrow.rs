@@ -9,21 +9,21 @@ use quorate_model::problem::Problem;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::site::VmBox;
 
-use super::{BorrowedCluster, REBUILD, Standing, renewal};
+use super::{BorrowedCluster, REBUILD, PersistentCluster, renewal};
 use crate::Ending;
 use crate::cluster::disposable::DisposableCluster;
 use crate::cluster::{Context, Outcome};
-use crate::testbed::StandingCluster;
+use crate::testbed::PersistentClusterState;
 
 /// How long the cluster may take to recover from the previous run. Its API may still be starting.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The cluster of `quorate up`, if the run may use it and has the same topology.
-pub(in crate::cluster) fn find(context: &Context) -> Result<Option<Standing>> {
-    let found = Standing::find()
+pub(in crate::cluster) fn find(context: &Context) -> Result<Option<PersistentCluster>> {
+    let found = PersistentCluster::find()
         .map_err(broken)?
-        .filter(|_| context.options.uses_standing);
-    let Some(record) = found.as_ref().and_then(Standing::record) else {
+        .filter(|_| context.options.uses_persistent);
+    let Some(record) = found.as_ref().and_then(PersistentCluster::record) else {
         return Ok(None);
     };
     let is_usable = fits(
@@ -36,10 +36,10 @@ pub(in crate::cluster) fn find(context: &Context) -> Result<Option<Standing>> {
 /// Returns `None` if the run needs other software or another workload than the cluster has.
 pub(in crate::cluster) async fn run(
     context: &mut Context,
-    standing: Standing,
+    persistent: PersistentCluster,
     image: &NodeImage,
 ) -> Result<Option<Outcome>> {
-    let Some(borrowed) = take(context, standing, image).await? else {
+    let Some(borrowed) = take(context, persistent, image).await? else {
         return Ok(None);
     };
     let owner = borrowed.directory().clone();
@@ -50,7 +50,7 @@ pub(in crate::cluster) async fn run(
     context.record_settings(Some("of `quorate up`"));
 
     let context = &*context;
-    let standing = Some(StandingCluster {
+    let persistent = Some(PersistentClusterState {
         directory: owner.clone(),
         objects: record.objects.clone(),
     });
@@ -59,7 +59,7 @@ pub(in crate::cluster) async fn run(
         &owner,
         &record.provider,
         VmBox::default(),
-        standing,
+        persistent,
     )?;
     let testbed = &cluster.testbed;
     let bring_up = async {
@@ -67,7 +67,7 @@ pub(in crate::cluster) async fn run(
         renewal::renew_images(testbed, &context.images, &owner)
             .boxed_local()
             .await?;
-        if context.options.ending == Ending::Stand {
+        if context.options.ending == Ending::Persist {
             record.clone().save(testbed, &owner).map_err(broken)?;
         }
         Ok(())
@@ -83,7 +83,7 @@ pub(in crate::cluster) async fn run(
 /// Waits for the cluster of `quorate up`, and takes it if it has the right software and workload.
 async fn take(
     context: &Context,
-    standing: Standing,
+    persistent: PersistentCluster,
     image: &NodeImage,
 ) -> Result<Option<BorrowedCluster>> {
     let span = context
@@ -91,7 +91,7 @@ async fn take(
         .span(Phase::Prepare, "take the cluster that is up");
     let held = context
         .cancel
-        .run_until_cancelled(standing.hold(|note| context.recorder.notice(note)))
+        .run_until_cancelled(persistent.hold(|note| context.recorder.notice(note)))
         .await;
     let held = held.ok_or(Failure::Interrupted)?.map_err(broken)?;
     let mismatch = match held.record() {
@@ -120,7 +120,7 @@ fn fits(context: &Context, mismatch: Option<String>) -> Result<bool> {
         return Ok(true);
     };
     let problem = format!("the cluster that is up {mismatch}");
-    if context.options.ending == Ending::Stand {
+    if context.options.ending == Ending::Persist {
         return Err(broken(Problem::new(problem, "run `quorate down` first")));
     }
     context

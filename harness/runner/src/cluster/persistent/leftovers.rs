@@ -104,7 +104,7 @@ async fn switch_on(
         }
         State::Stopped => {
             // The host may have lost its firewall rules since the run ended.
-            machines.restore_fence().await?;
+            machines.restore_firewall().await?;
             fleet.start(machine, cancel).await?;
             Ok(Some(format!("started {machine}")))
         }

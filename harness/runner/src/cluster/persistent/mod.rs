@@ -4,11 +4,11 @@
 //! objects into its ledger. If the last entry there is not `up`, a run has left something behind.
 //!
 //! `borrow` runs a scenario on it. Its `record` says what it was built from, and `renewal` replaces
-//! rebuilt images. `leftovers` cleans up after a killed run. Between runs, the `caretaker` serves images
+//! rebuilt images. `leftovers` cleans up after a killed run. Between runs, the `daemon` serves images
 //! and volumes. Any other damage is not repaired: the user rebuilds the cluster.
 
 mod borrow;
-mod caretaker;
+mod daemon;
 mod leftovers;
 mod record;
 mod renewal;
@@ -37,7 +37,7 @@ const QUIET_ATTEMPTS: u32 = 10;
 
 /// The cluster of `quorate up`.
 #[derive(Debug)]
-pub struct Standing {
+pub struct PersistentCluster {
     directory: RunDirectory,
 }
 
@@ -56,7 +56,7 @@ pub(super) struct BorrowedCluster {
     _serving: RunLock,
 }
 
-impl Standing {
+impl PersistentCluster {
     /// The cluster, if one is up on this host.
     pub fn find() -> Result<Option<Self>, StoreError> {
         // `quorate runs --machines` reports ledgers that cannot be read.
@@ -126,10 +126,10 @@ impl LockedCluster {
         ClusterRecord::read(&self.directory)
     }
 
-    /// Removes the cluster, and waits until its caretaker has ended.
+    /// Removes the cluster, and waits until its daemon has ended.
     pub async fn remove(self) -> Result<(), StoreError> {
         ClusterRecord::forget(&self.directory)?;
-        lock(&self.directory, caretaker::RUNNING).await?;
+        lock(&self.directory, daemon::RUNNING).await?;
         self.directory.remove().await.map(drop)
     }
 
@@ -165,7 +165,7 @@ impl BorrowedCluster {
         &self.held.directory
     }
 
-    /// Gives it back to its caretaker. `is_clean` says whether the run cleaned up after itself.
+    /// Gives it back to its daemon. `is_clean` says whether the run cleaned up after itself.
     pub(super) async fn give_back(self, is_clean: bool) -> Result<(), Error> {
         // A machine can also stop without a fault, for example if a `run` step powers it off.
         let fleet = self.record.fleet(self.directory())?;
@@ -208,7 +208,7 @@ fn is_clean(directory: &RunDirectory) -> Result<bool, StoreError> {
     Ok(directory.ledger()?.last() == Some(&Entry::Up))
 }
 
-/// Waits for a lock that the caretaker is about to release.
+/// Waits for a lock that the daemon is about to release.
 async fn lock(directory: &RunDirectory, name: &str) -> Result<RunLock, StoreError> {
     loop {
         if let Some(lock) = directory.try_lock(name)? {

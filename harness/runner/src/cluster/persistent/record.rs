@@ -1,4 +1,4 @@
-//! What the standing cluster was built from, and whether a run can use it.
+//! What the persistent cluster was built from, and whether a run can use it.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};

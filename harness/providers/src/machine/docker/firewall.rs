@@ -11,12 +11,12 @@ use quorate_remote::error::{MachineError, cannot};
 use quorate_remote::template::render;
 
 use super::network::Network;
-use crate::machine::fence::Destination;
+use crate::machine::firewall::Destination;
 use crate::machine::site::MachineSite;
 use crate::root;
 
 /// Saves and loads the rules. The networks need not exist yet.
-pub(in crate::machine) async fn raise(
+pub(in crate::machine) async fn enable(
     site: &MachineSite,
     allowed: &[Destination],
 ) -> Result<(), MachineError> {
@@ -26,7 +26,7 @@ pub(in crate::machine) async fn raise(
         private => Network::Private.bridge(site),
         allowed => Serde(allowed),
     };
-    let rules = render(include_str!("fence.nft"), values).map_err(cannot("render the fence"))?;
+    let rules = render(include_str!("firewall.nft"), values).map_err(cannot("render the fence"))?;
     std::fs::write(file(&site.directory), rules).map_err(cannot("save the fence"))?;
     load(site).await
 }
@@ -61,5 +61,5 @@ pub(in crate::machine) async fn remove(directory: &Path, table: &str) -> Result<
 }
 
 fn file(directory: &Path) -> PathBuf {
-    directory.join("fence.nft")
+    directory.join("firewall.nft")
 }

@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use ipnet::Ipv4Net;
 use minijinja::context;
 use minijinja::value::Serde;
-use quorate_providers::machine::fence::Destination;
+use quorate_providers::machine::firewall::Destination;
 use quorate_remote::template::render;
 
 use crate::provisioner::{Provisioner, Result};
@@ -29,7 +29,7 @@ fn rules(allowed: &[Destination], inside: &[Ipv4Net]) -> Vec<(Destination, bool)
 }
 
 /// Raises the fence on all machines, now and after each boot.
-pub(super) async fn raise(provisioner: &Provisioner) -> Result {
+pub(super) async fn enable(provisioner: &Provisioner) -> Result {
     let cluster = &provisioner.cluster;
     let kubernetes = &provisioner.recipe.kubernetes;
     let services = kubernetes.kubeadm.service_subnet();
@@ -39,10 +39,10 @@ pub(super) async fn raise(provisioner: &Provisioner) -> Result {
         services => services.to_string(),
         rules => Serde(rules(&provisioner.recipe.allowed_egress, &inside)),
     };
-    let rules = render(include_str!("fence.nft"), values)?;
-    let files = [rules.as_str(), include_str!("fence.service")];
+    let rules = render(include_str!("firewall.nft"), values)?;
+    let files = [rules.as_str(), include_str!("firewall.service")];
     let machines = cluster.machines.values();
-    let each = machines.map(|it| provisioner.script(it, "fence", include_str!("fence.sh"), &files));
+    let each = machines.map(|it| provisioner.script(it, "firewall", include_str!("firewall.sh"), &files));
     provisioner
         .step("fence the machines in", None, DEADLINE, |_| {
             try_join_all(each)
@@ -55,7 +55,7 @@ pub(super) async fn raise(provisioner: &Provisioner) -> Result {
 mod tests {
     use super::*;
 
-    /// Runs `fence.sh` with `route` as the only link route, and returns its rules or its error.
+    /// Runs `firewall.sh` with `route` as the only link route, and returns its rules or its error.
     fn rules_with_route(route: &str) -> std::result::Result<String, String> {
         let directory = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(directory.path().join("etc/systemd/system")).unwrap();
@@ -69,9 +69,9 @@ mod tests {
               esac
             }
         "#;
-        let script = stubs.to_owned() + &include_str!("fence.sh").replace("/etc/", "etc/");
+        let script = stubs.to_owned() + &include_str!("firewall.sh").replace("/etc/", "etc/");
         let output = std::process::Command::new("bash")
-            .args(["-c", &script, "fence.sh", "", ""])
+            .args(["-c", &script, "firewall.sh", "", ""])
             .env("ROUTE", route)
             .current_dir(directory.path())
             .output()

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../scenarios/schema/scenario.json
-name: fence
+name: firewall
 description: A virtual machine and its pods cannot reach the ssh server of their host, even after a power cut. Without the fence, the machine can.
 topology: single
 steps:
@@ -21,6 +21,6 @@ steps:
         is_refused nc -vzw 2 fd00::2 22
         ip address delete fd00::1/64 dev "$INTERFACE"
 
-        nft delete table inet quorate-fence
-        trap 'nft --file /etc/quorate-fence.nft' EXIT
+        nft delete table inet quorate-firewall
+        trap 'nft --file /etc/quorate-firewall.nft' EXIT
         nc -vzw 2 "$host" 22

@@ -1,4 +1,4 @@
-//! Looks after the standing cluster between runs, in a process of its own.
+//! Looks after the persistent cluster between runs, in a process of its own.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -12,26 +12,26 @@ use quorate_remote::fleet::Fleet;
 use quorate_remote::ssh::Ssh;
 use tokio::time::sleep;
 
-use super::{ClusterRecord, SERVING, Standing, is_clean};
+use super::{ClusterRecord, SERVING, PersistentCluster, is_clean};
 use crate::cluster::images;
 use crate::cluster::volumes::Volumes;
 use crate::state::{LEDGER, RunDirectory, StoreError};
 
-/// The lock that the caretaker holds for as long as it runs.
-pub(super) const RUNNING: &str = "caretaker.lock";
+/// The lock that the daemon holds for as long as it runs.
+pub(super) const RUNNING: &str = "daemon.lock";
 /// How often it looks whether a run wants the cluster, or has ended.
 const INTERVAL: Duration = Duration::from_millis(200);
 const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
-impl Standing {
-    /// Whether the cluster should have a caretaker, but has none.
-    pub fn needs_caretaker(&self) -> Result<bool, StoreError> {
+impl PersistentCluster {
+    /// Whether the cluster should have a daemon, but has none.
+    pub fn needs_daemon(&self) -> Result<bool, StoreError> {
         Ok(ClusterRecord::exists(&self.directory) && self.directory.try_lock(RUNNING)?.is_some())
     }
 
     /// Serves images and volumes whenever no run does, and cleans up after runs that were killed. Ends
     /// when the cluster is removed.
-    pub async fn take_care(&self) -> Result<(), Error> {
+    pub async fn run_daemon(&self) -> Result<(), Error> {
         let Some(_running) = self.directory.try_lock(RUNNING)? else {
             return Ok(());
         };

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Raises the fence of a machine, now and after each boot: fence.sh RULES UNIT
+# Raises the fence of a machine, now and after each boot: firewall.sh RULES UNIT
 set -euo pipefail
 
 die() {
@@ -13,7 +13,7 @@ read -r gateway interface < <(ip -4 route show default | sed -nE 's/.* via ([^ ]
 read -r login_network _ < <(ip -4 route show dev "$interface" scope link to match "$gateway" | grep -E '^[0-9.]+/') ||
   die "$interface has no route to the subnet of its gateway $gateway"
 
-printf 'define gateway = %s\ndefine login_network = %s\n%s' "$gateway" "$login_network" "$1" > /etc/quorate-fence.nft
-printf '%s' "$2" > /etc/systemd/system/quorate-fence.service
-systemctl enable --quiet --no-reload quorate-fence
-nft --file /etc/quorate-fence.nft
+printf 'define gateway = %s\ndefine login_network = %s\n%s' "$gateway" "$login_network" "$1" > /etc/quorate-firewall.nft
+printf '%s' "$2" > /etc/systemd/system/quorate-firewall.service
+systemctl enable --quiet --no-reload quorate-firewall
+nft --file /etc/quorate-firewall.nft

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 
 use quorate_model::{output, paths};
-use quorate_runner::cluster::persistent::Standing;
+use quorate_runner::cluster::persistent::PersistentCluster;
 
 use crate::Exit;
 
@@ -20,15 +20,15 @@ pub(crate) fn start() {
 }
 
 fn try_start() -> Result<(), Box<dyn Error>> {
-    let Some(standing) = Standing::find()? else {
+    let Some(persistent) = PersistentCluster::find()? else {
         return Ok(());
     };
-    if standing.needs_caretaker()? {
+    if persistent.needs_daemon()? {
         // Unlike all other programs that Quorate starts, it must outlive this process and its terminal.
         Command::new("setsid")
             .arg("--fork")
             .arg(std::env::current_exe()?)
-            .arg("caretaker")
+            .arg("daemon")
             .env("QUORATE_STATE", std::path::absolute(paths::state())?)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -39,9 +39,9 @@ fn try_start() -> Result<(), Box<dyn Error>> {
 }
 
 pub(crate) async fn run() -> Exit {
-    if let Some(standing) = Standing::find()? {
-        standing
-            .take_care()
+    if let Some(persistent) = PersistentCluster::find()? {
+        persistent
+            .run_daemon()
             .await
             .map_err(|error| error.to_string())?;
     }

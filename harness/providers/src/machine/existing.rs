@@ -24,7 +24,7 @@ const RETRY: Duration = Duration::from_secs(15);
 
 /// The machines of a cluster that somebody else built.
 #[derive(Debug)]
-pub struct AttachedMachines {
+pub struct ExistingMachines {
     /// The directory with the user's Vagrantfile.
     vagrant: PathBuf,
     /// How to log in to all machines of Vagrant: asking about all takes as long as asking about
@@ -50,7 +50,7 @@ enum Backend {
     Commands(Commands),
 }
 
-impl AttachedMachines {
+impl ExistingMachines {
     /// Finds out what switches each machine.
     pub fn new(attachment: &Attachment, network: Ipv4Net) -> Result<Self, MachineError> {
         let created = vagrant::created(&attachment.vagrant);
@@ -111,7 +111,7 @@ impl AttachedMachines {
 }
 
 #[async_trait]
-impl Power for AttachedMachines {
+impl Power for ExistingMachines {
     async fn lacks(&self, machines: &[MachineName], capability: Capability) -> Option<Problem> {
         let mut names = Vec::new();
         let mut lacks = None;
