@@ -1,7 +1,7 @@
 //! Batches: the runs that one command starts, with one report for all of them.
 //!
 //! A [`Batch`] runs a list of scenarios, compares `variants`, or searches for failures (`explore`).
-//! These differ only in how they choose the next run. The [`Page`] that reports on a batch is computed
+//! These differ only in how they choose the next run. The [`Report`] that reports on a batch is computed
 //! from its [`Results`], and [`merge()`] combines the results of parts that ran on different hosts.
 //!
 //! This crate is a part of Quorate, and changes without notice. Tests of your own use `quorate`.
@@ -14,7 +14,7 @@
 mod batch;
 mod explore;
 mod merge;
-mod page;
+mod report;
 mod plan;
 mod results;
 pub mod store;
@@ -30,7 +30,7 @@ use std::io::Write;
 
 pub use batch::{Batch, List, OpenSession, Output, RunSpec};
 pub use merge::merge;
-pub use page::Page;
+pub use report::Report;
 pub use plan::Partition;
 pub use results::Results;
 pub use suite::Suite;

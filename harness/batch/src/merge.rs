@@ -9,7 +9,7 @@ use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_runner::results::Finished;
 
-use crate::plan::{CompletedTask, Goal, Partition, Plan, Task};
+use crate::plan::{CompletedTask, BatchKind, Partition, Plan, Task};
 use crate::results::Results;
 use crate::store::{LEDGER, Ledger, id};
 
@@ -26,26 +26,26 @@ const DEPTH: usize = 6;
 pub fn merge(directories: &[PathBuf]) -> Result<Results, Box<dyn Error>> {
     let (mut ledgers, mut loose_runs) = find(directories)?;
     let plan = ledgers.last().map(|newest| newest.plan.clone());
-    let mut results = Results::new(plan.unwrap_or_else(|| Plan::new(Goal::List(Vec::new()))));
+    let mut results = Results::new(plan.unwrap_or_else(|| Plan::new(BatchKind::List(Vec::new()))));
     let parts = results.plan.partition.of;
     if parts > 1 {
         results.notes = select_parts(&mut ledgers, &std::mem::take(&mut loose_runs), parts);
     }
-    let is_one_batch = parts > 1 || !matches!(results.plan.goal, Goal::List(_));
+    let is_one_batch = parts > 1 || !matches!(results.plan.kind, BatchKind::List(_));
     let differs = |ledger: &Ledger| ledger.plan.fingerprint != results.plan.fingerprint;
     if is_one_batch && ledgers.iter().any(differs) {
         let note =
             "The parts had different options, files or paths. Make sure that they tested the same.";
         results.notes.push(note.to_owned());
     }
-    if let Goal::List(names) = &mut results.plan.goal {
+    if let BatchKind::List(names) = &mut results.plan.kind {
         names.clear();
     }
     for ledger in ledgers {
         add_batch(&mut results, ledger)?;
     }
     // Runs outside of a batch, such as those of nextest, can only join a list.
-    if let Goal::List(names) = &mut results.plan.goal {
+    if let BatchKind::List(names) = &mut results.plan.kind {
         for directory in loose_runs {
             let run = Finished::read(&directory)?;
             names.push(run.summary.run.scenario.clone());
@@ -125,9 +125,9 @@ fn select_parts(ledgers: &mut Vec<Ledger>, loose_runs: &[PathBuf], parts: usize)
 
 fn add_batch(results: &mut Results, ledger: Ledger) -> Result<(), Problem> {
     let done = ledger.done();
-    match (&mut results.plan.goal, ledger.plan.goal) {
-        (Goal::List(names), Goal::List(more)) => names.extend(more),
-        (goal, other) if *goal == other => {}
+    match (&mut results.plan.kind, ledger.plan.kind) {
+        (BatchKind::List(names), BatchKind::List(more)) => names.extend(more),
+        (kind, other) if *kind == other => {}
         _ => {
             return Err(Problem::new(
                 "these batches compare or explore different things",

@@ -7,13 +7,13 @@ use quorate_reports::report::Summary;
 use quorate_runner::results::Finished;
 use serde::{Deserialize, Serialize};
 
-use crate::explore::{Exploration, Schedule, Tried};
+use crate::explore::{Exploration, Schedule, Trial};
 use crate::variants::Variants;
 
 /// What a batch does.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Plan {
-    pub(crate) goal: Goal,
+    pub(crate) kind: BatchKind,
     /// The part of the work that this host does.
     pub(crate) partition: Partition,
     /// Equal for parts that had the same scenarios, topologies and options.
@@ -25,7 +25,7 @@ pub(crate) struct Plan {
 /// The kinds of batches.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Goal {
+pub(crate) enum BatchKind {
     /// Runs the scenarios with these names. A name occurs once for each of its runs.
     List(Vec<String>),
     /// Finds out which variant is better.
@@ -55,9 +55,9 @@ pub(crate) struct CompletedTask {
 
 impl Plan {
     /// A plan for one host, in which nothing is skipped.
-    pub(crate) fn new(goal: Goal) -> Self {
+    pub(crate) fn new(kind: BatchKind) -> Self {
         Self {
-            goal,
+            kind,
             partition: Partition::default(),
             fingerprint: String::new(),
             skipped: Vec::new(),
@@ -66,25 +66,25 @@ impl Plan {
 
     /// The number of runs, unless it depends on their results.
     pub(crate) fn runs(&self) -> Option<usize> {
-        match &self.goal {
-            Goal::List(names) => Some(names.len()),
-            Goal::Variants(variants) => Some(variants.count?.saturating_mul(variants.names.len())),
-            Goal::Explore(_) => None,
+        match &self.kind {
+            BatchKind::List(names) => Some(names.len()),
+            BatchKind::Variants(variants) => Some(variants.count?.saturating_mul(variants.names.len())),
+            BatchKind::Explore(_) => None,
         }
     }
 
     /// The name of the variant with this index, if the batch compares variants.
     pub(crate) fn variant(&self, index: usize) -> Option<&str> {
-        match &self.goal {
-            Goal::Variants(variants) => variants.names.get(index).map(String::as_str),
-            Goal::List(_) | Goal::Explore(_) => None,
+        match &self.kind {
+            BatchKind::Variants(variants) => variants.names.get(index).map(String::as_str),
+            BatchKind::List(_) | BatchKind::Explore(_) => None,
         }
     }
 
     /// Whether a command can have made this plan. A plan from a file may be damaged.
     pub(crate) fn is_possible(&self) -> bool {
         let lacks_variants =
-            matches!(&self.goal, Goal::Variants(variants) if variants.names.len() < 2);
+            matches!(&self.kind, BatchKind::Variants(variants) if variants.names.len() < 2);
         self.partition.is_possible() && !lacks_variants
     }
 
@@ -107,12 +107,12 @@ pub(crate) fn by_variant<'a>(
 }
 
 /// The runs of an exploration.
-pub(crate) fn tried(done: &[CompletedTask]) -> Vec<Tried> {
-    let tried = |done: &CompletedTask| match &done.task {
-        Task::Schedule(schedule) => Some(Tried::of(schedule, &done.run.summary)),
+pub(crate) fn trials(done: &[CompletedTask]) -> Vec<Trial> {
+    let trials = |done: &CompletedTask| match &done.task {
+        Task::Schedule(schedule) => Some(Trial::of(schedule, &done.run.summary)),
         Task::Listed | Task::Variant(_) => None,
     };
-    done.iter().filter_map(tried).collect()
+    done.iter().filter_map(trials).collect()
 }
 
 /// One of several parts of a batch, written as `1/3`.

@@ -8,7 +8,7 @@ use quorate_model::event::Verdict;
 use quorate_reports::report::{junit, regression};
 use quorate_runner::results::Finished;
 
-use crate::plan::{CompletedTask, Goal, Plan, Task};
+use crate::plan::{CompletedTask, BatchKind, Plan, Task};
 
 /// The plan of a batch and the runs that have finished.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Results {
 
     /// The scenario name of each listed run that has not finished.
     pub(crate) fn missing(&self) -> Vec<String> {
-        let Goal::List(names) = &self.plan.goal else {
+        let BatchKind::List(names) = &self.plan.kind else {
             return Vec::new();
         };
         // The names in event logs are masked.

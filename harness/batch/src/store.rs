@@ -143,7 +143,7 @@ pub fn all() -> Vec<PathBuf> {
 }
 
 /// Deletes the batches whose runs have all been deleted.
-pub fn tidy() -> std::io::Result<()> {
+pub fn remove_empty() -> std::io::Result<()> {
     for directory in all() {
         let is_empty = Ledger::read(&directory)
             .is_ok_and(|ledger| !ledger.run_directories().any(|run| run.join(EVENTS).exists()));

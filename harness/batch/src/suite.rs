@@ -32,7 +32,7 @@ impl Suite {
         let mut suite = Self::default();
         for first in all() {
             for scenario in [first].into_iter().chain(first.stand_in()) {
-                let Some(reason) = obstacle(&scenario.path(), options).await? else {
+                let Some(reason) = skip_reason(&scenario.path(), options).await? else {
                     suite.files.push(scenario.path());
                     break;
                 };
@@ -49,7 +49,7 @@ impl Suite {
 }
 
 /// Why a scenario does not fit the user's cluster, topology or network plugin.
-async fn obstacle(file: &Path, options: &LoadOptions) -> Result<Option<String>, Box<dyn Error>> {
+async fn skip_reason(file: &Path, options: &LoadOptions) -> Result<Option<String>, Box<dyn Error>> {
     let is_users = options.cluster.is_some() || options.topology.is_some();
     let mut overrides = options.overrides.iter();
     if is_users || overrides.any(|change| change.key == "kubernetes.network-plugin") {

@@ -13,7 +13,7 @@ use quorate_reports::report::Summary;
 use quorate_runner::results::{Conclusion, Finished};
 
 use super::*;
-use crate::plan::{CompletedTask, Goal, Plan, Task};
+use crate::plan::{CompletedTask, BatchKind, Plan, Task};
 use crate::store::{LEDGER, Ledger};
 use crate::testing::{jsonl, recorded};
 use crate::variants::Variants;
@@ -25,27 +25,27 @@ fn finished(events: &[Event]) -> Finished {
     Finished { directory, summary }
 }
 
-fn page(goal: Goal, runs: Vec<(Task, Vec<Event>)>) -> Page {
+fn report(kind: BatchKind, runs: Vec<(Task, Vec<Event>)>) -> Report {
     let done = |(task, events): (Task, Vec<Event>)| {
         let run = finished(&events);
         CompletedTask { task, run }
     };
-    let mut results = Results::new(Plan::new(goal));
+    let mut results = Results::new(Plan::new(kind));
     results.done.extend(runs.into_iter().map(done));
-    Page::of(&results, Path::new("/state/batches/1"))
+    Report::of(&results, Path::new("/state/batches/1"))
 }
 
-fn list(logs: Vec<Vec<Event>>) -> Page {
+fn list(logs: Vec<Vec<Event>>) -> Report {
     let names = logs.iter().map(|log| Summary::of(log).run.scenario);
-    let goal = Goal::List(names.collect());
-    page(
-        goal,
+    let kind = BatchKind::List(names.collect());
+    report(
+        kind,
         logs.into_iter().map(|log| (Task::Listed, log)).collect(),
     )
 }
 
-fn text(page: &Page) -> String {
-    strip_ansi_codes(&page.lines(None).join("\n")).into_owned()
+fn text(report: &Report) -> String {
+    strip_ansi_codes(&report.lines(None).join("\n")).into_owned()
 }
 
 #[test]
@@ -71,12 +71,12 @@ fn each_weakness_is_named_where_a_run_shows_it_and_nowhere_else() {
 
 #[test]
 fn findings_with_the_same_remedy_are_one_weakness() {
-    let page = list(
+    let report = list(
         ["dns-together", "one-pod", "one-pod"]
             .map(recorded)
             .to_vec(),
     );
-    let spread = page.weaknesses.unwrap().pop().unwrap();
+    let spread = report.weaknesses.unwrap().pop().unwrap();
     let scenarios = Vec::from_iter(spread.evidence.iter().map(|it| &it.scenario));
     assert_eq!(scenarios, ["dns-together", "one-pod"]);
 }
@@ -102,8 +102,8 @@ fn lost_writes_of_an_application_come_before_everything_else() {
             },
         );
     }
-    let page = list(vec![recorded("tcp-check"), recorded("failed"), lossy]);
-    let severities = Vec::from_iter(page.weaknesses.unwrap().iter().map(|it| it.severity));
+    let report = list(vec![recorded("tcp-check"), recorded("failed"), lossy]);
+    let severities = Vec::from_iter(report.weaknesses.unwrap().iter().map(|it| it.severity));
     assert_eq!(
         severities,
         [Severity::LostWrites, Severity::Failed, Severity::Tolerated]
@@ -113,9 +113,9 @@ fn lost_writes_of_an_application_come_before_everything_else() {
 #[test]
 fn the_page_of_a_suite() {
     let names = ["balancer-lost", "worker-lost", "tcp-check", "broken"];
-    let page = list(names.map(recorded).to_vec());
-    insta::assert_snapshot!("suite", text(&page));
-    insta::assert_snapshot!("suite-markdown", page.markdown());
+    let report = list(names.map(recorded).to_vec());
+    insta::assert_snapshot!("suite", text(&report));
+    insta::assert_snapshot!("suite-markdown", report.markdown());
 }
 
 #[test]
@@ -127,14 +127,14 @@ fn the_page_of_variants() {
     };
     let both = [recorded("frozen-tcp"), recorded("frozen-readyz")];
     let runs = (0..10).map(|run| (Task::Variant(run % 2), both[run % 2].clone()));
-    let page = page(Goal::Variants(variants), runs.collect());
-    insta::assert_snapshot!("variants", text(&page));
+    let report = report(BatchKind::Variants(variants), runs.collect());
+    insta::assert_snapshot!("variants", text(&report));
 }
 
 #[test]
 fn runs_that_are_missing_or_broken_are_no_good_news() {
-    let goal = Goal::List(vec!["long-hold".to_owned(), "b".to_owned()]);
-    let text = text(&page(goal, vec![(Task::Listed, recorded("broken"))]));
+    let kind = BatchKind::List(vec!["long-hold".to_owned(), "b".to_owned()]);
+    let text = text(&report(kind, vec![(Task::Listed, recorded("broken"))]));
     for expected in ["nothing is known", "1 of 2 runs are missing: b."] {
         assert!(text.contains(expected), "{text}");
     }
@@ -148,7 +148,7 @@ fn host(directory: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
         directory: batch.clone(),
         plan: Plan {
             partition: partition.parse().unwrap(),
-            ..Plan::new(Goal::List(names.collect()))
+            ..Plan::new(BatchKind::List(names.collect()))
         },
         runs: Vec::new(),
     };
@@ -162,8 +162,8 @@ fn host(directory: &Path, id: &str, partition: &str, logs: &[&[Event]]) {
     std::fs::write(batch.join(LEDGER), json!(ledger).to_string()).unwrap();
 }
 
-fn merged(directory: &Path) -> Page {
-    Page::of(&merge(&[directory.to_owned()]).unwrap(), directory)
+fn merged(directory: &Path) -> Report {
+    Report::of(&merge(&[directory.to_owned()]).unwrap(), directory)
 }
 
 #[test]
@@ -175,13 +175,13 @@ fn parts_are_merged_and_what_is_missing_is_said() {
     host(&root.join("a"), "1", "1/3", &[&passed, killed]);
     host(&root.join("b b"), "2", "3/3", &[&recorded("failed")]);
     host(&root.join("copy"), "2", "3/3", &[&recorded("failed")]);
-    let page = Page::of(
+    let report = Report::of(
         &merge(std::slice::from_ref(&root)).unwrap(),
         &root.join("out"),
     );
-    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
-    assert_eq!(page.rows[0].link, "../b%20b/runs/0/report.html");
-    let notes = page.notes.join("\n");
+    assert_eq!(report.totals, "2 runs: 1 passed, 1 failed");
+    assert_eq!(report.rows[0].link, "../b%20b/runs/0/report.html");
+    let notes = report.notes.join("\n");
     for expected in ["Left out 1 of", "Part 2 of 3", "1 of 3 runs are missing"] {
         assert!(notes.contains(expected), "{notes}");
     }
@@ -229,12 +229,12 @@ fn older_batches_and_older_copies_are_not_mixed_into_the_parts() {
     host(&root.join("a"), "3", "1/2", &[&passed]);
     host(&root.join("b"), "3", "1/2", &[&passed, &passed]);
     host(&root.join("c"), "4", "2/2", &[&passed]);
-    let page = merged(root);
-    assert_eq!(page.tally, "3 runs: 3 passed");
+    let report = merged(root);
+    assert_eq!(report.totals, "3 runs: 3 passed");
     assert!(
-        page.notes[0].ends_with("Left out: 1, 2."),
+        report.notes[0].ends_with("Left out: 1, 2."),
         "{:?}",
-        page.notes
+        report.notes
     );
 }
 
@@ -244,8 +244,8 @@ fn an_old_split_batch_hides_no_newer_one() {
     let root = directory.path();
     host(&root.join("old"), "1", "1/2", &[&recorded("passed")]);
     host(&root.join("new"), "2", "1/1", &[&recorded("failed")]);
-    let page = merged(root);
-    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
+    let report = merged(root);
+    assert_eq!(report.totals, "2 runs: 1 passed, 1 failed");
 }
 
 #[test]
@@ -271,8 +271,8 @@ fn runs_without_a_batch_are_merged_too() {
         &[&recorded("passed"), &recorded("failed")],
     );
     std::fs::remove_dir_all(root[0].join("batches")).unwrap();
-    let page = merged(&root[0]);
-    assert_eq!(page.tally, "2 runs: 1 passed, 1 failed");
+    let report = merged(&root[0]);
+    assert_eq!(report.totals, "2 runs: 1 passed, 1 failed");
 }
 
 #[test]
@@ -296,7 +296,7 @@ fn the_worst_run_decides() {
 #[test]
 fn a_damaged_ledger_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let plan = Plan::new(Goal::List(vec!["a".to_owned()]));
+    let plan = Plan::new(BatchKind::List(vec!["a".to_owned()]));
     let good = serde_json::json!({ "plan": plan, "runs": [["a", "listed"]] }).to_string();
     for (from, to) in [
         ("", ""),

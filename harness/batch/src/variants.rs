@@ -15,12 +15,12 @@ use quorate_reports::report::regression::value;
 
 /// After this many runs of each variant, the batch looks whether the answer is clear. It ends at
 /// the last number.
-const LOOKS: [usize; 4] = [5, 7, 10, 20];
+const INTERIM_ANALYSES: [usize; 4] = [5, 7, 10, 20];
 /// The accepted probability that one look finds a difference where there is none. With the look
 /// when the time is up, there are at most five, so that is 5 % for a batch.
 const ALPHA: f64 = 0.01;
 /// The batch gives up when this many runs of a variant were broken.
-const MOST_BROKEN: usize = 3;
+const MAX_BROKEN: usize = 3;
 /// Ends the names of numbers that say in what share of the runs something has happened.
 const SHARE: &str = "-runs";
 /// These measure Quorate and the host, not the cluster.
@@ -44,7 +44,7 @@ pub(crate) struct Variants {
 /// What the runs say about the variants.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Answer {
+pub struct VariantComparison {
     /// The conclusion in sentences.
     pub conclusion: Vec<String>,
     /// The settings and versions in which the variants differ.
@@ -90,7 +90,7 @@ pub struct Change {
     /// Its confidence interval of 95 %, for this number alone. Absent with too few runs.
     pub interval: Option<(f64, f64)>,
     /// What the runs show.
-    pub shown: Significance,
+    pub significance: Significance,
 }
 
 /// What runs show about a difference.
@@ -111,13 +111,13 @@ impl Variants {
         let counts: Vec<usize> = runs.iter().map(|it| judged(it).len()).collect();
         let rounds = *counts.iter().min()?;
         let mut each = runs.iter().zip(&counts);
-        let keeps_breaking = each.any(|(all, judged)| all.len() - judged >= MOST_BROKEN);
-        let is_look = LOOKS.contains(&rounds) && counts.iter().all(|it| *it == rounds);
+        let keeps_breaking = each.any(|(all, judged)| all.len() - judged >= MAX_BROKEN);
+        let is_look = INTERIM_ANALYSES.contains(&rounds) && counts.iter().all(|it| *it == rounds);
         let mut all = runs.iter().flatten();
         let is_hopeless = is_look && all.all(|it| it.verdict != Verdict::Passed);
         let is_done = match self.count {
             Some(count) => rounds >= count,
-            None => rounds >= LOOKS[LOOKS.len() - 1] || is_look && self.is_clear(runs),
+            None => rounds >= INTERIM_ANALYSES[INTERIM_ANALYSES.len() - 1] || is_look && self.is_clear(runs),
         };
         if is_done || is_hopeless || keeps_breaking {
             return None;
@@ -134,7 +134,7 @@ impl Variants {
     fn is_clear(&self, runs: &[Vec<&Summary>]) -> bool {
         runs[1..].iter().all(|other| {
             let changes = self.changes(&runs[0], other);
-            let clearest = changes.values().map(|change| change.shown).min();
+            let clearest = changes.values().map(|change| change.significance).min();
             clearest != Some(Significance::Unclear)
         })
     }
@@ -158,7 +158,7 @@ impl Variants {
             };
             let matters = |difference: f64| difference.abs() > entry.allow.of(typical);
             let interval = scale.interval(&before, &after);
-            let shown = match interval {
+            let significance = match interval {
                 _ if p <= alpha && matters(by) => Significance::Different,
                 Some((low, high)) if !matters(low) && !matters(high) => Significance::Negligible,
                 _ => Significance::Unclear,
@@ -166,14 +166,14 @@ impl Variants {
             let change = Change {
                 by,
                 interval,
-                shown,
+                significance,
             };
             changes.insert(name.clone(), change);
         }
         changes
     }
 
-    pub(crate) fn answer(&self, runs: &[Vec<&Summary>]) -> Answer {
+    pub(crate) fn comparison(&self, runs: &[Vec<&Summary>]) -> VariantComparison {
         let mut changes = vec![IndexMap::new()];
         changes.extend(runs[1..].iter().map(|it| self.changes(&runs[0], it)));
         let mut metrics = Vec::new();
@@ -196,8 +196,8 @@ impl Variants {
                 });
             }
         }
-        metrics.sort_by_key(MetricComparison::shown);
-        Answer {
+        metrics.sort_by_key(MetricComparison::significance);
+        VariantComparison {
             conclusion: self.conclusion(runs, &metrics),
             differences: self.differences(runs),
             metrics,
@@ -209,7 +209,7 @@ impl Variants {
         for metric in metrics {
             let first = &metric.samples[0];
             for other in &metric.samples[1..] {
-                if let Some(Significance::Different) = other.change.map(|it| it.shown)
+                if let Some(Significance::Different) = other.change.map(|it| it.significance)
                     && let Some((before, after)) = first.typical.zip(other.typical)
                 {
                     sentences.push(format!(
@@ -230,14 +230,14 @@ impl Variants {
         let has_passed = |runs: &Vec<&Summary>| runs.iter().any(|it| it.verdict == Verdict::Passed);
         let detail = if rounds > 0 && !runs.iter().all(has_passed) {
             "A variant has never passed, and only runs that pass have numbers. Loosen the limits of the scenario.".to_owned()
-        } else if rounds < LOOKS[0] {
+        } else if rounds < INTERIM_ANALYSES[0] {
             format!(
                 "That takes at least {} runs of each variant, and one has only {rounds}.",
-                LOOKS[0]
+                INTERIM_ANALYSES[0]
             )
         } else if metrics
             .iter()
-            .all(|it| it.shown() == Significance::Negligible)
+            .all(|it| it.significance() == Significance::Negligible)
         {
             "If there is one, it is too small to matter.".to_owned()
         } else {
@@ -268,13 +268,13 @@ impl Variants {
 
 impl MetricComparison {
     /// The clearest difference of any variant.
-    pub(crate) fn shown(&self) -> Significance {
+    pub(crate) fn significance(&self) -> Significance {
         let others = self.samples[1..].iter();
-        let shown = others.map(|it| {
+        let significance = others.map(|it| {
             it.change
-                .map_or(Significance::Unclear, |change| change.shown)
+                .map_or(Significance::Unclear, |change| change.significance)
         });
-        shown.min().unwrap_or(Significance::Unclear)
+        significance.min().unwrap_or(Significance::Unclear)
     }
 }
 
@@ -296,13 +296,13 @@ impl Sample {
             let interval = change
                 .interval
                 .map(|(low, high)| format!(" (between {} and {})", signed(low), signed(high)));
-            let shown = match change.shown {
+            let significance = match change.significance {
                 Significance::Different => "different",
                 Significance::Unclear => "unclear",
                 Significance::Negligible => "negligible",
             };
             let interval = interval.unwrap_or_default();
-            text += &format!(", {}{interval}: {shown}", signed(change.by));
+            text += &format!(", {}{interval}: {significance}", signed(change.by));
         }
         Self {
             variant: variant.to_owned(),
@@ -329,7 +329,7 @@ fn table(runs: &[&Summary]) -> Baseline {
     all.metrics.clear();
     for run in runs {
         let mut own = Baseline {
-            metrics: metric::whatever_the_length(run),
+            metrics: metric::length_independent(run),
             ..Baseline::of_run(run)
         };
         own.metrics

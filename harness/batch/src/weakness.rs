@@ -121,7 +121,7 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
     if let Some(failure) = run
         .failure
         .as_ref()
-        .filter(|_| run.counts_as() == Verdict::Failed)
+        .filter(|_| run.effective_verdict() == Verdict::Failed)
     {
         let causes = failure.diagnosis.findings.iter();
         all.extend(causes.map(|it| (Severity::Failed, it.clone())));
@@ -130,7 +130,7 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
                 FindingKind::Unexplained,
                 "a run has failed, and Quorate has found no cause",
             );
-            all.push((Severity::Failed, unexplained.seen([run.why()])));
+            all.push((Severity::Failed, unexplained.seen([run.failure_reason()])));
         }
     }
     all.extend(

@@ -54,7 +54,7 @@ fn save_file(file: &Path, runs: &[String]) -> Exit {
             )
             .into());
         }
-        baseline = baseline.with_bounds_of(&old);
+        baseline = baseline.with_tolerances_of(&old);
     }
     baseline.write(file)?;
     let file = file.display();

@@ -81,7 +81,7 @@ fn row(run: &str, summary: &Summary) -> String {
         .map_or("-".to_owned(), |api| text::time(api.longest_outage));
     let mut scenario = summary.run.scenario.clone();
     if summary.verdict != Verdict::Passed {
-        scenario = format!("{scenario}: {}", summary.why());
+        scenario = format!("{scenario}: {}", summary.failure_reason());
     }
     line(
         run,

@@ -35,7 +35,7 @@ impl SchemaKind {
             Self::Report => derived::<Report<Summary>>(),
             Self::Check => derived::<CheckReport>(),
             Self::Baseline => derived::<Baseline>(),
-            Self::Batch => derived::<quorate_batch::Page>(),
+            Self::Batch => derived::<quorate_batch::Report>(),
         };
         schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
         schema["title"] = ("Quorate ".to_owned() + &format!("{self:?}").to_lowercase()).into();

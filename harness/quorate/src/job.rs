@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use quorate_engine::scenario::{LoadedScenario, Scenario};
 use quorate_model::event::Verdict;
 use quorate_model::{output, paths};
-use quorate_reports::report::html::PAGE;
+use quorate_reports::report::html::HTML_FILE;
 use quorate_reports::report::regression;
 use quorate_reports::report::terminal::{Mode, Terminal};
 use quorate_runner::cluster::clean_up_runs;
@@ -225,7 +225,7 @@ impl Job {
                 verdict,
                 reason,
                 directory,
-            } => Err(Error::new(verdict, reason).with_report(directory.join(PAGE))),
+            } => Err(Error::new(verdict, reason).with_report(directory.join(HTML_FILE))),
         }
     }
 }

@@ -8,16 +8,16 @@ use quorate_model::snapshot::Snapshot;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::report::paint::bold;
+use crate::report::style::bold;
 
 /// The version of the JSON format. It changes if readers of the old version would misread the new one.
 const SCHEMA: &str = "quorate-check/1";
 /// How many findings of one kind the short text shows.
-const MOST_SIMILAR: usize = 5;
+const MAX_SIMILAR: usize = 5;
 /// How many lines of evidence the short text shows for one finding.
-const MOST_DETAILS: usize = 6;
+const MAX_DETAILS: usize = 6;
 /// How many machines a heading of the short text names.
-const MOST_MACHINES: usize = 4;
+const MAX_MACHINES: usize = 4;
 
 /// The result of `quorate check`.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -122,7 +122,7 @@ impl CheckReport {
             );
             let count: &mut usize = counts.entry(kind).or_default();
             *count += 1;
-            shows_all || *count <= MOST_SIMILAR
+            shows_all || *count <= MAX_SIMILAR
         });
         findings
     }
@@ -170,8 +170,8 @@ fn heading(trigger: &Trigger, machines: &[String], shows_all: bool) -> String {
     let machines = match machines {
         [] => return "Now".to_owned(),
         [one] => one.clone(),
-        many if many.len() > MOST_MACHINES && !shows_all => {
-            let (named, others) = many.split_at(MOST_MACHINES - 1);
+        many if many.len() > MAX_MACHINES && !shows_all => {
+            let (named, others) = many.split_at(MAX_MACHINES - 1);
             let quantifier = if *trigger == Trigger::Now {
                 ""
             } else {
@@ -201,8 +201,8 @@ fn finding_lines(finding: &Prediction, shows_all: bool) -> Vec<String> {
     let style = color.on_default();
     let mut lines = vec![format!("  {style}{label:<8}{style:#}  {}", finding.summary)];
     let mut details = finding.evidence.clone();
-    if !shows_all && details.len() > MOST_DETAILS {
-        let hidden = details.split_off(MOST_DETAILS - 1).len();
+    if !shows_all && details.len() > MAX_DETAILS {
+        let hidden = details.split_off(MAX_DETAILS - 1).len();
         details.push(format!("and {hidden} more; `--all` lists them"));
     }
     details.push(format!("fix: {}", finding.fix));

@@ -40,7 +40,7 @@ fn a_batch_continues_after_a_failed_run(bench: Bench) {
         ["container-killed", "passed"]
     ]);
     assert_eq!(results(&page), expected, "{}", batch.details());
-    let why = page["rows"][0]["why"].as_str().unwrap();
+    let why = page["rows"][0]["reason"].as_str().unwrap();
     assert!(why.contains("the etcd member on master1 leads"), "{why}");
 }
 
@@ -66,13 +66,13 @@ fn variants_get_their_own_settings(bench: Bench) {
     let args = ["--vary", "load-balancer.check=tcp,readyz", "-n", "1"];
     bench.run(&scenario, &args).assert_clean(&bench);
     let page = page(&bench);
-    let metrics = page["answer"]["metrics"].as_array().unwrap();
+    let metrics = page["comparison"]["metrics"].as_array().unwrap();
     let failed = metrics
         .iter()
         .find(|it| it["name"] == "api.failed-requests");
     let change = &failed.unwrap()["samples"][1]["change"];
     assert!(change["by"].as_f64().unwrap() < -10.0, "{change}");
-    assert_eq!(change["shown"], "unclear", "one run proves nothing");
+    assert_eq!(change["significance"], "unclear", "one run proves nothing");
 }
 
 fn an_exploration_writes_a_scenario_that_fails_again(bench: Bench) {

@@ -46,7 +46,7 @@ fn a_bug_of_redis_is_red_only_for_its_own_reason_and_its_fix_is_green(bench: Ben
     let replay = bench.directory().join("replay");
     let script = r#"#!/bin/sh
         sed -i s/slave,fail/other/g "$QUORATE_STATE"/runs/*/report.json
-        echo the page: "$QUORATE_STATE"/batches/*/report.html"#;
+        echo report: "$QUORATE_STATE"/batches/*/report.html"#;
     std::fs::write(&replay, script).unwrap();
     std::fs::set_permissions(&replay, PermissionsExt::from_mode(0o700)).unwrap();
     assert_row(&bench, &replay, 1, "| 0 of 1 | 1 of 1 |");

@@ -525,7 +525,7 @@ fn open_batch(goal: &Value, runs: &[(&str, Value)]) -> (TempDir, Browser) {
     let batch = state.path().join("batches/1");
     std::fs::create_dir_all(&batch).unwrap();
     let partition = json!({ "part": 1, "of": 1 });
-    let plan = json!({ "goal": goal, "partition": partition, "fingerprint": "", "skipped": [] });
+    let plan = json!({ "kind": goal, "partition": partition, "fingerprint": "", "skipped": [] });
     let ledger = json!({ "plan": plan, "runs": runs });
     std::fs::write(batch.join("batch.json"), ledger.to_string()).unwrap();
     let write = duct::cmd!(quorate(), "report", "--batch", &batch, "--out", &batch);

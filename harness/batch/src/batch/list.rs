@@ -13,7 +13,7 @@ use quorate_runner::{Ending, Options, jobs};
 
 use super::Batch;
 use super::strategy::{Context, RunSpec, Strategy, fingerprint};
-use crate::plan::{Goal, Partition, Plan, Task};
+use crate::plan::{BatchKind, Partition, Plan, Task};
 
 /// A request to run scenarios.
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ impl Batch {
         queue.keep_part(list.partition);
         let name = |entry: &Entry| vec![entry.spec.scenario.name.clone(); entry.remaining];
         let plan = Plan {
-            goal: Goal::List(queue.entries.iter().flat_map(name).collect()),
+            kind: BatchKind::List(queue.entries.iter().flat_map(name).collect()),
             partition: list.partition,
             fingerprint,
             skipped: list.skipped,

@@ -1,13 +1,13 @@
 //! A batch from its plan to its report.
 //!
-//! `list`, `turns` and `search` each plan one kind of batch and implement its [`Strategy`]. `pool`
+//! `list`, `variants` and `search` each plan one kind of batch and implement its [`Strategy`]. `pool`
 //! executes the runs that the strategy chooses.
 
 mod list;
 mod pool;
 mod search;
 mod strategy;
-mod turns;
+mod variants;
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -20,7 +20,7 @@ pub use list::List;
 pub use pool::OpenSession;
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Verdict;
-use quorate_reports::report::html::PAGE;
+use quorate_reports::report::html::HTML_FILE;
 use quorate_reports::report::regression;
 use quorate_reports::report::terminal::Mode;
 use quorate_runner::results::{Baselines, Conclusion, Finished};
@@ -28,8 +28,8 @@ use quorate_runner::state::retention::Retention;
 pub use strategy::RunSpec;
 use strategy::{Context, Strategy};
 
-use crate::page::Page;
-use crate::plan::{CompletedTask, Goal, Plan, Task};
+use crate::report::Report;
+use crate::plan::{CompletedTask, BatchKind, Plan, Task};
 use crate::results::Results;
 use crate::say;
 use crate::store::{self, Store};
@@ -139,14 +139,14 @@ impl Batch {
             Task::Variant(index) => self.variant(*index).unwrap_or_default().to_owned(),
             Task::Schedule(schedule) => schedule.to_string(),
         };
-        say(&format!("\nrun {number}{}: {title}", self.outlook()));
+        say(&format!("\nrun {number}{}: {title}", self.progress_estimate()));
         Ok((self.jobs > 1).then(|| format!("{number:>2} {scenario:<22} ")))
     }
 
     /// Records a finished run, and updates the report.
     fn finish(&mut self, task: Task, run: Finished) -> Result<(), Box<dyn Error>> {
         self.results.done.push(CompletedTask { task, run });
-        self.write_page().map(drop)
+        self.write_report().map(drop)
     }
 
     fn spent(&self) -> Duration {
@@ -157,7 +157,7 @@ impl Batch {
     }
 
     /// The total number of runs and the remaining time, as far as they are known.
-    fn outlook(&self) -> String {
+    fn progress_estimate(&self) -> String {
         let minutes = |time: Duration| (time.as_secs_f64() / 60.0).ceil();
         let done = self.results.done.len();
         match (self.results.plan.runs(), self.time_limit) {
@@ -176,14 +176,14 @@ impl Batch {
     }
 
     /// Writes the report, and returns it with its directory. Does nothing for a single run.
-    fn write_page(&self) -> Result<Option<(Page, &Path)>, Box<dyn Error>> {
+    fn write_report(&self) -> Result<Option<(Report, &Path)>, Box<dyn Error>> {
         let Some(directory) = self.store.as_ref().map(Store::directory) else {
             return Ok(None);
         };
-        let page = Page::of(&self.results, directory);
-        Page::forget_findings(directory)?;
-        page.write(directory)?;
-        Ok(Some((page, directory)))
+        let report = Report::of(&self.results, directory);
+        Report::forget_findings(directory)?;
+        report.write(directory)?;
+        Ok(Some((report, directory)))
     }
 
     /// Compares the runs with their baselines, writes and prints the reports, and returns the exit code.
@@ -191,17 +191,17 @@ impl Batch {
         let runs = self.results.done.iter_mut().map(|done| &mut done.run);
         self.results.comparisons = self.baselines.compare(runs)?;
         let results = &self.results;
-        let page = self.write_page()?;
+        let report = self.write_report()?;
         if let Some(path) = &output.summary {
-            let overview = page.as_ref().map(|(page, _)| page.markdown());
+            let overview = report.as_ref().map(|(report, _)| report.markdown());
             std::fs::write(path, results.markdown(overview)?)?;
         }
         if let Some(path) = &output.junit {
             results.junit(File::create(path)?)?;
         }
-        if let Some((page, directory)) = &page {
-            say(&format!("\n{}", page.lines(Some(directory)).join("\n")));
-            say(&format!("\nthe page: {}", directory.join(PAGE).display()));
+        if let Some((report, directory)) = &report {
+            say(&format!("\n{}", report.lines(Some(directory)).join("\n")));
+            say(&format!("\nreport: {}", directory.join(HTML_FILE).display()));
             self.suggest_baseline();
         }
         for comparison in &results.comparisons {
@@ -214,7 +214,7 @@ impl Batch {
             }
         }
         // An interrupt between two runs appears in neither of them.
-        if is_interrupted && page.is_some() {
+        if is_interrupted && report.is_some() {
             return Ok(Verdict::Interrupted.exit_code());
         }
         Ok(Conclusion::of(results.runs(), &results.comparisons).exit_code())
@@ -227,7 +227,7 @@ impl Batch {
             .filter(|summary| summary.verdict == Verdict::Passed)
             .map(|summary| (&summary.run.scenario, summary.run.id.as_str()))
             .unzip();
-        let is_list = matches!(self.results.plan.goal, Goal::List(_));
+        let is_list = matches!(self.results.plan.kind, BatchKind::List(_));
         if is_list && self.results.comparisons.is_empty() && ids.len() > scenarios.len() {
             let ids = ids.join(" ");
             say(&format!(
@@ -240,6 +240,6 @@ impl Batch {
     fn delete_old_runs(&self, retention: Retention) -> Result<(), Box<dyn Error>> {
         let own = Vec::from_iter(self.results.runs().map(|run| run.directory.clone()));
         retention.apply(&own)?;
-        Ok(store::tidy()?)
+        Ok(store::remove_empty()?)
     }
 }

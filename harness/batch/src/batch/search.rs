@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::Batch;
 use super::strategy::{Context, RunSpec, Strategy, fingerprint};
 use crate::explore::{Exploration, Schedule};
-use crate::plan::{Goal, Partition, Plan, Task, tried};
+use crate::plan::{BatchKind, Partition, Plan, Task, trials};
 use crate::say;
 
 impl Batch {
@@ -50,7 +50,7 @@ impl Batch {
         let skipped = search.exclude_impossible_faults().await?;
         say(&format!("exploring with --seed {}", search.seed));
         let plan = Plan {
-            goal: Goal::Explore(search.exploration.clone()),
+            kind: BatchKind::Explore(search.exploration.clone()),
             partition,
             fingerprint: fingerprint(search.specs()),
             skipped,
@@ -106,7 +106,7 @@ impl Strategy for Search {
         let is_mine = |index| self.partition.includes(index);
         let Some(schedule) = self
             .exploration
-            .next(self.seed, is_mine, &tried(context.done))
+            .next(self.seed, is_mine, &trials(context.done))
         else {
             return Ok(None);
         };
@@ -139,7 +139,7 @@ impl Search {
     async fn exclude_impossible_faults(&mut self) -> Result<Vec<String>, Box<dyn Error>> {
         let mut skipped = Vec::new();
         for sample in self.exploration.samples() {
-            if let Some(reason) = self.obstacle(&sample).await? {
+            if let Some(reason) = self.skip_reason(&sample).await? {
                 skipped.push(format!("`{}`: {reason}", sample.kind()));
                 self.exploration.exclude(&sample);
             }
@@ -159,7 +159,7 @@ impl Search {
     }
 
     /// Why a schedule cannot run, if it cannot.
-    async fn obstacle(&self, schedule: &Schedule) -> Result<Option<String>, Box<dyn Error>> {
+    async fn skip_reason(&self, schedule: &Schedule) -> Result<Option<String>, Box<dyn Error>> {
         let problems = match self.load(schedule, Path::new("schedule.yaml")) {
             Err(problems) => problems,
             Ok(scenario) if scenario.cluster.attachment().is_none() => return Ok(None),

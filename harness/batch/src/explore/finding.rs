@@ -12,18 +12,18 @@ use quorate_reports::report::Summary;
 /// A schedule that always fails is run this often. Any other is run twice as often.
 const REPEATS: usize = 4;
 /// A schedule is given up after this many broken runs.
-const MOST_BROKEN: usize = 2;
+const MAX_BROKEN: usize = 2;
 
 /// A run of a schedule.
 #[derive(Debug, Clone)]
-pub(crate) struct Tried {
+pub(crate) struct Trial {
     pub(super) schedule: Schedule,
     /// The schedule without the faults that came after its failure.
     pub(super) reached: Schedule,
     pub(super) run: String,
     pub(super) outcome: Outcome,
     /// Why it did not pass.
-    pub(super) why: String,
+    pub(super) reason: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,10 +34,10 @@ pub(super) enum Outcome {
     Broken,
 }
 
-impl Tried {
+impl Trial {
     pub(crate) fn of(schedule: &Schedule, summary: &Summary) -> Self {
         let violated = summary.decisive_invariant();
-        let promise = violated.map_or("the cluster recovers", |it| &it.invariant);
+        let invariant = violated.map_or("the cluster recovers", |it| &it.invariant);
         let failed_at = violated
             .and_then(|it| it.violation.as_ref())
             .map_or(Moment::NEVER, |it| it.at);
@@ -56,26 +56,26 @@ impl Tried {
             outcome: match summary.verdict {
                 Verdict::Passed => Outcome::Passed,
                 Verdict::Failed if faults > 0 || schedule.0.is_empty() => {
-                    Outcome::Failed(promise.to_owned())
+                    Outcome::Failed(invariant.to_owned())
                 }
                 // A failure before the first fault says nothing about the schedule.
                 Verdict::Failed | Verdict::Broken | Verdict::Interrupted => Outcome::Broken,
             },
-            why: summary.why().to_owned(),
+            reason: summary.failure_reason().to_owned(),
         }
     }
 }
 
 /// The runs of one schedule.
 pub(super) struct Tally<'a> {
-    all: Vec<&'a Tried>,
+    all: Vec<&'a Trial>,
     /// How many have a verdict.
     pub(super) runs: usize,
 }
 
 impl<'a> Tally<'a> {
-    pub(super) fn of(schedule: &Schedule, tried: &'a [Tried]) -> Self {
-        let all: Vec<_> = tried
+    pub(super) fn of(schedule: &Schedule, trials: &'a [Trial]) -> Self {
+        let all: Vec<_> = trials
             .iter()
             .filter(|it| it.schedule == *schedule || it.reached == *schedule)
             .collect();
@@ -88,19 +88,19 @@ impl<'a> Tally<'a> {
 
     /// Whether it should run again to have this many verdicts.
     pub(super) fn needs(&self, runs: usize) -> bool {
-        self.runs < runs && self.all.len() - self.runs < MOST_BROKEN
+        self.runs < runs && self.all.len() - self.runs < MAX_BROKEN
     }
 
-    fn failures(&self, promise: &str) -> Vec<&'a Tried> {
+    fn failures(&self, invariant: &str) -> Vec<&'a Trial> {
         let all = self.all.iter().copied();
-        all.filter(|it| matches!(&it.outcome, Outcome::Failed(its) if its == promise))
+        all.filter(|it| matches!(&it.outcome, Outcome::Failed(its) if its == invariant))
             .collect()
     }
 
     /// Whether it violates a promise again and again. `None` if that takes another run. If it does
     /// not fail in `tries` runs, it counts as sound.
-    fn reproduces(&self, promise: &str, tries: usize) -> Option<bool> {
-        let failures = self.failures(promise).len();
+    fn reproduces(&self, invariant: &str, tries: usize) -> Option<bool> {
+        let failures = self.failures(invariant).len();
         let wanted = match failures {
             0 => tries,
             _ if failures == self.runs => REPEATS,
@@ -116,7 +116,7 @@ impl<'a> Tally<'a> {
 
 /// A failure, as far as it has been investigated.
 pub(super) struct Investigation {
-    promise: String,
+    invariant: String,
     /// The schedule that has failed first, and each smaller one that reproduces the failure.
     trail: Vec<Schedule>,
     /// Other schedules that have violated the promise, and resemble the smallest one.
@@ -160,30 +160,30 @@ pub struct Finding {
 
 impl Investigation {
     /// One for each failure that no earlier one covers. `allows` says which schedules may run.
-    pub(super) fn all(tried: &[Tried], allows: &dyn Fn(&Schedule) -> bool) -> Vec<Self> {
+    pub(super) fn all(trials: &[Trial], allows: &dyn Fn(&Schedule) -> bool) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
-        for Tried {
+        for Trial {
             reached: schedule,
             outcome,
             ..
-        } in tried
+        } in trials
         {
-            let Outcome::Failed(promise) = outcome else {
+            let Outcome::Failed(invariant) = outcome else {
                 continue;
             };
-            match all.iter_mut().find(|it| it.covers(schedule, promise)) {
+            match all.iter_mut().find(|it| it.covers(schedule, invariant)) {
                 Some(known) if known.trail.contains(schedule) => {}
                 Some(known) if known.next() == Some(schedule) => {}
                 Some(known) if known.similar.contains(schedule) => {}
                 Some(known) => known.similar.push(schedule.clone()),
                 None => {
                     let mut new = Self {
-                        promise: promise.clone(),
+                        invariant: invariant.clone(),
                         trail: vec![schedule.clone()],
                         similar: Vec::new(),
                         state: State::Rare,
                     };
-                    new.state = new.shrink(tried, allows);
+                    new.state = new.shrink(trials, allows);
                     all.push(new);
                 }
             }
@@ -208,37 +208,37 @@ impl Investigation {
         self.smallest().0.is_empty()
     }
 
-    fn covers(&self, schedule: &Schedule, promise: &str) -> bool {
+    fn covers(&self, schedule: &Schedule, invariant: &str) -> bool {
         let is_own = self.trail.contains(schedule) || self.next() == Some(schedule);
         let is_similar = self.state != State::Rare && schedule.resembles(self.smallest());
-        self.promise == promise && (is_own || is_similar)
+        self.invariant == invariant && (is_own || is_similar)
     }
 
     /// Shrinks as far as the runs allow.
-    fn shrink(&mut self, tried: &[Tried], allows: &dyn Fn(&Schedule) -> bool) -> State {
-        match Tally::of(self.smallest(), tried).reproduces(&self.promise, 1) {
+    fn shrink(&mut self, trials: &[Trial], allows: &dyn Fn(&Schedule) -> bool) -> State {
+        match Tally::of(self.smallest(), trials).reproduces(&self.invariant, 1) {
             None => return State::Needs(self.smallest().clone()),
             Some(false) => return State::Rare,
             Some(true) => {}
         }
-        let tally = Tally::of(self.smallest(), tried);
+        let tally = Tally::of(self.smallest(), trials);
         // Enough to see a failure of this frequency twice.
-        let tries = (2 * tally.runs).div_ceil(tally.failures(&self.promise).len());
+        let tries = (2 * tally.runs).div_ceil(tally.failures(&self.invariant).len());
         let mut state = State::Smallest;
         for smaller in self.smallest().smaller().into_iter().filter(allows) {
-            let tally = Tally::of(&smaller, tried);
-            match tally.reproduces(&self.promise, tries) {
+            let tally = Tally::of(&smaller, trials);
+            match tally.reproduces(&self.invariant, tries) {
                 None => return State::Needs(smaller),
                 // A rare failure without faults does not explain a frequent one with them.
                 Some(true)
                     if smaller.0.is_empty()
-                        && 2 * tally.failures(&self.promise).len() <= tally.runs =>
+                        && 2 * tally.failures(&self.invariant).len() <= tally.runs =>
                 {
                     state = State::Stuck;
                 }
                 Some(true) => {
                     self.trail.push(smaller);
-                    return self.shrink(tried, allows);
+                    return self.shrink(trials, allows);
                 }
                 Some(false) if tally.has_always_passed() => {}
                 Some(false) => state = State::Stuck,
@@ -250,12 +250,12 @@ impl Investigation {
     /// `scenario` writes the file of a schedule with its result.
     pub(super) fn finding(
         &self,
-        tried: &[Tried],
+        trials: &[Trial],
         scenario: impl Fn(&Schedule, &str) -> String,
     ) -> Finding {
         let schedule = self.smallest();
-        let tally = Tally::of(schedule, tried);
-        let failures = tally.failures(&self.promise);
+        let tally = Tally::of(schedule, trials);
+        let failures = tally.failures(&self.invariant);
         let state = match self.state {
             State::Needs(_) => "The search ended while it was still repeating or shrinking it.",
             State::Rare => "That is too rare to shrink it.",
@@ -271,7 +271,7 @@ impl Investigation {
             "It failed in {} of {} runs: {}. {state}",
             failures.len(),
             tally.runs,
-            failures[0].why
+            failures[0].reason
         );
         Finding {
             name: schedule.name(),

@@ -9,7 +9,7 @@ mod tests;
 
 use std::path::Path;
 
-pub(crate) use finding::{Finding, Tried};
+pub(crate) use finding::{Finding, Trial};
 use finding::{Investigation, Outcome, Tally};
 use quorate_engine::scenario::Scenario;
 use quorate_syntax::Problems;
@@ -17,13 +17,13 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 pub(crate) use schedule::Schedule;
-use schedule::{FaultKind, FaultTarget, LONG, SHORT, ScheduledFault, Shape};
+use schedule::{FaultKind, FaultTarget, LONG, SHORT, ScheduledFault, ClusterShape};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use template::Template;
 
 /// The search gives up after this many broken runs in a row.
-const MOST_BROKEN: usize = 4;
+const MAX_BROKEN: usize = 4;
 
 /// A search for schedules that violate the invariants of a scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub(crate) struct Exploration {
     options: Vec<String>,
     /// The topology that replaces the template's, as the template would name it.
     topology: Option<String>,
-    shape: Shape,
+    shape: ClusterShape,
     /// The kinds of faults that are left out.
     excluded: Vec<FaultKind>,
 }
@@ -68,7 +68,7 @@ impl Exploration {
             topology: topology.map(|path| template.reference_to(path)),
             template,
             options,
-            shape: Shape::of(scenario),
+            shape: ClusterShape::of(scenario),
             excluded: Vec::new(),
         })
     }
@@ -96,7 +96,7 @@ impl Exploration {
 
     /// The same for a schedule that has failed. It needs no `--topology`.
     fn found(&self, schedule: &Schedule, result: &str) -> String {
-        let template = self.topology.as_ref().map(|it| self.template.on(it));
+        let template = self.topology.as_ref().map(|it| self.template.with_topology(it));
         self.write(
             template.as_ref().unwrap_or(&self.template),
             schedule,
@@ -125,15 +125,15 @@ impl Exploration {
     }
 
     fn singles(&self, seconds: u32) -> impl Iterator<Item = Schedule> {
-        let all = hits(seconds, false).map(|hit| Schedule(vec![hit]));
+        let all = all_faults(seconds, false).map(|hit| Schedule(vec![hit]));
         all.filter(|it| self.allows(it))
     }
 
     /// All ordered pairs of faults that the cluster claims to survive.
     fn pairs(&self) -> Vec<Schedule> {
         let mut pairs = Vec::new();
-        for first in hits(LONG, false) {
-            let seconds = hits(SHORT, false).chain(hits(SHORT, true));
+        for first in all_faults(LONG, false) {
+            let seconds = all_faults(SHORT, false).chain(all_faults(SHORT, true));
             pairs.extend(seconds.map(|second| Schedule(vec![first, second])));
         }
         pairs.retain(|pair| self.allows(pair));
@@ -160,17 +160,17 @@ impl Exploration {
         &self,
         seed: u64,
         is_mine: impl Fn(usize) -> bool,
-        tried: &[Tried],
+        trials: &[Trial],
     ) -> Option<Schedule> {
-        let latest = tried.iter().rev();
+        let latest = trials.iter().rev();
         if latest
             .take_while(|it| it.outcome == Outcome::Broken)
             .count()
-            >= MOST_BROKEN
+            >= MAX_BROKEN
         {
             return None;
         }
-        let investigations = Investigation::all(tried, &|it| self.allows(it));
+        let investigations = Investigation::all(trials, &|it| self.allows(it));
         if investigations.iter().any(Investigation::needs_no_fault) {
             return None;
         }
@@ -179,20 +179,20 @@ impl Exploration {
             .find_map(|it| it.next().cloned())
             .or_else(|| {
                 self.candidates(seed, is_mine)
-                    .find(|schedule| Tally::of(schedule, tried).needs(1))
+                    .find(|schedule| Tally::of(schedule, trials).needs(1))
             })
     }
 
-    pub(crate) fn coverage(&self, tried: &[Tried]) -> Coverage {
-        let investigations = Investigation::all(tried, &|it| self.allows(it));
+    pub(crate) fn coverage(&self, trials: &[Trial]) -> Coverage {
+        let investigations = Investigation::all(trials, &|it| self.allows(it));
         let finding =
-            |it: &Investigation| it.finding(tried, |schedule, result| self.found(schedule, result));
+            |it: &Investigation| it.finding(trials, |schedule, result| self.found(schedule, result));
         let pairs = self.pairs();
-        let has_verdict = |it: &Schedule| Tally::of(it, tried).runs > 0;
+        let has_verdict = |it: &Schedule| Tally::of(it, trials).runs > 0;
         let untried = pairs.iter().filter(|it| !has_verdict(it));
         let untried: Vec<String> = untried.map(ToString::to_string).collect();
         let mut others: Vec<&Schedule> = Vec::new();
-        for Tried { schedule, .. } in tried {
+        for Trial { schedule, .. } in trials {
             if has_verdict(schedule) && !pairs.contains(schedule) && !others.contains(&schedule) {
                 others.push(schedule);
             }
@@ -221,11 +221,11 @@ impl Exploration {
 }
 
 /// Every kind of fault at every aim.
-fn hits(seconds: u32, overlaps: bool) -> impl Iterator<Item = ScheduledFault> {
-    FaultTarget::ALL.into_iter().flat_map(move |aim| {
+fn all_faults(seconds: u32, overlaps: bool) -> impl Iterator<Item = ScheduledFault> {
+    FaultTarget::ALL.into_iter().flat_map(move |target| {
         FaultKind::ALL.map(|kind| ScheduledFault {
             kind,
-            aim,
+            target,
             seconds,
             overlaps,
         })

@@ -57,7 +57,7 @@ pub(super) enum FaultTarget {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ScheduledFault {
     pub(super) kind: FaultKind,
-    pub(super) aim: FaultTarget,
+    pub(super) target: FaultTarget,
     /// The time until its repair, or until a fault that overlaps it.
     pub(super) seconds: u32,
     /// Whether the fault before is still active. Otherwise, that has just been repaired.
@@ -70,7 +70,7 @@ pub(crate) struct Schedule(pub(super) Vec<ScheduledFault>);
 
 /// What decides which faults a cluster claims to survive, and how they are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Shape {
+pub(super) struct ClusterShape {
     members: usize,
     masters: usize,
     workers: usize,
@@ -122,7 +122,7 @@ impl FaultKind {
         }
     }
 
-    fn inject(self, on: &str, shape: Shape) -> String {
+    fn inject(self, on: &str, shape: ClusterShape) -> String {
         let members = if shape.has_external_etcd {
             "others"
         } else {
@@ -196,12 +196,12 @@ impl ScheduledFault {
 
     /// What it does, in words.
     pub(super) fn phrase(self) -> String {
-        let (_, _, machine) = self.aim.words();
+        let (_, _, machine) = self.target.words();
         self.kind.phrase(machine)
     }
 }
 
-impl Shape {
+impl ClusterShape {
     pub(super) fn of(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let has_address = cluster.virtual_ip.is_some();
@@ -218,8 +218,8 @@ impl Shape {
     }
 
     /// The role of the machine that a fault is aimed at.
-    fn role(self, aim: FaultTarget) -> Role {
-        match aim {
+    fn role(self, target: FaultTarget) -> Role {
+        match target {
             FaultTarget::EtcdLeader | FaultTarget::EtcdFollower if self.has_external_etcd => {
                 Role::Etcd
             }
@@ -230,8 +230,8 @@ impl Shape {
     }
 
     /// Whether a fault is worth aiming there. Others would repeat what one of these does.
-    fn offers(self, kind: FaultKind, aim: FaultTarget) -> bool {
-        match aim {
+    fn offers(self, kind: FaultKind, target: FaultTarget) -> bool {
+        match target {
             _ if kind == FaultKind::FreezeEtcd && !self.is_etcd_in_pods => false,
             FaultTarget::EtcdLeader | FaultTarget::EtcdFollower => {
                 kind != FaultKind::BlockApiServer
@@ -272,22 +272,22 @@ impl Shape {
 impl Schedule {
     /// The index of the fault that has chosen the machine of this one.
     fn chooser(&self, index: usize) -> usize {
-        let chooses = |hit: &ScheduledFault| hit.aim != FaultTarget::Same;
+        let chooses = |hit: &ScheduledFault| hit.target != FaultTarget::Same;
         self.0[..=index].iter().rposition(chooses).unwrap_or(0)
     }
 
     /// Whether its steps can work, and the cluster claims to survive them.
-    pub(super) fn fits(&self, shape: Shape) -> bool {
+    pub(super) fn fits(&self, shape: ClusterShape) -> bool {
         let hits = &self.0;
         let is_offered = |index: usize| {
-            let aim = hits[self.chooser(index)].aim;
-            shape.offers(hits[index].kind, aim) && shape.survives(&[(hits[index].kind, aim)])
+            let target = hits[self.chooser(index)].target;
+            shape.offers(hits[index].kind, target) && shape.survives(&[(hits[index].kind, target)])
         };
         let can_overlap = |index: usize| {
             let earlier = hits[index - 1];
             let later = hits[index];
-            let aim = hits[self.chooser(index - 1)].aim;
-            let is_possible = if later.aim == FaultTarget::Same {
+            let target = hits[self.chooser(index - 1)].target;
+            let is_possible = if later.target == FaultTarget::Same {
                 match later.kind {
                     FaultKind::FreezeEtcd | FaultKind::RestartEtcd => earlier.kind.cuts_network(),
                     // That would end the frozen process.
@@ -296,8 +296,8 @@ impl Schedule {
                 }
             } else {
                 let may_meet =
-                    shape.role(aim) == shape.role(later.aim) && earlier.spares(later.aim);
-                !may_meet && shape.survives(&[(earlier.kind, aim), (later.kind, later.aim)])
+                    shape.role(target) == shape.role(later.target) && earlier.spares(later.target);
+                !may_meet && shape.survives(&[(earlier.kind, target), (later.kind, later.target)])
             };
             is_possible && !earlier.overlaps && earlier.kind != FaultKind::RestartEtcd
         };
@@ -319,8 +319,8 @@ impl Schedule {
             let removed = hits.remove(index);
             if let Some(next) = hits.get_mut(index) {
                 next.overlaps = false;
-                if next.aim == FaultTarget::Same {
-                    next.aim = removed.aim;
+                if next.target == FaultTarget::Same {
+                    next.target = removed.target;
                 }
             }
             all.push(Self(hits));
@@ -344,7 +344,7 @@ impl Schedule {
             let mut pairs = hits.iter().zip(&other.0).enumerate();
             (kinds[0] == kinds[1] || kinds.iter().all(|it| it.cuts_network()))
                 && pairs.all(|(index, (one, other))| {
-                    one.aim == other.aim && (index == 0 || one.overlaps == other.overlaps)
+                    one.target == other.target && (index == 0 || one.overlaps == other.overlaps)
                 })
         })
     }
@@ -360,8 +360,8 @@ impl Schedule {
             return "no-fault".to_owned();
         }
         let each = self.0.iter().map(|hit| {
-            let (_, aim, _) = hit.aim.words();
-            format!("{}-{aim}", hit.kind.word())
+            let (_, target, _) = hit.target.words();
+            format!("{}-{target}", hit.kind.word())
         });
         let words = each.collect::<Vec<_>>().join("-");
         let hash = Sha256::digest(self.to_string());
@@ -372,7 +372,7 @@ impl Schedule {
     }
 
     /// Its steps, each as a line of YAML.
-    pub(super) fn steps(&self, shape: Shape) -> Vec<String> {
+    pub(super) fn steps(&self, shape: ClusterShape) -> Vec<String> {
         if self.0.is_empty() {
             return vec![format!("hold: {IDLE}s")];
         }
@@ -384,9 +384,9 @@ impl Schedule {
                 steps.push(format!("hold: {PAUSE}s"));
             }
             let name = NAMES[self.chooser(index)];
-            let on = match hit.aim {
+            let on = match hit.target {
                 FaultTarget::Same => name.to_owned(),
-                aim => format!("{} as {name}", aim.words().0),
+                target => format!("{} as {name}", target.words().0),
             };
             steps.push(hit.kind.inject(&on, shape));
             steps.push(format!("hold: {}s", hit.seconds));
@@ -408,7 +408,7 @@ impl Schedule {
 
     /// Reverts faults, the latest first, and waits until the programs that they have ended serve
     /// again. No cluster claims to survive another fault before that.
-    fn repair(&self, active: &[usize], shape: Shape) -> Vec<String> {
+    fn repair(&self, active: &[usize], shape: ClusterShape) -> Vec<String> {
         let mut reverts = Vec::new();
         let mut waits = Vec::new();
         for index in active.iter().rev() {
@@ -417,7 +417,7 @@ impl Schedule {
             let name = NAMES[chooser];
             reverts.extend(kind.revert(name));
             if matches!(kind, FaultKind::Kill | FaultKind::RestartEtcd) {
-                let check = match shape.role(self.0[chooser].aim) {
+                let check = match shape.role(self.0[chooser].target) {
                     Role::Master => format!("api: {{ is: reachable, on: {name} }}"),
                     Role::Etcd => "etcd: healthy".to_owned(),
                     Role::Worker => format!("node: {name}, is: ready"),

@@ -71,7 +71,7 @@ impl Template {
     }
 
     /// The same on another topology: a name or a path.
-    pub(super) fn on(&self, topology: &str) -> Self {
+    pub(super) fn with_topology(&self, topology: &str) -> Self {
         let mut changed = self.clone();
         for line in changed
             .keys

@@ -33,20 +33,20 @@ fn search(
     exploration: &Exploration,
     runs: usize,
     world: impl Fn(&Schedule, usize) -> Outcome,
-) -> Vec<Tried> {
-    let mut tried = Vec::new();
-    while tried.len() < runs
-        && let Some(schedule) = exploration.next(1, |_| true, &tried)
+) -> Vec<Trial> {
+    let mut trials = Vec::new();
+    while trials.len() < runs
+        && let Some(schedule) = exploration.next(1, |_| true, &trials)
     {
-        tried.push(Tried {
+        trials.push(Trial {
             reached: schedule.clone(),
-            run: tried.len().to_string(),
-            outcome: world(&schedule, tried.len()),
-            why: "the API was down".to_owned(),
+            run: trials.len().to_string(),
+            outcome: world(&schedule, trials.len()),
+            reason: "the API was down".to_owned(),
             schedule,
         });
     }
-    tried
+    trials
 }
 
 fn fails_if(condition: bool) -> Outcome {
@@ -61,9 +61,9 @@ fn fails_if(condition: bool) -> Outcome {
 fn reconnects_late(schedule: &Schedule) -> bool {
     schedule.0.windows(2).any(|pair| {
         matches!(pair[0].kind, FaultKind::Partition | FaultKind::Isolate)
-            && pair[0].aim == FaultTarget::EtcdFollower
+            && pair[0].target == FaultTarget::EtcdFollower
             && pair[0].seconds >= LONG
-            && pair[1].aim == FaultTarget::EtcdLeader
+            && pair[1].target == FaultTarget::EtcdLeader
     })
 }
 
@@ -87,9 +87,9 @@ fn schedules_are_valid_scenarios_on_every_kind_of_topology() {
 
 #[test]
 fn two_members_are_lost_at_once_only_if_a_quorum_remains() {
-    let hit = |aim, seconds, overlaps| ScheduledFault {
+    let hit = |target, seconds, overlaps| ScheduledFault {
         kind: FaultKind::Kill,
-        aim,
+        target,
         seconds,
         overlaps,
     };
@@ -110,7 +110,7 @@ fn no_fault_is_aimed_at_a_leader_that_an_active_fault_may_have_hit() {
     let aims: Vec<FaultTarget> = pairs
         .iter()
         .filter(overlaps_block)
-        .map(|it| it.0[1].aim)
+        .map(|it| it.0[1].target)
         .collect();
     assert_eq!(aims, [FaultTarget::EtcdFollower; 6]);
 }
@@ -118,8 +118,8 @@ fn no_fault_is_aimed_at_a_leader_that_an_active_fault_may_have_hit() {
 #[test]
 fn a_failure_is_repeated_and_written_as_a_scenario() {
     let exploration = exploration("stacked-3");
-    let tried = search(&exploration, 80, |it, _| fails_if(reconnects_late(it)));
-    let coverage = exploration.coverage(&tried);
+    let trials = search(&exploration, 80, |it, _| fails_if(reconnects_late(it)));
+    let coverage = exploration.coverage(&trials);
     let [finding] = &coverage.findings[..] else {
         panic!("{:#?}", coverage.findings);
     };
@@ -132,27 +132,27 @@ fn a_failure_is_repeated_and_written_as_a_scenario() {
 #[test]
 fn no_fault_is_blamed_for_what_fails_without_one() {
     let exploration = exploration("stacked-3");
-    let tried = search(&exploration, 30, |_, _| fails_if(true));
-    let findings = exploration.coverage(&tried).findings;
+    let trials = search(&exploration, 30, |_, _| fails_if(true));
+    let findings = exploration.coverage(&trials).findings;
     let [finding] = &findings[..] else {
         panic!("{findings:#?}");
     };
     assert_eq!(finding.schedule, "do nothing for 60 s");
-    assert!(tried.len() < 30, "the search went on");
+    assert!(trials.len() < 30, "the search went on");
     load(&finding.scenario);
 
     let is_rare = |run: usize| run.is_multiple_of(4);
-    let tried = search(&exploration, 30, |it, run| {
+    let trials = search(&exploration, 30, |it, run| {
         fails_if(!it.0.is_empty() || is_rare(run))
     });
-    assert_eq!(exploration.coverage(&tried).findings[0].faults, 1);
+    assert_eq!(exploration.coverage(&trials).findings[0].faults, 1);
 }
 
 #[test]
 fn an_accident_is_reported_as_rare_and_the_search_goes_on() {
     let exploration = exploration("stacked-3");
-    let tried = search(&exploration, 12, |_, run| fails_if(run == 0));
-    let coverage = exploration.coverage(&tried);
+    let trials = search(&exploration, 12, |_, run| fails_if(run == 0));
+    let coverage = exploration.coverage(&trials);
     let result = &coverage.findings[0].result;
     assert!(result.contains("1 of 8 runs") && result.contains("too rare"));
     assert_eq!(coverage.pairs - coverage.untried.len(), 5);
@@ -161,25 +161,25 @@ fn an_accident_is_reported_as_rare_and_the_search_goes_on() {
 #[test]
 fn an_accident_does_not_hide_a_real_failure() {
     let exploration = exploration("stacked-3");
-    let hits_leader = |it: &Schedule| it.0.iter().any(|hit| hit.aim == FaultTarget::EtcdLeader);
+    let hits_leader = |it: &Schedule| it.0.iter().any(|hit| hit.target == FaultTarget::EtcdLeader);
     let accident = exploration.singles(SHORT).find(hits_leader).unwrap();
-    let mut tried = vec![Tried {
+    let mut trials = vec![Trial {
         reached: accident.clone(),
         schedule: accident,
         run: String::new(),
         outcome: fails_if(true),
-        why: String::new(),
+        reason: String::new(),
     }];
-    while tried.len() < 80 {
-        let schedule = exploration.next(1, |_| true, &tried).unwrap();
-        tried.push(Tried {
+    while trials.len() < 80 {
+        let schedule = exploration.next(1, |_| true, &trials).unwrap();
+        trials.push(Trial {
             reached: schedule.clone(),
             outcome: fails_if(reconnects_late(&schedule)),
             schedule,
-            ..tried[0].clone()
+            ..trials[0].clone()
         });
     }
-    let findings = exploration.coverage(&tried).findings;
+    let findings = exploration.coverage(&trials).findings;
     let shapes: Vec<_> = findings
         .iter()
         .map(|it| (it.faults, it.failed.len()))
@@ -190,11 +190,11 @@ fn an_accident_does_not_hide_a_real_failure() {
 #[test]
 fn nothing_is_claimed_about_smaller_schedules_that_could_not_run() {
     let exploration = exploration("stacked-3");
-    let tried = search(&exploration, 20, |it, run| match it.0.len() {
+    let trials = search(&exploration, 20, |it, run| match it.0.len() {
         1 if it.0[0].seconds == LONG => Outcome::Broken,
         _ => fails_if(run < 4),
     });
-    let result = &exploration.coverage(&tried).findings[0].result;
+    let result = &exploration.coverage(&trials).findings[0].result;
     assert!(result.contains("could not run"), "{result}");
 }
 
@@ -202,17 +202,17 @@ fn nothing_is_claimed_about_smaller_schedules_that_could_not_run() {
 fn a_scenario_that_was_found_names_the_topology_of_the_command_line() {
     let mut exploration = exploration("stacked-3");
     exploration.topology = Some("stacked-5".to_owned());
-    let tried = search(&exploration, 1, |_, _| fails_if(true));
-    let found = load(&exploration.coverage(&tried).findings[0].scenario);
+    let trials = search(&exploration, 1, |_, _| fails_if(true));
+    let found = load(&exploration.coverage(&trials).findings[0].scenario);
     assert_eq!(found.cluster.name, "stacked-5");
 }
 
 #[test]
 fn broken_runs_cover_nothing_and_end_the_search() {
     let exploration = exploration("stacked-3");
-    let tried = search(&exploration, 100, |_, _| Outcome::Broken);
-    assert_eq!(tried.len(), MOST_BROKEN);
-    let coverage = exploration.coverage(&tried);
+    let trials = search(&exploration, 100, |_, _| Outcome::Broken);
+    assert_eq!(trials.len(), MAX_BROKEN);
+    let coverage = exploration.coverage(&trials);
     assert_eq!(coverage.untried.len(), coverage.pairs);
     assert!(coverage.findings.is_empty());
 }
@@ -248,10 +248,10 @@ fn a_fault_that_came_after_the_failure_is_dropped_at_once() {
     for (begun, faults) in [(second.begun, 2), (summary.run.last_event(), 1)] {
         second.begun = begun;
         summary.faults.splice(1.., [second.clone()]);
-        let tried = [Tried::of(&pair, &summary)];
-        assert_eq!(exploration.coverage(&tried).findings[0].faults, faults);
+        let trials = [Trial::of(&pair, &summary)];
+        assert_eq!(exploration.coverage(&trials).findings[0].faults, faults);
         assert_eq!(
-            exploration.next(1, |_| true, &tried),
+            exploration.next(1, |_| true, &trials),
             Some(pair.up_to(faults))
         );
     }

@@ -44,7 +44,7 @@ fn simulate(
     variants: &Variants,
     most: usize,
     mut run: impl FnMut(usize) -> Summary,
-) -> (Vec<usize>, Answer) {
+) -> (Vec<usize>, VariantComparison) {
     let mut runs = vec![Vec::new(); variants.names.len()];
     let mut turns = Vec::new();
     while turns.len() < most
@@ -53,12 +53,12 @@ fn simulate(
         turns.push(turn);
         runs[turn].push(run(turn));
     }
-    (turns, variants.answer(&borrowed(&runs)))
+    (turns, variants.comparison(&borrowed(&runs)))
 }
 
-fn different(answer: &Answer) -> Vec<&str> {
-    let metrics = answer.metrics.iter();
-    let different = metrics.filter(|it| it.shown() == Significance::Different);
+fn different(comparison: &VariantComparison) -> Vec<&str> {
+    let metrics = comparison.metrics.iter();
+    let different = metrics.filter(|it| it.significance() == Significance::Different);
     different.map(|it| it.name.as_str()).collect()
 }
 
@@ -67,8 +67,8 @@ fn a_shorter_grace_period_is_found_early() {
     let mut random = StdRng::seed_from_u64(1);
     for _ in 0..20 {
         let grace = |turn: usize| run([50.0, 20.0][turn], &mut random);
-        let (turns, answer) = simulate(&variants(None), 40, grace);
-        assert_eq!(different(&answer), ["fault-to-not-ready"]);
+        let (turns, comparison) = simulate(&variants(None), 40, grace);
+        assert_eq!(different(&comparison), ["fault-to-not-ready"]);
         assert!(turns.len() <= 14, "{turns:?}");
     }
 }
@@ -77,8 +77,8 @@ fn a_shorter_grace_period_is_found_early() {
 fn equal_variants_differ_in_less_than_one_of_twenty_batches() {
     let mut random = StdRng::seed_from_u64(2);
     let is_false_alarm = |_: &usize| {
-        let (_, answer) = simulate(&variants(None), 40, |_| run(50.0, &mut random));
-        !different(&answer).is_empty()
+        let (_, comparison) = simulate(&variants(None), 40, |_| run(50.0, &mut random));
+        !different(&comparison).is_empty()
     };
     let false_alarms = (0..100).filter(is_false_alarm).count();
     assert!(false_alarms < 5, "{false_alarms}");
@@ -87,10 +87,10 @@ fn equal_variants_differ_in_less_than_one_of_twenty_batches() {
 #[test]
 fn variants_take_turns_in_both_orders() {
     let mut random = StdRng::seed_from_u64(3);
-    let (turns, answer) = simulate(&variants(Some(3)), 40, |_| run(50.0, &mut random));
+    let (turns, comparison) = simulate(&variants(Some(3)), 40, |_| run(50.0, &mut random));
     assert_eq!(turns, [0, 1, 1, 0, 0, 1]);
-    assert!(answer.conclusion[0].contains("only 3"), "{answer:?}");
-    assert_eq!(answer.differences, ["20s has the same settings as 50s"]);
+    assert!(comparison.conclusion[0].contains("only 3"), "{comparison:?}");
+    assert_eq!(comparison.differences, ["20s has the same settings as 50s"]);
 }
 
 #[test]
@@ -103,9 +103,9 @@ fn a_variant_that_fails_is_an_answer_and_one_that_is_broken_is_none() {
         })
     };
     assert_eq!(different(&with(Verdict::Failed).1), ["failed-runs"]);
-    let (turns, answer) = with(Verdict::Broken);
+    let (turns, comparison) = with(Verdict::Broken);
     assert_eq!(turns, [0, 1, 1, 1]);
-    assert!(different(&answer).is_empty());
+    assert!(different(&comparison).is_empty());
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_few_failures_are_not_called_negligible_and_failures_alone_compare_nothing()
     let mut random = StdRng::seed_from_u64(5);
     let mut with = |fails: &dyn Fn(usize, usize) -> bool| {
         let mut number = 0;
-        let (turns, answer) = simulate(&variants(None), 20, |turn| {
+        let (turns, comparison) = simulate(&variants(None), 20, |turn| {
             number += 1;
             let mut run = run(50.0, &mut random);
             if fails(turn, number) {
@@ -121,7 +121,7 @@ fn a_few_failures_are_not_called_negligible_and_failures_alone_compare_nothing()
             }
             run
         });
-        (turns.len(), answer.conclusion.concat())
+        (turns.len(), comparison.conclusion.concat())
     };
     let (_, rarely) = with(&|turn, number| turn == 1 && number < 4);
     assert!(rarely.contains("More runs might show one"), "{rarely}");
@@ -132,13 +132,13 @@ fn a_few_failures_are_not_called_negligible_and_failures_alone_compare_nothing()
 #[test]
 fn a_node_that_is_not_ready_in_one_variant_only_is_a_difference() {
     let mut random = StdRng::seed_from_u64(6);
-    let (_, answer) = simulate(&variants(None), 40, |turn| {
+    let (_, comparison) = simulate(&variants(None), 40, |turn| {
         let mut run = run(20.0, &mut random);
         run.metrics
             .retain(|it| turn == 1 || it.name != MetricName::FaultToNotReady);
         run
     });
-    assert_eq!(different(&answer), ["not-ready-runs"]);
+    assert_eq!(different(&comparison), ["not-ready-runs"]);
 }
 
 #[test]

@@ -3,9 +3,9 @@
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use quorate_batch::{Page, store};
+use quorate_batch::{Report, store};
 use quorate_model::problem::Problem;
-use quorate_reports::report::html::PAGE;
+use quorate_reports::report::html::HTML_FILE;
 
 use super::Format;
 use crate::Exit;
@@ -18,29 +18,29 @@ pub(super) fn show(parts: &[String], format: Format, out: Option<&Path>) -> Exit
     let resolved = std::fs::create_dir_all(base).and_then(|()| base.canonicalize());
     let base = resolved.map_err(|error| format!("cannot create {}: {error}", base.display()))?;
     let results = quorate_batch::merge(&directories)?;
-    let page = Page::of(&results, &base);
+    let report = Report::of(&results, &base);
     let mut written = match &directories[..] {
         [directory] if store::all().contains(directory) => Some(directory.as_path()),
         _ => None,
     };
     if let Some(out) = out {
-        page.write(out)?;
+        report.write(out)?;
         written = Some(out);
     }
     crate::print_text(&match format {
         Format::Text => {
-            let lines = page.lines(written).join("\n");
-            let file = written.map(|it| format!("\n\nthe page: {}", it.join(PAGE).display()));
+            let lines = report.lines(written).join("\n");
+            let file = written.map(|it| format!("\n\nreport: {}", it.join(HTML_FILE).display()));
             lines + &file.unwrap_or_default() + "\n"
         }
-        Format::Markdown => results.markdown(Some(page.markdown()))?,
-        Format::Json => page.json()?,
+        Format::Markdown => results.markdown(Some(report.markdown()))?,
+        Format::Json => report.json()?,
         Format::Junit => {
             let mut xml = Vec::new();
             results.junit(&mut xml)?;
             String::from_utf8(xml)?
         }
-        Format::Html => page.html()?,
+        Format::Html => report.html()?,
     })
 }
 

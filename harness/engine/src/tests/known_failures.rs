@@ -12,11 +12,11 @@ const FALSE: &str = "expect: { node: master1, is: not-ready, within: 1m }";
 
 /// Asserts the verdict of a scenario, and what it counts as. The API is down from 5 s to 15 s.
 #[track_caller]
-fn assert_result(text: &str, verdict: Verdict, counts_as: Verdict) {
+fn assert_result(text: &str, verdict: Verdict, effective_verdict: Verdict) {
     let summary = play(&scenario(text).unwrap(), &[(5.0..15.0, ApiDown)]);
     assert_eq!(
-        (summary.verdict, summary.counts_as()),
-        (verdict, counts_as),
+        (summary.verdict, summary.effective_verdict()),
+        (verdict, effective_verdict),
         "{text}\n{}",
         summary.reason
     );
@@ -24,7 +24,7 @@ fn assert_result(text: &str, verdict: Verdict, counts_as: Verdict) {
 
 #[test]
 fn a_step_must_fail_and_no_other() {
-    for (steps, verdict, counts_as) in [
+    for (steps, verdict, effective_verdict) in [
         (
             format!("{{ {TRUE} }}, {{ {FALSE}, {LINK} }}"),
             Failed,
@@ -42,7 +42,7 @@ fn a_step_must_fail_and_no_other() {
             Failed,
         ),
     ] {
-        assert_result(&format!("steps: [{steps}]"), verdict, counts_as);
+        assert_result(&format!("steps: [{steps}]"), verdict, effective_verdict);
     }
 }
 
@@ -51,7 +51,7 @@ fn an_invariant_must_be_violated_and_no_other() {
     let outage = |limit| format!("api: {{ outage-below: {limit} }}");
     let errors = "api: { error-rate-below: 1% }";
     let more_errors = "api: { error-rate-below: 2% }";
-    for (always, verdict, counts_as) in [
+    for (always, verdict, effective_verdict) in [
         (format!("{{ {}, {LINK} }}", outage("5s")), Failed, Passed),
         (format!("{{ {}, {LINK} }}", outage("1m")), Passed, Failed),
         (format!("{{ {errors}, {LINK} }}"), Failed, Passed),
@@ -72,7 +72,7 @@ fn an_invariant_must_be_violated_and_no_other() {
         ),
     ] {
         let text = format!("always: [{always}]\nsteps: [{{ hold: 30s }}]");
-        assert_result(&text, verdict, counts_as);
+        assert_result(&text, verdict, effective_verdict);
     }
 }
 
@@ -95,7 +95,7 @@ fn an_invariant_that_nobody_could_judge_has_not_shown_the_bug() {
 fn a_broken_run_stays_broken() {
     let text = format!("steps: [{{ hold: {{ nodes: ready, for: 1m }}, {LINK} }}]");
     let summary = play(&scenario(&text).unwrap(), &[(15.0..f64::MAX, Silent)]);
-    assert_eq!(summary.counts_as(), Broken);
+    assert_eq!(summary.effective_verdict(), Broken);
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_known_failure_counts_only_if_the_writes_are_seen_to_be_there() {
         for trouble in [WriteLost, WritesUnlisted] {
             let timeline = [(5.0..15.0, ApiDown), (9.0..f64::MAX, trouble)];
             let summary = play(&scenario(&text).unwrap(), &timeline);
-            assert_eq!(summary.counts_as(), Failed, "{text} {trouble:?}");
+            assert_eq!(summary.effective_verdict(), Failed, "{text} {trouble:?}");
         }
     }
 }

@@ -123,13 +123,13 @@ fn assert_verdict<T>(
 
 #[test]
 fn a_step_can_be_a_known_failure() {
-    for (check, verdict, counts_as) in [
+    for (check, verdict, effective_verdict) in [
         (Check::node_not_ready("master1"), Failed, Passed),
         (Check::node_ready("master1"), Passed, Failed),
     ] {
         let step = Written::expect(check, MINUTE).known_failure("https://example.com/1");
         let summary = assert_verdict(async |test| test.take(step).await, &[], verdict, "");
-        assert_eq!(summary.counts_as(), counts_as);
+        assert_eq!(summary.effective_verdict(), effective_verdict);
     }
 }
 

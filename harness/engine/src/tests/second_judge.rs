@@ -105,7 +105,7 @@ fn review(case: &Case, scenario: &Scenario) -> Review {
             .disagreements
             .extend(real.iter().map(|it| format!("on a real clock: {it}")));
     }
-    let code = Summary::of(&events).counts_as().exit_code();
+    let code = Summary::of(&events).effective_verdict().exit_code();
     if review.exit_code.is_some_and(|it| it != code) {
         review
             .disagreements
@@ -179,7 +179,7 @@ fn assert_relation(
 }
 
 fn is_same(before: &Summary, after: &Summary) -> bool {
-    (before.verdict, before.counts_as()) == (after.verdict, after.counts_as())
+    (before.verdict, before.effective_verdict()) == (after.verdict, after.effective_verdict())
 }
 
 fn is_no_better(before: &Summary, after: &Summary) -> bool {

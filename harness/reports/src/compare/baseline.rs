@@ -150,7 +150,7 @@ impl Baseline {
 
     /// Copies the limits of another baseline.
     #[must_use]
-    pub fn with_bounds_of(mut self, other: &Self) -> Self {
+    pub fn with_tolerances_of(mut self, other: &Self) -> Self {
         for (id, entry) in &mut self.metrics {
             if let Some(bounds) = other.metrics.get(id) {
                 entry.worse = bounds.worse;
@@ -240,7 +240,7 @@ mod tests {
             at_least: 9.0,
         };
         old.metrics[0].worse = WorseDirection::Lower;
-        let new = testing::baseline(&[1.0, 2.0], 2).with_bounds_of(&old);
+        let new = testing::baseline(&[1.0, 2.0], 2).with_tolerances_of(&old);
         assert_eq!(
             (new.metrics[0].allow, new.metrics[0].worse),
             (old.metrics[0].allow, WorseDirection::Lower)

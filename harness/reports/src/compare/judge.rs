@@ -58,7 +58,7 @@ pub fn check_scenarios(before: &str, after: &str) -> Result<(), String> {
 }
 
 /// How often to run a scenario, so that a comparison with this baseline can find a regression.
-pub fn runs_for(baseline: &Baseline) -> Result<usize, Problem> {
+pub fn default_run_count(baseline: &Baseline) -> Result<usize, Problem> {
     let earlier = baseline.runs.len();
     needed(earlier).filter(|needed| *needed <= MAX_DEFAULT_RUNS).ok_or_else(|| {
         Problem::new(
@@ -79,7 +79,7 @@ pub fn require_enough(baseline: &Baseline, count: usize) -> Result<usize, Proble
             format!("write `-n {needed}`, or create the baseline from more runs"),
         )),
         Some(_) => Ok(count),
-        None => runs_for(baseline),
+        None => default_run_count(baseline),
     }
 }
 

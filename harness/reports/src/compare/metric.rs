@@ -113,7 +113,7 @@ const GAP: Rule = Rule::higher_is_worse(Unit::Seconds, 50.0, 5.0);
 /// The metrics of a run, to compare it with runs of another length. Instead of their share, they
 /// have the number of failed requests: a run that ends sooner has fewer that succeed. They also
 /// have the requests that failed at each application, and the writes that it lost.
-pub fn whatever_the_length(summary: &Summary) -> IndexMap<String, BaselineEntry> {
+pub fn length_independent(summary: &Summary) -> IndexMap<String, BaselineEntry> {
     let mut metrics = of(summary);
     let failed = Rule::higher_is_worse(Unit::Times, 25.0, 4.0);
     let lost = Rule::higher_is_worse(Unit::Times, 25.0, 0.0);
@@ -240,7 +240,7 @@ mod tests {
         summary
             .applications
             .push(serde_json::from_value(db).unwrap());
-        let metrics = whatever_the_length(&summary);
+        let metrics = length_independent(&summary);
         assert_eq!(metrics["db.lost-writes"].samples.0, [Some(2.0)]);
         let failed = &metrics["http://master1:30081/.failed-requests"];
         assert!(failed.samples.0[0] > Some(20.0), "{failed:?}");

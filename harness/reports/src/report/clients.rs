@@ -15,7 +15,7 @@ use super::formatting::outage;
 const LONGER: Duration = Duration::from_secs(2);
 
 /// One line for each client of the API or of an application.
-pub fn felt(summary: &Summary) -> Vec<String> {
+pub fn client_results(summary: &Summary) -> Vec<String> {
     let Some(api) = &summary.api else {
         return Vec::new();
     };

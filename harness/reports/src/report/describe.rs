@@ -43,7 +43,7 @@ pub(super) struct EventLine {
 }
 
 /// All events that are worth a line, in order of time.
-pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<EventLine> {
+pub(super) fn event_lines(events: &[Event], summary: &Summary) -> Vec<EventLine> {
     let mut describer = Describer {
         members: History::of(events).members,
         ..Describer::default()
@@ -56,7 +56,7 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<EventLine> {
         Some(EventLine {
             at: event.began(),
             class: class(&event.what),
-            text: describer.news(event)?,
+            text: describer.describe_change(event)?,
         })
     };
     let mut lines: Vec<EventLine> = lasting.filter_map(line).collect();
@@ -101,7 +101,7 @@ pub(super) fn story(events: &[Event], summary: &Summary) -> Vec<EventLine> {
 
 /// All faults, problems and notes of a run, and the last events before it failed.
 pub(super) fn highlights(events: &[Event], summary: &Summary) -> Vec<EventLine> {
-    let mut lines = story(events, summary);
+    let mut lines = event_lines(events, summary);
     lines.retain(|line| !line.class.starts_with("step"));
     let failure = summary.failure.as_ref().map_or(0, |failure| {
         lines.partition_point(|line| line.at <= failure.at)
@@ -132,7 +132,7 @@ fn class(what: &EventKind) -> &'static str {
 
 impl Describer {
     /// Describes an event, unless it repeats what was last reported about its subject.
-    pub(super) fn news(&mut self, event: &Event) -> Option<String> {
+    pub(super) fn describe_change(&mut self, event: &Event) -> Option<String> {
         let what = &event.what;
         if let EventKind::Etcd(Etcd {
             machine,
@@ -406,7 +406,7 @@ mod tests {
 
     fn described(log: LogBuilder) -> Vec<String> {
         let events = log.finish();
-        texts(story(&events, &Summary::of(&events)))
+        texts(event_lines(&events, &Summary::of(&events)))
     }
 
     #[test]

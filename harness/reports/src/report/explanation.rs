@@ -121,10 +121,10 @@ fn measurements(summary: &Summary) -> Vec<Line> {
         let is_news = summary.verdict == Verdict::Passed
             || always.result.outcome == InvariantOutcome::Violated && decisive != Some(index);
         if is_news {
-            lines.push((always.label(), always.sentence()));
+            lines.push((always.label(), always.describe()));
         }
     }
-    lines.extend(labelled("measured", clients::felt(summary)));
+    lines.extend(labelled("measured", clients::client_results(summary)));
     lines
 }
 

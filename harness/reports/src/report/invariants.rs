@@ -16,7 +16,7 @@ impl Always {
     }
 
     /// What must hold, its number, and all that did not count.
-    pub(super) fn sentence(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let result = &self.result;
         let mut parts = Vec::from_iter(result.measurement.as_ref().map(ToString::to_string));
         if parts.is_empty() || result.outcome == InvariantOutcome::NotJudged {
@@ -60,7 +60,7 @@ impl Summary {
     pub(super) fn results(&self) -> Vec<String> {
         self.always
             .iter()
-            .map(|it| format!("{}: {}", it.label(), it.sentence()))
+            .map(|it| format!("{}: {}", it.label(), it.describe()))
             .collect()
     }
 

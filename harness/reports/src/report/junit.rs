@@ -27,7 +27,7 @@ pub fn write_batch(
     let mut report = Report::new("quorate");
     report.add_test_suites(
         runs.iter()
-            .map(|(summary, evidence)| suite(summary, evidence)),
+            .map(|(summary, artifacts)| suite(summary, artifacts)),
     );
     let mut rest = TestSuite::new("not run");
     rest.add_test_cases(
@@ -48,15 +48,15 @@ pub fn write_batch(
     report.serialize(to)
 }
 
-fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
+fn suite(summary: &Summary, artifacts: &Path) -> TestSuite {
     let run = &summary.run;
     let mut suite = TestSuite::new(run.scenario.clone());
     suite.set_time(run.duration);
-    let directory = evidence.display().to_string();
+    let directory = artifacts.display().to_string();
     suite.add_properties([
         ("run", run.id.as_str()),
         ("verdict", summary.verdict.as_str()),
-        ("evidence", &directory),
+        ("artifacts", &directory),
     ]);
     if !summary.always.is_empty() {
         suite.set_system_out(summary.results().join("\n"));
@@ -71,7 +71,7 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
         let status = match step.outcome {
             Outcome::Passed => TestCaseStatus::success(),
             Outcome::NotReached => TestCaseStatus::skipped(),
-            _ => failure(summary, evidence),
+            _ => failure(summary, artifacts),
         };
         add(
             &label(Some(step.step), None, &step.title),
@@ -84,7 +84,7 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
     if (summary.verdict != Verdict::Passed || summary.known_failure.is_some())
         && summary.steps.iter().all(is_fine)
     {
-        add("the run", failure(summary, evidence), None);
+        add("the run", failure(summary, artifacts), None);
     }
     for comparison in &summary.comparisons {
         let mut status = TestCaseStatus::success();
@@ -100,18 +100,18 @@ fn suite(summary: &Summary, evidence: &Path) -> TestSuite {
 }
 
 /// The status of the test case in which a run stopped.
-fn failure(summary: &Summary, evidence: &Path) -> TestCaseStatus {
+fn failure(summary: &Summary, artifacts: &Path) -> TestCaseStatus {
     // Some CI systems only show this text, so it contains everything. Colors are removed.
-    let text = verdict(summary, Some(evidence), None).join("\n");
+    let text = verdict(summary, Some(artifacts), None).join("\n");
     // JUnit has no status for an expected failure. pytest reports it as skipped, too.
-    let mut status = match summary.counts_as() {
+    let mut status = match summary.effective_verdict() {
         Verdict::Passed => TestCaseStatus::skipped(),
         Verdict::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
         _ => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
     let message = match &summary.failure {
-        _ if summary.counts_as() != summary.verdict => {
-            format!("{}: {}", summary.headline(), summary.counts_because())
+        _ if summary.effective_verdict() != summary.verdict => {
+            format!("{}: {}", summary.headline(), summary.effective_reason())
         }
         Some(failure) => failure.instead.clone(),
         None => summary.reason.clone(),

@@ -102,7 +102,7 @@ impl KnownFailure {
 
 impl Summary {
     /// The verdict that the exit code and the result of a test follow.
-    pub fn counts_as(&self) -> Verdict {
+    pub fn effective_verdict(&self) -> Verdict {
         match self.reproduction() {
             Some(Reproduction::Reproduced) => Verdict::Passed,
             Some(Reproduction::Gone) => Verdict::Failed,
@@ -112,7 +112,7 @@ impl Summary {
 
     /// The result in a word or two: the verdict, unless the run counts as something else.
     pub fn headline(&self) -> &'static str {
-        match (self.verdict, self.counts_as()) {
+        match (self.verdict, self.effective_verdict()) {
             (Verdict::Failed, Verdict::Passed) => "known failure",
             (Verdict::Passed, Verdict::Failed) => "unexpected pass",
             (verdict, _) => verdict.as_str(),
@@ -120,9 +120,9 @@ impl Summary {
     }
 
     /// Why the run counts as it does.
-    pub fn counts_because(&self) -> String {
+    pub fn effective_reason(&self) -> String {
         match &self.known_failure {
-            Some(known) if self.counts_as() != self.verdict => known.explanation(),
+            Some(known) if self.effective_verdict() != self.verdict => known.explanation(),
             _ => self.reason.clone(),
         }
     }
@@ -219,6 +219,6 @@ mod tests {
             _ => None,
         });
         *last.unwrap() = Verdict::Broken;
-        assert_eq!(Summary::of(&events).counts_as(), Verdict::Failed);
+        assert_eq!(Summary::of(&events).effective_verdict(), Verdict::Failed);
     }
 }

@@ -16,7 +16,7 @@ use quorate_model::Moment;
 use quorate_model::history::{Log, StepClock};
 use quorate_model::problem::Problem;
 
-use super::describe::story;
+use super::describe::event_lines;
 use crate::report::Summary;
 
 /// A line of a log.
@@ -101,7 +101,7 @@ pub fn read(
     if machine.is_empty() || !files.is_dir() {
         return Err(no_logs(&machines, machine).into());
     }
-    let events = story(&log.events, &Summary::of(&log.events))
+    let events = event_lines(&log.events, &Summary::of(&log.events))
         .into_iter()
         .filter(|line| window.contains(&line.at));
     let mut lines: Vec<Line> = events

@@ -10,10 +10,10 @@ use super::table::block;
 use super::text::details;
 use crate::report::Summary;
 
-/// The report of a run. `evidence` is its directory.
-pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
+/// The report of a run. `artifacts` is its directory.
+pub fn markdown(log: &Log, artifacts: Option<&Path>) -> String {
     let summary = Summary::of(&log.events);
-    let sign = match summary.counts_as() {
+    let sign = match summary.effective_verdict() {
         Verdict::Passed => "✅",
         Verdict::Failed => "❌",
         Verdict::Broken => "⚠️",
@@ -27,7 +27,7 @@ pub fn markdown(log: &Log, evidence: Option<&Path>) -> String {
     let explained = explanation(&summary)
         .into_iter()
         .map(|(label, text)| (label, escape(&text)));
-    let next = next_steps(&summary, evidence).into_iter();
+    let next = next_steps(&summary, artifacts).into_iter();
     let next = next.map(|(label, text)| (label, format!("`{}`", text.replace('`', "'"))));
     text.extend(
         explained

@@ -18,7 +18,7 @@ pub mod logs;
 pub mod markdown;
 pub mod metrics;
 pub(crate) mod observed;
-pub mod paint;
+pub mod style;
 mod pressure;
 pub mod regression;
 pub(crate) mod requests;

@@ -10,7 +10,7 @@ use super::summary::Summary;
 use super::formatting::{label, outage};
 
 /// The run itself: a name and a value in each row.
-pub(super) fn about(summary: &Summary) -> Vec<[String; 2]> {
+pub(super) fn run_info(summary: &Summary) -> Vec<[String; 2]> {
     let run = &summary.run;
     let mut rows = vec![
         ["run".to_owned(), run.id.clone()],

@@ -219,7 +219,7 @@ impl Summary {
     }
 
     /// Why the run did not pass, in one line. Empty if it passed.
-    pub fn why(&self) -> &str {
+    pub fn failure_reason(&self) -> &str {
         self.failure
             .as_ref()
             .map_or("", |failure| first_line(&failure.instead))

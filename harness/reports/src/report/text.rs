@@ -9,15 +9,15 @@ use quorate_model::text::time;
 
 use super::describe::highlights;
 use super::explanation::{details as text_sections, explanation, next_steps};
-use super::rows::{about, metrics};
+use super::rows::{run_info, metrics};
 use super::table::aligned;
-use super::{Summary, paint};
+use super::{Summary, style};
 
-/// The whole report of a run, with colors. `evidence` is its directory. Lines longer than `width` are
+/// The whole report of a run, with colors. `artifacts` is its directory. Lines longer than `width` are
 /// wrapped or cut.
-pub fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<String> {
+pub fn report(log: &Log, artifacts: Option<&Path>, width: Option<usize>) -> Vec<String> {
     let summary = Summary::of(&log.events);
-    let mut lines = verdict(&summary, evidence, width);
+    let mut lines = verdict(&summary, artifacts, width);
     let cut = |line: String| truncate_str(&line, width.unwrap_or(usize::MAX), "…").into_owned();
     lines.extend(details(&log.events, &summary).into_iter().map(cut));
     lines
@@ -26,10 +26,10 @@ pub fn report(log: &Log, evidence: Option<&Path>, width: Option<usize>) -> Vec<S
 /// The verdict, its explanation, and what to do next.
 pub(super) fn verdict(
     summary: &Summary,
-    evidence: Option<&Path>,
+    artifacts: Option<&Path>,
     width: Option<usize>,
 ) -> Vec<String> {
-    let name = paint::verdict(summary.counts_as().into(), summary.headline());
+    let name = style::verdict(summary.effective_verdict().into(), summary.headline());
     let mut lines = vec![format!(
         "{name}  {} in {}",
         summary.run.scenario,
@@ -40,7 +40,7 @@ pub(super) fn verdict(
     }
     // Commands and paths are never wrapped, so that they can be copied.
     lines.extend(
-        next_steps(summary, evidence)
+        next_steps(summary, artifacts)
             .into_iter()
             .map(|(name, text)| label(name) + &text),
     );
@@ -62,7 +62,7 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
             .start
             .map_or_else(String::new, |at| summary.clock().show(at));
         [
-            paint::mark(step.outcome),
+            style::symbol(step.outcome),
             (step.step + 1).to_string(),
             start,
             took,
@@ -74,11 +74,11 @@ pub(super) fn details(events: &[Event], summary: &Summary) -> Vec<String> {
         ("Main events", aligned(events)),
         ("Steps", aligned(steps)),
         ("Metrics", aligned(metrics(summary))),
-        ("Run", aligned(about(summary))),
+        ("Run", aligned(run_info(summary))),
     ]);
     let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
     let lines = sections
-        .flat_map(|(title, lines)| [String::new(), paint::bold(title)].into_iter().chain(lines));
+        .flat_map(|(title, lines)| [String::new(), style::bold(title)].into_iter().chain(lines));
     lines
         .map(|line| line.lines().next().unwrap_or_default().to_owned())
         .collect()

@@ -86,12 +86,12 @@ fn results(events: &[Event]) -> Value {
         )
     });
     json!({
-        "verdict": summary.counts_as(),
+        "verdict": summary.effective_verdict(),
         "failure": failure,
         "invariants": Vec::from_iter(invariants),
         "weaknesses": kinds(&summary.weaknesses),
         "stops": summary.stops,
-        "metrics": metric::whatever_the_length(&summary),
+        "metrics": metric::length_independent(&summary),
     })
 }
 

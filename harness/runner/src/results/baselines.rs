@@ -63,7 +63,7 @@ impl Baselines {
             wanted,
         ) {
             (None, wanted) => Ok(wanted.unwrap_or(1)),
-            (Some((_, baseline)), None) => judge::runs_for(baseline),
+            (Some((_, baseline)), None) => judge::default_run_count(baseline),
             (Some((_, baseline)), Some(wanted)) => judge::require_enough(baseline, wanted),
         }
     }

@@ -38,12 +38,12 @@ impl Conclusion {
         // Of equally bad runs, this picks the first.
         let worst = runs
             .into_iter()
-            .min_by_key(|run| Reverse(run.summary.counts_as().exit_code()));
+            .min_by_key(|run| Reverse(run.summary.effective_verdict().exit_code()));
         let mismatches = Vec::from_iter(comparisons.iter().filter_map(Comparison::mismatch));
         match worst {
-            Some(run) if run.summary.counts_as() != Verdict::Passed => Self::NotPassed {
-                verdict: run.summary.counts_as(),
-                reason: run.summary.counts_because(),
+            Some(run) if run.summary.effective_verdict() != Verdict::Passed => Self::NotPassed {
+                verdict: run.summary.effective_verdict(),
+                reason: run.summary.effective_reason(),
                 directory: run.directory.clone(),
             },
             _ if comparisons.iter().any(Comparison::regressed) => Self::Regressed,

@@ -12,7 +12,7 @@ pub use conclusion::{Conclusion, REGRESSED};
 use futures::FutureExt;
 use quorate_model::history::log;
 use quorate_model::record::EVENTS;
-use quorate_reports::report::html::PAGE;
+use quorate_reports::report::html::HTML_FILE;
 use quorate_reports::report::terminal::Terminal;
 use quorate_reports::report::{Summary, html, json, markdown};
 
@@ -72,7 +72,7 @@ impl Finished {
         let log = log::read(&directory.join(EVENTS))?;
         let summary = Summary::of(&log.events);
         json::write(&summary, std::fs::File::create(directory.join("report.json"))?)?;
-        std::fs::write(directory.join(PAGE), html::html(&log)?)?;
+        std::fs::write(directory.join(HTML_FILE), html::html(&log)?)?;
         Ok(Self {
             directory: directory.to_owned(),
             summary,

@@ -128,7 +128,7 @@ fn the_default_number_of_runs_is_the_smallest_that_detects_a_regression() {
     for earlier in [3, 4, 5, 7, 10, 49] {
         let mut noise = Noise::new(1);
         let before = of(&noise.rows(earlier, IDS.len(), 1.0), 1);
-        let runs = runs_for(&before).unwrap();
+        let runs = default_run_count(&before).unwrap();
         let mut regressed = |runs, factor| {
             compare(&before, None, &of(&noise.rows(runs, IDS.len(), factor), 2))
                 .unwrap()

@@ -27,14 +27,14 @@ use serde::Serialize;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::describe::story;
+use super::describe::event_lines;
 use super::explanation::{details, explanation, next_steps};
-use super::rows::{about, metrics};
+use super::rows::{run_info, metrics};
 use super::formatting::{moment, wall};
 use crate::report::Summary;
 
 /// The page, in the directory of a run or a batch.
-pub const PAGE: &str = "report.html";
+pub const HTML_FILE: &str = "report.html";
 
 /// Longer lists of events omit changes that Quorate only observed.
 const MAX_LINES: usize = 1500;
@@ -54,9 +54,9 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         Some(EventKind::RunStarted { text, .. }) => text.as_str(),
         _ => "",
     };
-    let mut story = story(&log.events, &summary);
-    let complete = story.len() <= MAX_LINES;
-    story.retain(|line| complete || !line.class.is_empty());
+    let mut event_lines = event_lines(&log.events, &summary);
+    let complete = event_lines.len() <= MAX_LINES;
+    event_lines.retain(|line| complete || !line.class.is_empty());
     let faults = timeline::clipped(timeline::faults(&history, end), &axis);
     let outages = summary.api.iter();
     let outages: Vec<_> = outages
@@ -69,11 +69,11 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
     let variables = context! {
         summary => value(&summary),
         headline => summary.headline(),
-        counts_as => summary.counts_as().as_str(),
+        effective_verdict => summary.effective_verdict().as_str(),
         explanation => value(&explanation(&summary)),
         // The page may be read somewhere else, so it names no directories.
         next_steps => value(&next_steps(&summary, None)),
-        about => value(&about(&summary)),
+        run_info => value(&run_info(&summary)),
         metrics => value(&metrics(&summary)),
         details => value(&details(&summary)),
         end => value(&end),
@@ -85,7 +85,7 @@ pub fn html(log: &Log) -> Result<String, minijinja::Error> {
         outages => value(&outages),
         lanes => value(&timeline::lanes(&log.events, &history, &axis)),
         scenario => value(&scenario.lines().collect::<Vec<_>>()),
-        story => value(&story),
+        event_lines => value(&event_lines),
         complete,
         event_log => "events.jsonl",
         files => value(&files::files(&log.events)),

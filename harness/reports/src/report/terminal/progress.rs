@@ -11,12 +11,12 @@ use quorate_model::history::StepClock;
 use quorate_model::text::time;
 
 use crate::report::describe::Describer;
-use crate::report::paint::{bold, dim, mark};
+use crate::report::style::{bold, dim, symbol};
 use crate::report::formatting::{first_line, label, phase};
 
 /// Without a terminal, work that takes longer than this is announced, and then again when its
 /// progress changes.
-const PATIENCE: Duration = Duration::from_secs(10);
+const ANNOUNCE_AFTER: Duration = Duration::from_secs(10);
 /// Passed work that took less than this is only shown if it is a step.
 const SHORT: Duration = Duration::from_millis(500);
 
@@ -81,7 +81,7 @@ impl Progress {
 
     pub(super) fn event(&mut self, event: &Event, out: &mut dyn Write) -> Result<()> {
         self.clock.apply(event);
-        let text = self.describer.news(event);
+        let text = self.describer.describe_change(event);
         let line = match &event.what {
             EventKind::RunStarted {
                 run,
@@ -171,7 +171,7 @@ impl Progress {
         let mut due = Vec::new();
         for span in self.running.values_mut() {
             let (at, message) = &span.announced;
-            if now - *at >= PATIENCE && message.as_ref() != Some(&span.message) {
+            if now - *at >= ANNOUNCE_AFTER && message.as_ref() != Some(&span.message) {
                 span.announced = (now, Some(span.message.clone()));
                 let separator = if span.message.is_empty() { "" } else { ": " };
                 due.push(format!("… {}{separator}{}", span.name, span.message));
@@ -228,7 +228,7 @@ impl Progress {
         (matters || self.verbose).then(|| {
             format!(
                 "{} {word}{} ({}){message}",
-                mark(verdict.into()),
+                symbol(verdict.into()),
                 span.name,
                 time(took)
             )

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Batch;
 use super::strategy::{Context, RunSpec, Strategy, fingerprint};
-use crate::plan::{Goal, Partition, Plan, Task, by_variant};
+use crate::plan::{BatchKind, Partition, Plan, Task, by_variant};
 use crate::variants::Variants;
 
 /// The time limit of a comparison without a fixed number of runs.
@@ -26,25 +26,25 @@ impl Batch {
             count,
         };
         let plan = Plan {
-            goal: Goal::Variants(variants.clone()),
+            kind: BatchKind::Variants(variants.clone()),
             partition,
             fingerprint: fingerprint(&specs),
             skipped: Vec::new(),
         };
         Self::new(
             plan,
-            Turns { variants, specs },
+            Comparison { variants, specs },
             count.is_none().then_some(TIME_LIMIT),
         )
     }
 }
 
-struct Turns {
+struct Comparison {
     variants: Variants,
     specs: Vec<RunSpec>,
 }
 
-impl Strategy for Turns {
+impl Strategy for Comparison {
     fn specs(&self) -> Vec<&RunSpec> {
         self.specs.iter().collect()
     }

@@ -1,4 +1,4 @@
-//! The page of a batch. [`Page`] has all of its content, and the submodules write that as text,
+//! The page of a batch. [`Report`] has all of its content, and the submodules write that as text,
 //! Markdown and HTML.
 
 mod html;
@@ -14,12 +14,12 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::explore::Coverage;
-use super::plan::{CompletedTask, Goal, Plan, Task, by_variant, tried};
+use super::plan::{CompletedTask, BatchKind, Plan, Task, by_variant, trials};
 use super::results::Results;
-use super::variants::Answer;
+use super::variants::VariantComparison;
 use super::weakness;
 use super::weakness::Weakness;
-use quorate_reports::report::html::PAGE;
+use quorate_reports::report::html::HTML_FILE;
 use quorate_reports::report::{Summary, clients};
 
 /// The version of the format. It changes if readers of the old version would misread the new one.
@@ -30,13 +30,13 @@ const FOUND: &str = "found";
 /// What a batch of runs shows.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub struct Page {
+pub struct Report {
     /// `quorate-batch/1`.
     pub schema: &'static str,
     /// The question that it answers.
-    pub question: String,
+    pub title: String,
     /// How many runs had which result.
-    pub tally: String,
+    pub totals: String,
     /// The clusters that were tested, each with its version of Kubernetes if that is known.
     pub clusters: Vec<String>,
     /// What the runs do not cover.
@@ -44,7 +44,7 @@ pub struct Page {
     /// What to fix, the most urgent first. Absent for variants and explorations.
     pub weaknesses: Option<Vec<Weakness>>,
     /// The comparison of variants.
-    pub answer: Option<Answer>,
+    pub comparison: Option<VariantComparison>,
     /// What an exploration has tried and found.
     pub coverage: Option<Coverage>,
     /// The runs: failed ones first, then broken ones, then the rest.
@@ -64,14 +64,14 @@ pub struct Row {
     /// Its result in a word or two.
     pub result: &'static str,
     /// Why it did not pass. Empty if it passed.
-    pub why: String,
+    pub reason: String,
     /// The path of its report, relative to the page.
     pub link: String,
     /// The outages and errors of its clients, one sentence each.
     pub clients: Vec<String>,
 }
 
-impl Page {
+impl Report {
     /// Computes the report. `base` is the absolute path of the directory that links start from.
     pub fn of(results: &Results, base: &Path) -> Self {
         let plan = &quorate_model::secret::masked(&results.plan);
@@ -83,32 +83,32 @@ impl Page {
             rank.unwrap_or(usize::MAX)
         });
         let runs: Vec<&Summary> = done.iter().map(|it| &it.run.summary).collect();
-        let mut page = Self {
+        let mut report = Self {
             schema: SCHEMA,
-            question: String::new(),
-            tally: tally(&runs),
+            title: String::new(),
+            totals: totals(&runs),
             clusters: clusters(&runs),
             notes: notes(results, &plan.skipped),
             weaknesses: None,
-            answer: None,
+            comparison: None,
             coverage: None,
             rows,
         };
-        match &plan.goal {
-            Goal::List(_) => {
-                page.question = "What should I fix first?".to_owned();
-                page.weaknesses = Some(weakness::ranked(&runs));
+        match &plan.kind {
+            BatchKind::List(_) => {
+                report.title = "What should I fix first?".to_owned();
+                report.weaknesses = Some(weakness::ranked(&runs));
             }
-            Goal::Variants(variants) => {
-                page.question = format!("Which variant is better in {}?", variants.scenario);
-                page.answer = Some(variants.answer(&by_variant(variants, done)));
+            BatchKind::Variants(variants) => {
+                report.title = format!("Which variant is better in {}?", variants.scenario);
+                report.comparison = Some(variants.comparison(&by_variant(variants, done)));
             }
-            Goal::Explore(exploration) => {
-                page.question = "Which faults does the cluster not survive?".to_owned();
-                page.coverage = Some(exploration.coverage(&tried(done)));
+            BatchKind::Explore(exploration) => {
+                report.title = "Which faults does the cluster not survive?".to_owned();
+                report.coverage = Some(exploration.coverage(&trials(done)));
             }
         }
-        page
+        report
     }
 
     /// The page for programs.
@@ -118,7 +118,7 @@ impl Page {
 
     /// Writes it into a directory in all formats, with the scenarios that were found.
     pub fn write(&self, directory: &Path) -> Result<(), Box<dyn Error>> {
-        std::fs::write(directory.join(PAGE), self.html()?)?;
+        std::fs::write(directory.join(HTML_FILE), self.html()?)?;
         std::fs::write(directory.join("report.json"), self.json()?)?;
         std::fs::write(directory.join("report.md"), self.markdown())?;
         for finding in self.coverage.iter().flat_map(|it| &it.findings) {
@@ -164,11 +164,11 @@ impl Row {
         Self {
             run: summary.run.id.clone(),
             name: variant.unwrap_or(&summary.run.scenario).to_owned(),
-            verdict: summary.counts_as(),
+            verdict: summary.effective_verdict(),
             result: summary.headline(),
-            why: summary.why().to_owned(),
-            link: link(base, &run.directory.join(PAGE)),
-            clients: clients::felt(summary),
+            reason: summary.failure_reason().to_owned(),
+            link: link(base, &run.directory.join(HTML_FILE)),
+            clients: clients::client_results(summary),
         }
     }
 }
@@ -184,10 +184,10 @@ fn link(base: &Path, file: &Path) -> String {
     percent_encode(path.as_os_str().as_encoded_bytes(), ESCAPED).to_string()
 }
 
-fn tally(runs: &[&Summary]) -> String {
+fn totals(runs: &[&Summary]) -> String {
     let results = runs
         .iter()
-        .map(|it| (it.counts_as().exit_code(), it.headline()));
+        .map(|it| (it.effective_verdict().exit_code(), it.headline()));
     let mut results: Vec<_> = results.collect();
     results.sort_unstable();
     let counts: Vec<String> = results

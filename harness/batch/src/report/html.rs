@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use minijinja::{Value, context};
 
-use super::{Page, file_of};
+use super::{Report, file_of};
 use quorate_reports::report::html::{STYLE, environment, value};
 
-impl Page {
+impl Report {
     /// The page as HTML.
     pub fn html(&self) -> Result<String, minijinja::Error> {
         let mut environment = environment()?;
@@ -16,7 +16,7 @@ impl Page {
         let links: BTreeMap<_, _> = rows.map(|row| (&row.run, &row.link)).collect();
         let style = [STYLE, include_str!("batch.css")].concat();
         let variables = context! {
-            page => value(self),
+            report => value(self),
             nothing_found => self.nothing_found(),
             links => value(&links),
             style => Value::from_safe_string(style),

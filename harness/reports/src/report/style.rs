@@ -14,7 +14,7 @@ pub(super) fn dim(text: &str) -> String {
 }
 
 /// A symbol for an outcome, one column wide on every terminal.
-pub(super) fn mark(outcome: Outcome) -> String {
+pub(super) fn symbol(outcome: Outcome) -> String {
     let symbol = match outcome {
         Outcome::Passed => "✓",
         Outcome::Failed => "✗",

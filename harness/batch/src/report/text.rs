@@ -4,36 +4,36 @@ use std::path::Path;
 
 use quorate_model::event::Verdict;
 
-use super::{Page, Row, file_of};
+use super::{Report, Row, file_of};
 use crate::explore::Finding;
-use crate::variants::Answer;
+use crate::variants::VariantComparison;
 use crate::weakness::Weakness;
-use quorate_reports::report::paint;
+use quorate_reports::report::style;
 use quorate_reports::report::table::{aligned, block};
 use quorate_reports::report::text::wrapped;
 
 /// The width of paragraphs, in characters.
 const WIDTH: usize = 110;
 /// Only the HTML page has more rows.
-const MOST_ROWS: usize = 20;
+const MAX_ROWS: usize = 20;
 
 struct Section {
     title: String,
     lines: Vec<String>,
 }
 
-impl Page {
+impl Report {
     /// The page for a terminal, with colors. The most important section comes last, because that
     /// stays on the screen. `directory` is where the page was written, if it was.
     pub fn lines(&self, directory: Option<&Path>) -> Vec<String> {
-        let mut lines = vec![paint::bold(&self.tally)];
-        let answer = Section {
-            title: self.question.clone(),
+        let mut lines = vec![style::bold(&self.totals)];
+        let comparison = Section {
+            title: self.title.clone(),
             lines: self.verdict(),
         };
-        let sections = self.details().into_iter().chain([answer]);
+        let sections = self.details().into_iter().chain([comparison]);
         for section in sections.chain(self.advice(directory)) {
-            lines.extend([String::new(), paint::bold(&section.title)]);
+            lines.extend([String::new(), style::bold(&section.title)]);
             lines.extend(section.lines);
         }
         lines
@@ -41,7 +41,7 @@ impl Page {
 
     /// The page for the summary of a CI job. What clusters and files have said is in code blocks.
     pub fn markdown(&self) -> String {
-        let mut text = format!("## {}\n\n{}\n\n", self.question, self.tally);
+        let mut text = format!("## {}\n\n{}\n\n", self.title, self.totals);
         let verdict = self.verdict();
         if !verdict.is_empty() {
             text += &(block(&verdict) + "\n");
@@ -68,7 +68,7 @@ impl Page {
         {
             sentences.push(self.nothing_found().to_owned());
         }
-        sentences.extend(self.answer.iter().flat_map(|it| it.conclusion.clone()));
+        sentences.extend(self.comparison.iter().flat_map(|it| it.conclusion.clone()));
         sentences.extend(self.notes.iter().cloned());
         paragraphs(&sentences)
     }
@@ -88,9 +88,9 @@ impl Page {
             sections.extend((!lines.is_empty()).then_some(Section { title, lines }));
         };
         add("Runs", self.runs());
-        if let Some(answer) = &self.answer {
-            add("What differs", paragraphs(&answer.differences));
-            add("Measurements", measurements(answer));
+        if let Some(comparison) = &self.comparison {
+            add("What differs", paragraphs(&comparison.differences));
+            add("Measurements", measurements(comparison));
         }
         if let Some(coverage) = &self.coverage {
             add("What was covered", paragraphs(&coverage.sentences));
@@ -103,13 +103,13 @@ impl Page {
         let is_shown = |row: &&Row| self.weaknesses.is_some() || row.verdict == Verdict::Broken;
         let rows: Vec<&Row> = self.rows.iter().filter(is_shown).collect();
         let mut lines = Vec::new();
-        for row in rows.iter().take(MOST_ROWS) {
-            let result = paint::verdict(row.verdict.into(), row.result);
+        for row in rows.iter().take(MAX_ROWS) {
+            let result = style::verdict(row.verdict.into(), row.result);
             lines.push(format!("  {result}  {}  {}", row.name, row.run));
-            lines.extend((!row.why.is_empty()).then(|| format!("    {}", row.why)));
+            lines.extend((!row.reason.is_empty()).then(|| format!("    {}", row.reason)));
             lines.extend(row.clients.iter().map(|sentence| format!("    {sentence}")));
         }
-        if let more @ 1.. = rows.len().saturating_sub(MOST_ROWS) {
+        if let more @ 1.. = rows.len().saturating_sub(MAX_ROWS) {
             lines.push(format!("  and {more} more runs"));
         }
         lines
@@ -155,9 +155,9 @@ fn finding(finding: &Finding, number: usize, directory: Option<&Path>) -> Sectio
 }
 
 /// Each measurement, with one line per variant.
-fn measurements(answer: &Answer) -> Vec<String> {
+fn measurements(comparison: &VariantComparison) -> Vec<String> {
     let mut lines = Vec::new();
-    for metric in &answer.metrics {
+    for metric in &comparison.metrics {
         lines.push(format!("  {}", metric.name));
         let samples = metric.samples.iter();
         let rows = samples.map(|sample| [format!("  {}", sample.variant), sample.text.clone()]);
