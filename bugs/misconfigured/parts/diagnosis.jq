@@ -1,5 +1,5 @@
 # Prints the explanation in a JSON report, one statement per line, the most important first.
-def statements: .because, .seen[], .change // empty;
+def statements: .cause, .evidence[], .fix // empty;
 .summary
 | if .failure == null then
     .weaknesses[]? | statements

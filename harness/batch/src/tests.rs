@@ -61,7 +61,7 @@ fn each_weakness_is_named_where_a_run_shows_it_and_nowhere_else() {
         ("frozen-readyz", None),
         ("passed", None),
         ("quorum-lost", None),
-        ("broken", None),
+        ("error", None),
     ] {
         let weaknesses = list(vec![recorded(name)]).weaknesses.unwrap();
         let kinds = Vec::from_iter(weaknesses.iter().map(|weakness| weakness.kind));
@@ -112,7 +112,7 @@ fn lost_writes_of_an_application_come_before_everything_else() {
 
 #[test]
 fn the_page_of_a_suite() {
-    let names = ["balancer-lost", "worker-lost", "tcp-check", "broken"];
+    let names = ["balancer-lost", "worker-lost", "tcp-check", "error"];
     let report = list(names.map(recorded).to_vec());
     insta::assert_snapshot!("suite", text(&report));
     insta::assert_snapshot!("suite-markdown", report.markdown());
@@ -134,7 +134,7 @@ fn the_page_of_variants() {
 #[test]
 fn runs_that_are_missing_or_broken_are_no_good_news() {
     let kind = BatchKind::List(vec!["long-hold".to_owned(), "b".to_owned()]);
-    let text = text(&report(kind, vec![(Task::Listed, recorded("broken"))]));
+    let text = text(&report(kind, vec![(Task::Listed, recorded("error"))]));
     for expected in ["nothing is known", "1 of 2 runs are missing: b."] {
         assert!(text.contains(expected), "{text}");
     }
@@ -251,7 +251,7 @@ fn an_old_split_batch_hides_no_newer_one() {
 #[test]
 fn ledger_counts_broken_runs_but_not_interrupted_ones() {
     let directory = tempfile::tempdir().unwrap();
-    let logs: [&[Event]; 2] = [&recorded("broken"), &recorded("interrupted")];
+    let logs: [&[Event]; 2] = [&recorded("error"), &recorded("interrupted")];
     host(directory.path(), "1", "1/1", &logs);
     let batch = directory.path().join("batches/1");
     let done = Ledger::read(&batch).unwrap().done();
@@ -284,7 +284,7 @@ fn the_worst_run_decides() {
     let logs = [
         recorded("passed"),
         recorded("failed"),
-        recorded("broken"),
+        recorded("error"),
         recorded("interrupted"),
     ];
     assert_eq!(

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use quorate_reports::compare::baseline::Baseline;
-use quorate_reports::compare::{metric, judge, permutation};
+use quorate_reports::compare::{metric, evaluate, permutation};
 use quorate_reports::report::Summary;
 use quorate_reports::report::metrics::MetricName;
 use quorate_reports::report::regression::value;
@@ -108,10 +108,10 @@ pub enum Significance {
 impl Variants {
     /// The variant whose turn it is, given the runs of each.
     pub(crate) fn next(&self, runs: &[Vec<&Summary>]) -> Option<usize> {
-        let counts: Vec<usize> = runs.iter().map(|it| judged(it).len()).collect();
+        let counts: Vec<usize> = runs.iter().map(|it| evaluated(it).len()).collect();
         let rounds = *counts.iter().min()?;
         let mut each = runs.iter().zip(&counts);
-        let keeps_breaking = each.any(|(all, judged)| all.len() - judged >= MAX_BROKEN);
+        let keeps_breaking = each.any(|(all, evaluated)| all.len() - evaluated >= MAX_BROKEN);
         let is_look = INTERIM_ANALYSES.contains(&rounds) && counts.iter().all(|it| *it == rounds);
         let mut all = runs.iter().flatten();
         let is_hopeless = is_look && all.all(|it| it.verdict != Verdict::Passed);
@@ -141,8 +141,8 @@ impl Variants {
 
     /// How each number of a variant differs from the first one.
     fn changes(&self, first: &[&Summary], other: &[&Summary]) -> IndexMap<String, Change> {
-        let earlier = judged(first).len();
-        let all = table(&[judged(first), judged(other)].concat());
+        let earlier = evaluated(first).len();
+        let all = table(&[evaluated(first), evaluated(other)].concat());
         let runs = all.runs.len();
         let p_values = permutation::p_values(&all.metrics, runs, runs - earlier);
         let alpha = ALPHA / (self.names.len() - 1) as f64;
@@ -177,13 +177,13 @@ impl Variants {
         let mut changes = vec![IndexMap::new()];
         changes.extend(runs[1..].iter().map(|it| self.changes(&runs[0], it)));
         let mut metrics = Vec::new();
-        for (name, entry) in table(&judged(&runs.concat())).metrics {
+        for (name, entry) in table(&evaluated(&runs.concat())).metrics {
             let mut values = entry.samples.0.into_iter();
             let each = self.names.iter().zip(runs).zip(&changes);
             let samples: Vec<Sample> = each
                 .map(|((variant, runs), changes)| {
                     let change = changes.get(&name).copied();
-                    let own = values.by_ref().take(judged(runs).len()).flatten().collect();
+                    let own = values.by_ref().take(evaluated(runs).len()).flatten().collect();
                     Sample::of(variant, own, change, Scale::of(&name), entry.unit)
                 })
                 .collect();
@@ -226,7 +226,7 @@ impl Variants {
         if !sentences.is_empty() {
             return sentences;
         }
-        let rounds = runs.iter().map(|it| judged(it).len()).min().unwrap_or(0);
+        let rounds = runs.iter().map(|it| evaluated(it).len()).min().unwrap_or(0);
         let has_passed = |runs: &Vec<&Summary>| runs.iter().any(|it| it.verdict == Verdict::Passed);
         let detail = if rounds > 0 && !runs.iter().all(has_passed) {
             "A variant has never passed, and only runs that pass have numbers. Loosen the limits of the scenario.".to_owned()
@@ -248,7 +248,7 @@ impl Variants {
 
     /// What the runs themselves say about their clusters: an option may have overridden a variant.
     fn differences(&self, runs: &[Vec<&Summary>]) -> Vec<String> {
-        let made = |runs: &[&Summary]| judged(runs).first().map(|it| Baseline::of_run(it));
+        let made = |runs: &[&Summary]| evaluated(runs).first().map(|it| Baseline::of_run(it));
         let Some(first) = made(&runs[0]) else {
             return Vec::new();
         };
@@ -315,9 +315,9 @@ impl Sample {
 }
 
 /// The runs that say something about the cluster.
-fn judged<'a>(runs: &[&'a Summary]) -> Vec<&'a Summary> {
-    let is_judged = |run: &&Summary| matches!(run.verdict, Verdict::Passed | Verdict::Failed);
-    runs.iter().copied().filter(is_judged).collect()
+fn evaluated<'a>(runs: &[&'a Summary]) -> Vec<&'a Summary> {
+    let is_evaluated = |run: &&Summary| matches!(run.verdict, Verdict::Passed | Verdict::Failed);
+    runs.iter().copied().filter(is_evaluated).collect()
 }
 
 /// The numbers of runs. One that has failed has ended early, so it counts only in `failed-runs`.
@@ -383,7 +383,7 @@ impl Scale {
 
     fn change(self, before: &[f64], after: &[f64]) -> Option<f64> {
         match self {
-            Self::Measured => judge::change(before, after),
+            Self::Measured => evaluate::change(before, after),
             Self::Share => Some(self.typical(after)? - self.typical(before)?),
         }
     }
@@ -399,7 +399,7 @@ impl Scale {
 
 /// Source: Hollander and Wolfe, Nonparametric Statistical Methods, section 4.3.
 fn interval_of_ranks(before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
-    let mut differences = judge::differences(before, after);
+    let mut differences = evaluate::differences(before, after);
     differences.sort_by(f64::total_cmp);
     let pairs = differences.len() as f64;
     let deviation = (pairs * (before.len() + after.len() + 1) as f64 / 12.0).sqrt();

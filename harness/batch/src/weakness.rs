@@ -35,7 +35,7 @@ pub struct Weakness {
     /// What the runs of this batch show.
     pub evidence: Vec<Evidence>,
     /// What to change, if that is known.
-    pub change: Option<String>,
+    pub fix: Option<String>,
 }
 
 /// What a run shows.
@@ -60,7 +60,7 @@ pub(crate) fn ranked(runs: &[&Summary]) -> Vec<Weakness> {
     // The first run of a scenario that shows a weakness stands for its repetitions.
     let mut seen = BTreeSet::new();
     all.retain(|(_, finding, run)| {
-        seen.insert((&run.run.scenario, finding.kind, finding.because.clone()))
+        seen.insert((&run.run.scenario, finding.kind, finding.cause.clone()))
     });
 
     let mut weaknesses: Vec<Weakness> = Vec::new();
@@ -79,9 +79,9 @@ impl Weakness {
         let mut weakness = Self {
             kind: finding.kind,
             severity,
-            title: finding.because.clone(),
+            title: finding.cause.clone(),
             evidence: Vec::new(),
-            change: finding.change.clone(),
+            fix: finding.fix.clone(),
         };
         weakness.add(finding, run);
         weakness
@@ -90,16 +90,16 @@ impl Weakness {
     /// Findings of one kind share an entry if it would otherwise repeat their title or their remedy.
     fn covers(&self, finding: &Finding) -> bool {
         self.kind == finding.kind
-            && (self.title == finding.because
-                || self.change.is_some() && self.change == finding.change)
+            && (self.title == finding.cause
+                || self.fix.is_some() && self.fix == finding.fix)
     }
 
     fn add(&mut self, finding: &Finding, run: &Summary) {
-        let is_new = finding.because != self.title || finding.seen.is_empty();
+        let is_new = finding.cause != self.title || finding.evidence.is_empty();
         let parts = is_new
-            .then_some(&finding.because)
+            .then_some(&finding.cause)
             .into_iter()
-            .chain(&finding.seen);
+            .chain(&finding.evidence);
         self.evidence.push(Evidence {
             run: run.run.id.clone(),
             scenario: run.run.scenario.clone(),
@@ -130,7 +130,7 @@ fn findings(run: &Summary) -> Vec<(Severity, Finding)> {
                 FindingKind::Unexplained,
                 "a run has failed, and Quorate has found no cause",
             );
-            all.push((Severity::Failed, unexplained.seen([run.failure_reason()])));
+            all.push((Severity::Failed, unexplained.evidence([run.failure_reason()])));
         }
     }
     all.extend(
@@ -147,8 +147,8 @@ fn lost_writes(run: &Summary) -> impl Iterator<Item = Finding> {
         let finding = Finding::new(FindingKind::WritesLost, format!("{} loses writes that it has acknowledged", application.name));
         Some(
             finding
-                .seen([format!("it lost {} of {}", read.lost, read.acknowledged)])
-                .change("let it acknowledge a write only when a second copy has it: synchronous replication"),
+                .evidence([format!("it lost {} of {}", read.lost, read.acknowledged)])
+                .fix("let it acknowledge a write only when a second copy has it: synchronous replication"),
         )
     })
 }

@@ -138,7 +138,7 @@ impl Provisioner {
         let verdict = match &ended {
             Ok(_) => Verdict::Passed,
             Err(_) if self.cancel.is_cancelled() => Verdict::Interrupted,
-            Err(_) => Verdict::Broken,
+            Err(_) => Verdict::Error,
         };
         span.end(verdict, ended.as_ref().err().map(ToString::to_string));
 

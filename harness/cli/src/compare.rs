@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use quorate_model::event::Verdict;
 use quorate_reports::compare::baseline::Baseline;
-use quorate_reports::compare::judge;
+use quorate_reports::compare::evaluate;
 use quorate_reports::report::regression;
 use quorate_runner::results::REGRESSED;
 
@@ -50,12 +50,12 @@ pub(crate) fn run(args: &Args) -> Exit {
         (which::baseline(args.before.split(','))?, None)
     };
     let after = which::baseline(args.after.iter().map(String::as_str))?;
-    let comparison = judge::compare(&before, file, &after)?;
+    let comparison = evaluate::compare(&before, file, &after)?;
     let printed = crate::print_text(&(regression::lines(&comparison).join("\n") + "\n"))?;
     Ok(if comparison.regressed() {
         ExitCode::from(REGRESSED)
     } else if comparison.mismatch().is_some() {
-        ExitCode::from(Verdict::Broken.exit_code())
+        ExitCode::from(Verdict::Error.exit_code())
     } else {
         printed
     })

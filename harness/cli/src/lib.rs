@@ -123,7 +123,7 @@ pub fn main() -> ExitCode {
         Err(error) if !error.use_stderr() => error.exit(),
         Err(error) => {
             let _ = error.print();
-            return ExitCode::from(Verdict::Broken.exit_code());
+            return ExitCode::from(Verdict::Error.exit_code());
         }
     };
     if let Err(problem) = quorate_model::slowness::check() {
@@ -165,7 +165,7 @@ fn block_on(command: impl Future<Output = Exit>) -> Exit {
         .block_on(command)
 }
 
-/// Prints an error. The exit code is that of `broken`, unless the user interrupted a build.
+/// Prints an error. The exit code is that of `run_error`, unless the user interrupted a build.
 fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
     let error = error.into();
     if let Some(problems) = error.downcast_ref() {
@@ -189,7 +189,7 @@ fn fail(error: impl Into<Box<dyn Error>>) -> ExitCode {
     ) {
         return ExitCode::from(Verdict::Interrupted.exit_code());
     }
-    ExitCode::from(Verdict::Broken.exit_code())
+    ExitCode::from(Verdict::Error.exit_code())
 }
 
 /// Prints what is wrong with scenario and topology files.

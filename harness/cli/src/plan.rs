@@ -33,7 +33,7 @@ const VM_FIREWALL_NOTE: &str = ". Virtual machines have this fence only inside: 
 
 pub(crate) async fn run(Args { run: args }: Args) -> Exit {
     let Some(batch) = args.batch().await? else {
-        return Ok(ExitCode::from(Verdict::Broken.exit_code()));
+        return Ok(ExitCode::from(Verdict::Error.exit_code()));
     };
     let mut versions = BTreeSet::new();
     for (index, spec) in batch.specs().into_iter().enumerate() {

@@ -209,7 +209,7 @@ fn count(text: &str) -> Result<usize, &'static str> {
 pub(crate) async fn run(args: Args) -> Exit {
     args.common.clear_reports()?;
     let Some(mut batch) = args.batch().await? else {
-        return Ok(ExitCode::from(Verdict::Broken.exit_code()));
+        return Ok(ExitCode::from(Verdict::Error.exit_code()));
     };
     batch.parallelize(args.jobs);
     args.common.run(batch, &args.selection()).await

@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Args) -> Exit {
         let _ = writeln!(output::stdout(), "{}: ok", file.display());
     }
     Ok(if problems.has_errors() {
-        ExitCode::from(Verdict::Broken.exit_code())
+        ExitCode::from(Verdict::Error.exit_code())
     } else {
         ExitCode::SUCCESS
     })

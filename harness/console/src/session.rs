@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::failure::{Failure, Result, run_error};
 use quorate_engine::scenario::{Action, Step, StepSource};
 use quorate_engine::{Console, Controls};
 use quorate_model::event::EventKind;
@@ -46,7 +46,7 @@ impl<F: Frontend> Console for Interpreter<F> {
             "The run has stopped: {}\nIts faults are still active. Type steps, `why` or `quit`.",
             failure.reason()
         );
-        if let Err(Failure::Broken(problem)) = session.run(&greeting).await {
+        if let Err(Failure::Error(problem)) = session.run(&greeting).await {
             controls.recorder.notice(problem);
         }
         controls.recorder.record(EventKind::Caveat {
@@ -104,7 +104,7 @@ impl<'a> Session<'a> {
         let _opened = CloseGuard(frontend);
         frontend
             .open(&controls.scenario.cluster)
-            .map_err(|error| broken(format!("cannot open the console: {error}")))?;
+            .map_err(|error| run_error(format!("cannot open the console: {error}")))?;
         frontend.say(greeting);
         if self.scope.is_existing_cluster {
             frontend.say(&format!(
@@ -134,7 +134,7 @@ impl<'a> Session<'a> {
             flush().await;
             if let Err(refusal) = followed {
                 self.frontend.say(refusal.trim_end());
-                self.note(broken(format!("the console has refused `{}`", line.trim())));
+                self.note(run_error(format!("the console has refused `{}`", line.trim())));
             }
         }
         Ok(())
@@ -162,7 +162,7 @@ impl<'a> Session<'a> {
     fn note(&mut self, failure: Failure) {
         let counts = match failure {
             Failure::Failed(_) | Failure::Violated(_) => true,
-            Failure::Unhealthy(_) | Failure::Broken(_) => !self.frontend.is_interactive(),
+            Failure::Unhealthy(_) | Failure::Error(_) => !self.frontend.is_interactive(),
             Failure::Interrupted => false,
         };
         if counts && self.result.is_ok() {
@@ -274,8 +274,8 @@ impl<'a> Session<'a> {
         if !self.has_faults() {
             return Ok(());
         }
-        let step = yaml("restore: machines", Path::new("")).map_err(broken)?;
-        self.take(step, false).await.map_err(broken)?
+        let step = yaml("restore: machines", Path::new("")).map_err(run_error)?;
+        self.take(step, false).await.map_err(run_error)?
     }
 }
 

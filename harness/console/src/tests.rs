@@ -14,7 +14,7 @@ use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::{Scenario, StepSource};
 use quorate_engine::{Console, plan};
 use quorate_model::Cluster;
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Passed};
 use quorate_model::history::History;
 use quorate_reports::compare::baseline::Baseline;
 use quorate_reports::report::Summary;
@@ -124,7 +124,7 @@ fn a_mistake_never_ends_a_session_but_breaks_a_script() {
         "kill: master2",
     ]
     .map(|it| (1, it));
-    for (is_script, verdict) in [(false, Passed), (true, Broken)] {
+    for (is_script, verdict) in [(false, Passed), (true, Error)] {
         let summary = ScriptedFrontend {
             is_script,
             ..ScriptedFrontend::new(&lines)

@@ -47,8 +47,8 @@ fn finding(prediction: &Prediction, machines: &[&str]) -> Finding {
         FindingKind::Predicted(prediction.rule),
         condition + &prediction.summary,
     )
-    .seen(&prediction.evidence)
-    .change(&prediction.fix)
+    .evidence(&prediction.evidence)
+    .fix(&prediction.fix)
 }
 
 /// The machines on which the trigger of a prediction has happened. `None` if it has not.

@@ -61,46 +61,46 @@ pub struct Finding {
     /// The rule that produced it.
     pub kind: FindingKind,
     /// What is wrong, and on which machines.
-    pub because: String,
+    pub cause: String,
     /// The observations and settings that show it.
-    pub seen: Vec<String>,
+    pub evidence: Vec<String>,
     /// What to change, if that is known.
-    pub change: Option<String>,
+    pub fix: Option<String>,
 }
 
 impl Finding {
     /// A finding that says this.
-    pub fn new(kind: FindingKind, because: impl Into<String>) -> Self {
+    pub fn new(kind: FindingKind, cause: impl Into<String>) -> Self {
         Self {
             kind,
 
-            because: because.into(),
-            seen: Vec::new(),
-            change: None,
+            cause: cause.into(),
+            evidence: Vec::new(),
+            fix: None,
         }
     }
 
     /// Adds observations or settings that show it.
     #[must_use]
-    pub fn seen(mut self, evidence: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.seen.extend(evidence.into_iter().map(Into::into));
+    pub fn evidence(mut self, evidence: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.evidence.extend(evidence.into_iter().map(Into::into));
         self
     }
 
     /// Says what to change.
     #[must_use]
-    pub fn change(self, change: impl Into<String>) -> Self {
+    pub fn fix(self, fix: impl Into<String>) -> Self {
         Self {
-            change: Some(change.into()),
+            fix: Some(fix.into()),
             ..self
         }
     }
 
     /// Its lines, each with a label. The first one gets this `label`.
     pub fn lines(&self, label: &'static str) -> Vec<(&'static str, String)> {
-        let mut lines = vec![(label, self.because.clone())];
-        lines.extend((!self.seen.is_empty()).then(|| ("seen", self.seen.join("; "))));
-        lines.extend(self.change.clone().map(|it| ("change", it)));
+        let mut lines = vec![(label, self.cause.clone())];
+        lines.extend((!self.evidence.is_empty()).then(|| ("evidence", self.evidence.join("; "))));
+        lines.extend(self.fix.clone().map(|it| ("fix", it)));
         lines
     }
 }

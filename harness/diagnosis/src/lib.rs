@@ -50,13 +50,13 @@ pub struct Diagnosis {
     pub clues: Vec<String>,
     /// The observations that could not be collected.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub not_seen: Vec<String>,
+    pub not_collected: Vec<String>,
 }
 
 impl Diagnosis {
     /// Whether a finding says what to change.
     pub fn has_remedy(&self) -> bool {
-        self.findings.iter().any(|finding| finding.change.is_some())
+        self.findings.iter().any(|finding| finding.fix.is_some())
     }
 
     /// The findings and the clues, each line with a label.
@@ -64,13 +64,13 @@ impl Diagnosis {
         let mut lines = Vec::from_iter(
             self.findings
                 .iter()
-                .flat_map(|finding| finding.lines("because")),
+                .flat_map(|finding| finding.lines("cause")),
         );
         lines.extend(self.clues.iter().map(|clue| ("evidence", clue.clone())));
         if lines.is_empty() {
-            lines.push(("because", "no cause found".to_owned()));
+            lines.push(("cause", "no cause found".to_owned()));
         }
-        lines.extend(self.not_seen.iter().map(|gap| ("not seen", gap.clone())));
+        lines.extend(self.not_collected.iter().map(|gap| ("not seen", gap.clone())));
         lines
     }
 }
@@ -90,7 +90,7 @@ pub fn diagnose(history: &History, symptom: Option<&Symptom>, at: Moment) -> Dia
             .map(describe)
             .chain(logs::unusual(&case))
             .collect();
-        diagnosis.not_seen = gaps(&case);
+        diagnosis.not_collected = gaps(&case);
     }
     diagnosis
 }

@@ -44,10 +44,10 @@ pub(crate) fn causes(case: &Case<'_>) -> Vec<Cause> {
     );
     add(Component::LoadBalancer, stalls::behind_violation(case));
     for node in undetected_node_failures(case) {
-        let because = format!("Kubernetes has not noticed yet that {node} is gone");
+        let cause = format!("Kubernetes has not noticed yet that {node} is gone");
         add(
             Component::ControllerManager,
-            Some(Finding::new(FindingKind::LossUnnoticed, because).change(FASTER_DETECTION_FIX)),
+            Some(Finding::new(FindingKind::LossUnnoticed, cause).fix(FASTER_DETECTION_FIX)),
         );
     }
     causes
@@ -82,14 +82,14 @@ fn stopped_unit(
         FindingKind::UnitStopped,
         format!("{unit} on {name} does not run"),
     )
-    .seen([format!(
+    .evidence([format!(
         "the unit was active before the first fault, and is {} now",
         machine.units[unit].state
     )])
-    .seen(edits.chain(only_here.map(describe)).take(MAX_FINDINGS))
-    .seen(error.map(|error| format!("it logs `{}`", error.message)));
+    .evidence(edits.chain(only_here.map(describe)).take(MAX_FINDINGS))
+    .evidence(error.map(|error| format!("it logs `{}`", error.message)));
     Some(Finding {
-        change: error.map(|_| REMOVE_CAUSE.to_owned()),
+        fix: error.map(|_| REMOVE_CAUSE.to_owned()),
         ..finding
     })
 }
@@ -104,8 +104,8 @@ pub(crate) fn etcd_split(case: &Case<'_>) -> Vec<Finding> {
     });
     let each = alone.map(|(name, _)| {
         Finding::new(FindingKind::EtcdSplit, format!("etcd on {name} has formed a cluster of its own"))
-            .seen([format!("since {name} has booted, it lists 1 member instead of {}", members.len())])
-            .change("make it return as a member: it must keep its data, and must not have `--force-new-cluster`")
+            .evidence([format!("since {name} has booted, it lists 1 member instead of {}", members.len())])
+            .fix("make it return as a member: it must keep its data, and must not have `--force-new-cluster`")
     });
     each.collect()
 }
@@ -117,10 +117,10 @@ fn etcd_alarm(case: &Case<'_>) -> Option<Finding> {
         .values()
         .flat_map(|member| &member.alarms)
         .next()?;
-    let because = format!("etcd refuses writes: it reports the alarm {alarm}");
+    let cause = format!("etcd refuses writes: it reports the alarm {alarm}");
     Some(
-        Finding::new(FindingKind::EtcdAlarm, because)
-            .change("remove its cause, and run `etcdctl alarm disarm`"),
+        Finding::new(FindingKind::EtcdAlarm, cause)
+            .fix("remove its cause, and run `etcdctl alarm disarm`"),
     )
 }
 
@@ -133,16 +133,16 @@ fn etcd_quorum(case: &Case<'_>) -> Option<Finding> {
         |name: &&String| case.has_fault(name) || members[*name].silence == Some(Silence::Down);
     let (down, left): (Vec<_>, Vec<_>) = members.keys().partition(is_down);
     (case.is_etcd_down() && left.len() < needed).then(|| {
-        let because = format!(
+        let cause = format!(
             "etcd has lost its quorum: it needs {needed} of its {listed} members, and has {}",
             left.len()
         );
         let is_intended = listed == members.len() && down.iter().all(|name| case.has_fault(name));
         Finding {
-            change: is_intended
+            fix: is_intended
                 .then(|| format!("to survive this, run {} members", 2 * down.len() + 1)),
-            ..Finding::new(FindingKind::QuorumLost, because)
-                .seen([format!("etcd does not answer on {}", list(&down))])
+            ..Finding::new(FindingKind::QuorumLost, cause)
+                .evidence([format!("etcd does not answer on {}", list(&down))])
         }
     })
 }
@@ -160,8 +160,8 @@ fn failed_backend(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Opt
             FindingKind::HealthCheck,
             format!("the load balancer on {name} keeps sending requests to {master}"),
         )
-        .seen([format!("its status there is `{status}`")])
-        .change("check /readyz every two seconds, as `load-balancer: { check: readyz }` does")
+        .evidence([format!("its status there is `{status}`")])
+        .fix("check /readyz every two seconds, as `load-balancer: { check: readyz }` does")
     })
 }
 
@@ -202,14 +202,14 @@ fn dropping<'a>(case: &Case<'_>, name: &str, machine: &'a MachineSnapshot) -> Ve
     rules.map(|(rule, _)| rule).collect()
 }
 
-fn firewall(because: String, rules: &[&String], fix: &str) -> Option<Finding> {
+fn firewall(cause: String, rules: &[&String], fix: &str) -> Option<Finding> {
     let evidence = rules
         .iter()
         .map(|rule| format!("`{rule}` has dropped packets"));
     (!rules.is_empty()).then(|| {
-        Finding::new(FindingKind::Firewall, because)
-            .seen(evidence)
-            .change(fix)
+        Finding::new(FindingKind::Firewall, cause)
+            .evidence(evidence)
+            .fix(fix)
     })
 }
 
@@ -264,8 +264,8 @@ fn lost_routes(case: &Case<'_>, name: &str, machine: &MachineSnapshot) -> Option
             FindingKind::RoutesLost,
             format!("{name} has lost its routes to the pods of {}", list(nodes)),
         )
-        .seen([format!("before the first fault, it had {}", list(routes))])
-        .change("set these routes at each boot, or repair the network plugin that sets them")
+        .evidence([format!("before the first fault, it had {}", list(routes))])
+        .fix("set these routes at each boot, or repair the network plugin that sets them")
     })
 }
 

@@ -35,7 +35,7 @@ pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> O
     let finding = Finding::new(FindingKind::StalledConnection, format!(
         "the load balancer keeps connections to {master} open during its fault, so long-lived clients such as controllers hang"
     ))
-    .seen([format!(
+    .evidence([format!(
         "a reused connection got no answer for {}, while new connections worked. Kubernetes clients wait 45 s before they drop a silent connection",
         whole_seconds(stall.duration())
     )]);
@@ -45,8 +45,8 @@ pub(crate) fn longest(history: &History, until: Moment, shortest: Duration) -> O
         .values()
         .flat_map(|machine| machine.files.values());
     Some(match files.flatten().find(|line| line.contains("shutdown-sessions")) {
-Some(_) => finding.change("make HAProxy mark a master as down sooner: lower `inter` and `fall`"),
-None => finding.change(
+Some(_) => finding.fix("make HAProxy mark a master as down sooner: lower `inter` and `fall`"),
+None => finding.fix(
             "close the connections to a master that fails its health check: `on-marked-down shutdown-sessions` in HAProxy, \
              or `load-balancer: { shutdown-sessions: true }` in a topology",
         ),

@@ -190,7 +190,7 @@ fn no_cause_found_is_printed_only_without_evidence() {
     let lines = Run::new().lines(40.0, API_FAILS, &json!({ "master2": { "errors": errors } }));
     assert_eq!(lines, "evidence: kubelet on master2: Unauthorized\n");
     let lines = Run::new().lines(40.0, API_FAILS, &json!({ "master2": {} }));
-    assert_eq!(lines, "because: no cause found\n");
+    assert_eq!(lines, "cause: no cause found\n");
 }
 
 #[test]

@@ -74,8 +74,8 @@ fn stranded_by(fault: &FaultRecord, stops: &[Stop], history: &History) -> Vec<Fi
     let each = stranded.into_iter().map(|stop| {
         let refusal = history.refusal(&stop.name, &(stop.start..stop.start + stop.duration));
         workloads::on_one_machine(&case, &stop.name, &fault.machine)
-            .seen(refusal.map(workloads::describe_refusal))
-            .seen([format!(
+            .evidence(refusal.map(workloads::describe_refusal))
+            .evidence([format!(
                 "it had no ready pod for {}",
                 whole_seconds(stop.duration)
             )])
@@ -101,7 +101,7 @@ fn slow_detection(node: &str, time: &Range<Moment>, history: &History) -> Option
             FindingKind::LossUnnoticed,
             format!("requests to {application} failed until Kubernetes noticed the loss of {node}"),
         )
-        .seen([format!("that took {}", whole_seconds(took))])
-        .change(platform::FASTER_DETECTION_FIX)
+        .evidence([format!("that took {}", whole_seconds(took))])
+        .fix(platform::FASTER_DETECTION_FIX)
     })
 }

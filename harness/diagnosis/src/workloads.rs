@@ -89,7 +89,7 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
                     pod.pod
                 ),
             )
-            .change("give a dead node the taint `node.kubernetes.io/out-of-service`")
+            .fix("give a dead node the taint `node.kubernetes.io/out-of-service`")
         });
         return obstacle
             .filter(|_| case.reports(&[PodsMissing, PodsNotReady]))
@@ -98,25 +98,25 @@ fn without_pods(case: &Case<'_>, owner: &str) -> Option<Finding> {
     // Pods elsewhere that merely are not ready have another problem.
     if !stranded.is_empty() && (others.is_empty() || stranded.iter().all(|pod| pod.terminating)) {
         let nodes = BTreeSet::from_iter(stranded.iter().map(|pod| node_of(pod)));
-        let evidence = obstacle.into_iter().flat_map(|obstacle| obstacle.seen);
-        return Some(on_one_machine(case, owner, &list(nodes)).seen(evidence));
+        let evidence = obstacle.into_iter().flat_map(|obstacle| obstacle.evidence);
+        return Some(on_one_machine(case, owner, &list(nodes)).evidence(evidence));
     }
     obstacle.or_else(|| single_replica(case, owner))
 }
 
 /// The finding for a workload whose pods were all on these lost machines, with what the rules predicted for it.
 pub(crate) fn on_one_machine(case: &Case<'_>, owner: &str, machines: &str) -> Finding {
-    let because = format!("all pods of {} were on {machines}", application(owner));
-    let finding = Finding::new(FindingKind::SingleInstance, because);
+    let cause = format!("all pods of {} were on {machines}", application(owner));
+    let finding = Finding::new(FindingKind::SingleInstance, cause);
     let predicted = case.predictions.iter().find(|prediction| {
         matches!(&prediction.subject, predict::Subject::Workload { owner: subject, .. } if subject == owner) && prediction.machines == [machines]
     });
     match predicted {
         Some(prediction) => finding
-            .seen([&prediction.summary])
-            .seen(&prediction.evidence)
-            .change(&prediction.fix),
-        None => finding.change(SPREAD),
+            .evidence([&prediction.summary])
+            .evidence(&prediction.evidence)
+            .fix(&prediction.fix),
+        None => finding.fix(SPREAD),
     }
 }
 
@@ -125,7 +125,7 @@ fn not_replaced(owner: &str, evidence: String) -> Finding {
         FindingKind::NotReplaced,
         format!("{} does not get all its pods back", application(owner)),
     )
-    .seen([evidence])
+    .evidence([evidence])
 }
 
 pub(crate) fn describe_refusal(refusal: &Refusal) -> String {
@@ -146,7 +146,7 @@ fn obstacle(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
                 .all(|pod| pod.terminating || history.was_ready(owner, &pod.pod, refusal.at))
         });
     if let Some(refusal) = refusal {
-        return Some(not_replaced(owner, describe_refusal(refusal)).change(REMOVE_CAUSE));
+        return Some(not_replaced(owner, describe_refusal(refusal)).fix(REMOVE_CAUSE));
     }
     let mut current = history
         .snapshot
@@ -164,12 +164,12 @@ fn obstacle(case: &Case<'_>, owner: &str, pods: &[&Pod]) -> Option<Finding> {
     })?;
     Some(if pod.node.is_empty() {
         not_replaced(owner, format!("{} is not scheduled: {trouble}", pod.name))
-            .seen(
+            .evidence(
                 pod.placement
                     .iter()
                     .map(|placement| format!("it has {placement}")),
             )
-            .change("make sure that another node can take it")
+            .fix("make sure that another node can take it")
     } else {
         not_replaced(
             owner,
@@ -193,14 +193,14 @@ fn single_replica(case: &Case<'_>, owner: &str) -> Option<Finding> {
         .history
         .injected()
         .find(|fault| fault.machine == node && fault.begun >= case.fault_began)?;
-    let because = format!(
+    let cause = format!(
         "{} has only one replica, and `{}` took it down before another was ready",
         application(owner),
         fault.verb.describe(&node)
     );
     Some(
-        Finding::new(FindingKind::SingleInstance, because)
-            .change(format!("{SPREAD}, with a PodDisruptionBudget")),
+        Finding::new(FindingKind::SingleInstance, cause)
+            .fix(format!("{SPREAD}, with a PodDisruptionBudget")),
     )
 }
 
@@ -210,14 +210,14 @@ fn without_volume(case: &Case<'_>, owner: &str) -> Option<Finding> {
         .next()
         .filter(|pod| pod.has_persistent_volume == Some(false) && known.next().is_none())?;
     let pod = case.history.deleted_pods().find(|pod| pod.owner == owner)?;
-    let because = format!(
+    let cause = format!(
         "{} has no persistent volume, so its data was deleted with the pod {}",
         application(owner),
         pod.pod
     );
     Some(
-        Finding::new(FindingKind::NoVolume, because)
-            .change("store the data on a PersistentVolumeClaim"),
+        Finding::new(FindingKind::NoVolume, cause)
+            .fix("store the data on a PersistentVolumeClaim"),
     )
 }
 
@@ -234,12 +234,12 @@ fn out_of_memory(case: &Case<'_>, owner: &str) -> Option<Finding> {
             && pods_of(case, owner).any(|pod| pod.pod == ended.exit.pod)
     })?;
     let exit = &killed.exit;
-    let because = format!("{} in pod {} was OOM-killed", exit.container, exit.pod);
+    let cause = format!("{} in pod {} was OOM-killed", exit.container, exit.pod);
     Some(match &exit.memory_limit {
-        Some(limit) => Finding::new(FindingKind::OutOfMemory, format!("{because} at its memory limit of {limit}"))
-            .change("raise `resources.limits.memory`, or make the application use less"),
-        None => Finding::new(FindingKind::OutOfMemory, format!("{because}, because {} ran out of memory", exit.node))
-            .change("set `resources.requests.memory` for the pods on that node, or give the node more memory"),
+        Some(limit) => Finding::new(FindingKind::OutOfMemory, format!("{cause} at its memory limit of {limit}"))
+            .fix("raise `resources.limits.memory`, or make the application use less"),
+        None => Finding::new(FindingKind::OutOfMemory, format!("{cause}, because {} ran out of memory", exit.node))
+            .fix("set `resources.requests.memory` for the pods on that node, or give the node more memory"),
     })
 }
 
@@ -254,17 +254,17 @@ fn refused_eviction(case: &Case<'_>, owner: &str) -> Option<Finding> {
     let ready = pods_of(case, owner)
         .filter(|pod| pod.ready && pod.is_live())
         .count();
-    let because = format!(
+    let cause = format!(
         "a PodDisruptionBudget does not let {} lose the pod {}",
         application(owner),
         pod.pod
     );
     Some(
-        Finding::new(FindingKind::DisruptionBudget, because)
-            .seen([format!(
+        Finding::new(FindingKind::DisruptionBudget, cause)
+            .evidence([format!(
                 "it has {ready} ready, and the budget allows no disruption"
             )])
-            .change("add a replica, or relax the budget to `maxUnavailable: 1`"),
+            .fix("add a replica, or relax the budget to `maxUnavailable: 1`"),
     )
 }
 
@@ -295,12 +295,12 @@ fn failing_webhook(case: &Case<'_>) -> Option<Finding> {
         ),
         false => ("cannot call", REMOVE_CAUSE),
     };
-    let because = format!(
+    let cause = format!(
         "the API {problem} the webhook {webhook}, and rejects requests without it (`failurePolicy: Fail`)"
     );
     Some(
-        Finding::new(FindingKind::Webhook, because)
-            .seen([error])
-            .change(fix),
+        Finding::new(FindingKind::Webhook, cause)
+            .evidence([error])
+            .fix(fix),
     )
 }

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use quorate_model::history::History;
-use quorate_model::{App, Doubt, FaultAction, MachineName, PodSelector, SymptomKind};
+use quorate_model::{App, Unknown, FaultAction, MachineName, PodSelector, SymptomKind};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_steps::check::{Check, TestOutcome};
 use quorate_steps::fault::RevertedFaults;
@@ -63,13 +63,13 @@ pub trait ClusterBackend {
     async fn test(&self, check: &Check, history: History, cancel: &CancellationToken) -> TestOutcome;
 
     /// The running pods that a selector matches.
-    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt>;
+    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown>;
 
     /// The pods or nodes that a command on this host prints.
-    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Doubt>;
+    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Unknown>;
 
     /// Who holds a Lease.
-    async fn holder(&self, lease: &str) -> Result<Holder, Doubt>;
+    async fn holder(&self, lease: &str) -> Result<Holder, Unknown>;
 
     /// The parts of the health check that apply to this cluster, besides its checks.
     async fn inspections(&self) -> Vec<Inspection>;
@@ -85,7 +85,7 @@ pub trait ClusterBackend {
     async fn stop_writing(&self) -> Result<()>;
 
     /// Reads back all writes to an application, or to the API, and records what is missing.
-    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt>;
+    async fn audit(&self, of: Option<&str>) -> Result<(), Unknown>;
 }
 
 /// A part of the health check that the observers do not see.

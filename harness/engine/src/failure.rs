@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_model::event::{EventKind, Verdict};
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
-use quorate_model::{Doubt, Mismatch, Obstacle, Symptom, SymptomKind};
+use quorate_model::{Unknown, Mismatch, Obstacle, Symptom, SymptomKind};
 use tokio_util::sync::CancellationToken;
 
 /// The result of a part of a run.
@@ -25,7 +25,7 @@ pub enum Failure {
     /// scenario has not done anything yet.
     Unhealthy(Mismatch),
     /// Quorate or its host could not do its job.
-    Broken(String),
+    Error(String),
     /// The user stopped the run.
     Interrupted,
 }
@@ -35,7 +35,7 @@ impl Failure {
     pub fn verdict(&self) -> Verdict {
         match self {
             Self::Failed(_) | Self::Violated(_) => Verdict::Failed,
-            Self::Unhealthy(_) | Self::Broken(_) => Verdict::Broken,
+            Self::Unhealthy(_) | Self::Error(_) => Verdict::Error,
             Self::Interrupted => Verdict::Interrupted,
         }
     }
@@ -46,7 +46,7 @@ impl Failure {
             Self::Failed(mismatch) | Self::Violated(mismatch) | Self::Unhealthy(mismatch) => {
                 mismatch.reason.clone()
             }
-            Self::Broken(reason) => reason.clone(),
+            Self::Error(reason) => reason.clone(),
             Self::Interrupted => "the run was interrupted".to_owned(),
         }
     }
@@ -57,7 +57,7 @@ impl Failure {
             Self::Failed(mismatch) | Self::Violated(mismatch) | Self::Unhealthy(mismatch) => {
                 Some(&mismatch.symptom)
             }
-            Self::Broken(_) | Self::Interrupted => None,
+            Self::Error(_) | Self::Interrupted => None,
         }
     }
 
@@ -75,7 +75,7 @@ impl Failure {
         match self {
             Self::Failed(failed) => Self::Failed(failed.map(reason)),
             Self::Unhealthy(unhealthy) => Self::Unhealthy(unhealthy.map(reason)),
-            Self::Broken(broken) => Self::Broken(reason(broken)),
+            Self::Error(error) => Self::Error(reason(error)),
             Self::Violated(_) | Self::Interrupted => self,
         }
     }
@@ -84,14 +84,14 @@ impl Failure {
 /// The failure when nobody could look for too long. The run has failed only if the cluster is why.
 pub fn unseen(
     problem: &str,
-    Doubt {
+    Unknown {
         obstacle, reason, ..
-    }: Doubt,
+    }: Unknown,
 ) -> Failure {
     let reason = format!("{problem}: {reason}");
     match obstacle {
         Obstacle::Cluster => failed(SymptomKind::Unobservable, reason),
-        Obstacle::TooEarly | Obstacle::Quorate => Failure::Broken(reason),
+        Obstacle::TooEarly | Obstacle::Quorate => Failure::Error(reason),
     }
 }
 
@@ -101,17 +101,17 @@ pub fn failed(symptom: impl Into<Symptom>, reason: impl Display) -> Failure {
 }
 
 /// Turns an error of Quorate or its host into a failure.
-pub fn broken(error: impl Display) -> Failure {
-    Failure::Broken(error.to_string())
+pub fn run_error(error: impl Display) -> Failure {
+    Failure::Error(error.to_string())
 }
 
-/// Like [`broken`], but [`Failure::Interrupted`] if the run was interrupted, because errors are
+/// Like [`run_error`], but [`Failure::Interrupted`] if the run was interrupted, because errors are
 /// expected then.
 pub fn stopped(error: &impl Display, cancel: &CancellationToken) -> Failure {
     if cancel.is_cancelled() {
         Failure::Interrupted
     } else {
-        broken(error)
+        run_error(error)
     }
 }
 
@@ -121,7 +121,7 @@ pub fn bug(panic: &(dyn Any + Send)) -> Failure {
         .downcast_ref::<String>()
         .map(String::as_str)
         .or(panic.downcast_ref::<&str>().copied());
-    broken(Problem::new(
+    run_error(Problem::new(
         format!(
             "bug in Quorate: {}",
             message.unwrap_or("panic without a message")
@@ -166,7 +166,7 @@ pub async fn within<T>(
         .run_until_cancelled(tokio::time::timeout(limit, work))
         .await
     {
-        Some(done) => done.unwrap_or_else(|_| Err(Failure::Broken(span.overdue(limit)))),
+        Some(done) => done.unwrap_or_else(|_| Err(Failure::Error(span.overdue(limit)))),
         None => Err(Failure::Interrupted),
     }
 }

@@ -14,7 +14,7 @@ use quorate_steps::check::{
     ApiIs, Check, ClusterWorking, ControllersWorking, EtcdIs, NodesAre, VirtualIpHeld,
 };
 
-use crate::failure::{Failure, Result, broken, end};
+use crate::failure::{Failure, Result, run_error, end};
 use crate::{Engine, Inspection};
 
 /// The time limit for each part of the health check.
@@ -161,7 +161,7 @@ impl HealthCheck<'_> {
         };
         let limit = limit * slowness();
         let span = self.span(inspection.title());
-        let mut last = broken("no answer");
+        let mut last = run_error("no answer");
         let attempts = async {
             while let Err(failure) = self.engine.backend.inspect(inspection).await {
                 if failure != last {

@@ -9,7 +9,7 @@ use quorate_model::record::Recorder;
 use quorate_syntax::{Node, Problems, Scope};
 use tokio_util::sync::CancellationToken;
 
-use crate::failure::{Failure, Result, broken};
+use crate::failure::{Failure, Result, run_error};
 use crate::scenario::{Scenario, Step, next_step};
 use crate::{Engine, Monitor, plan};
 
@@ -64,7 +64,7 @@ impl<'a> Controls<'a> {
     /// # Errors
     /// The step conflicts with an active fault, or the cluster does not support it.
     pub async fn admit(&self, step: &Step) -> Result<()> {
-        plan::check_now(&self.scenario.cluster, &self.monitor.history(), step).map_err(broken)?;
+        plan::check_now(&self.scenario.cluster, &self.monitor.history(), step).map_err(run_error)?;
         self.engine.backend.admit(step).await
     }
 

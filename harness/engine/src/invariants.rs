@@ -8,7 +8,7 @@ use quorate_model::history::History;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    Doubt, Judgement, Mismatch, Moment, Obstacle, ScenarioPart, Symptom, SymptomKind,
+    Unknown, Evaluation, Mismatch, Moment, Obstacle, ScenarioPart, Symptom, SymptomKind,
 };
 use quorate_steps::check::{Always, Threshold, TOLERANCE, Violation};
 
@@ -61,10 +61,10 @@ impl<'a> WatchedInvariant<'a> {
                 ),
                 ..violation
             }),
-            Breach::Unseen(doubt) => {
+            Breach::Unseen(unknown) => {
                 let time = format_duration(tolerance);
-                let reason = format!("nobody could tell for {time}: {}", doubt.reason);
-                Breach::Unseen(Doubt { reason, ..doubt })
+                let reason = format!("nobody could tell for {time}: {}", unknown.reason);
+                Breach::Unseen(Unknown { reason, ..unknown })
             }
         })
     }
@@ -80,11 +80,11 @@ impl<'a> WatchedInvariant<'a> {
     }
 
     /// The failure of a run in which nobody could judge it.
-    pub(super) fn unjudged(&self, doubt: &Doubt) -> Failure {
-        let reason = format!("cannot judge `{}`: {}", self.always, doubt.reason);
-        match doubt.obstacle {
+    pub(super) fn inconclusive(&self, unknown: &Unknown) -> Failure {
+        let reason = format!("cannot evaluate `{}`: {}", self.always, unknown.reason);
+        match unknown.obstacle {
             Obstacle::Cluster => self.violated(reason, SymptomKind::Unobservable),
-            Obstacle::TooEarly | Obstacle::Quorate => Failure::Broken(reason),
+            Obstacle::TooEarly | Obstacle::Quorate => Failure::Error(reason),
         }
     }
 
@@ -96,7 +96,7 @@ impl<'a> WatchedInvariant<'a> {
                 format!("`{}` was violated", self.always),
                 violation.symptom.clone(),
             ),
-            Breach::Unseen(doubt) => self.unjudged(doubt),
+            Breach::Unseen(unknown) => self.inconclusive(unknown),
         })
     }
 }
@@ -128,9 +128,9 @@ impl Engine<'_> {
             self.wait(TOLERANCE * slowness(), |history| {
                 let mut all = self.invariants.iter();
                 all.all(|it| match self.all_clients_succeeded(it, history) {
-                    Judgement::True => true,
-                    Judgement::False(_) => it.always.starts_up(),
-                    Judgement::Unknown(_) => false,
+                    Evaluation::True => true,
+                    Evaluation::False(_) => it.always.starts_up(),
+                    Evaluation::Unknown(_) => false,
                 })
                 .then_some(())
             })
@@ -168,10 +168,10 @@ impl Engine<'_> {
             lack.is_none().then_some(())
         })
         .await?;
-        lack.map_or(Ok(()), |lack| Err(Failure::Broken(lack)))
+        lack.map_or(Ok(()), |lack| Err(Failure::Error(lack)))
     }
 
-    fn all_clients_succeeded(&self, watched: &WatchedInvariant<'_>, history: &History) -> Judgement {
+    fn all_clients_succeeded(&self, watched: &WatchedInvariant<'_>, history: &History) -> Evaluation {
         let Some(check) = watched.always.invariant.check() else {
             return self
                 .threshold(watched, history, self.window_so_far(history))
@@ -180,7 +180,7 @@ impl Engine<'_> {
         let trackers = watched.trackers.borrow();
         let tracker = trackers[0].borrow();
         if tracker.first_true.is_some() || check.awaits_selection(&self.scenario.cluster, history) {
-            return Judgement::True;
+            return Evaluation::True;
         }
         tracker.latest.clone()
     }

@@ -38,7 +38,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 pub use selector::known as known_machines;
-use failure::{Failure, Result, broken, end, failed, unseen};
+use failure::{Failure, Result, run_error, end, failed, unseen};
 pub use interactive::{Console, Controls};
 use invariants::WatchedInvariant;
 pub use monitor::Monitor;
@@ -49,7 +49,7 @@ use quorate_model::record::{Recorder, Span, SpanOf};
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    App, Doubt, FaultAction, Judgement, MachineName, Moment, Obstacle, ScenarioPart, SymptomKind,
+    App, Unknown, FaultAction, Evaluation, MachineName, Moment, Obstacle, ScenarioPart, SymptomKind,
 };
 use quorate_steps::check::{Check, CheckSpec, TOLERANCE};
 use quorate_steps::fault;
@@ -258,19 +258,19 @@ impl<'a> Engine<'a> {
             };
             self.close(ended).await
         };
-        let judged = async {
+        let evaluated = async {
             let closing = Box::pin(self.test_during(&checks, watched)).await;
             if self.has_unexpected_failure(&closing.ended) {
                 self.open_console_on_failure(&closing.ended).await;
             }
-            let verdict = self.judge(closing).await;
+            let verdict = self.evaluate(closing).await;
             // Some failures, such as lost writes, show only now.
             if !self.scenario.has_known_failure() {
                 self.open_console_on_failure(&verdict).await;
             }
             verdict
         };
-        self.monitor.follow(judged).await
+        self.monitor.follow(evaluated).await
     }
 
     /// Opens the console if the run has failed and the user has asked for that, but only once.
@@ -527,7 +527,7 @@ impl<'a> Engine<'a> {
         let is_early = || {
             matches!(
                 tracked.borrow().latest,
-                Judgement::Unknown(Doubt {
+                Evaluation::Unknown(Unknown {
                     obstacle: Obstacle::TooEarly,
                     ..
                 })
@@ -549,7 +549,7 @@ impl<'a> Engine<'a> {
         let history = self.monitor.history();
         let stalled = history.stalled(deadline - within, deadline);
         if history.has_stalled(deadline, deadline) || stalled > within / 4 {
-            return Err(broken(
+            return Err(run_error(
                 "the host did not let Quorate run for a part of this time",
             ));
         }
@@ -558,25 +558,25 @@ impl<'a> Engine<'a> {
 
     /// The failure of a check that was not seen to be true in time.
     fn unmet(&self, check: &Check, tracker: &CheckTracker) -> Failure {
-        let since = self.monitor.judged().clock.show(tracker.latest_since);
+        let since = self.monitor.evaluated().clock.show(tracker.latest_since);
         match &tracker.latest {
-            Judgement::Unknown(doubt) if doubt.obstacle == Obstacle::TooEarly => {
+            Evaluation::Unknown(unknown) if unknown.obstacle == Obstacle::TooEarly => {
                 let needed = PENDING_REQUESTS_TIMEOUT + self.scenario.next_write_timeout();
                 let fix = format!(
                     "give this check at least {}",
                     format_duration(needed.max(TOLERANCE))
                 );
-                Failure::Broken(format!(
+                Failure::Error(format!(
                     "the time was too short to tell: {}; {fix}",
-                    doubt.reason
+                    unknown.reason
                 ))
             }
-            Judgement::Unknown(doubt) => unseen("nobody could tell", doubt.clone()),
-            Judgement::False(mismatch) => failed(
+            Evaluation::Unknown(unknown) => unseen("nobody could tell", unknown.clone()),
+            Evaluation::False(mismatch) => failed(
                 mismatch.symptom.clone(),
                 format!("{} (since {since})", mismatch.reason),
             ),
-            Judgement::True => failed(
+            Evaluation::True => failed(
                 check.symptom(),
                 format!("it became true too late, at {since}"),
             ),
@@ -589,12 +589,12 @@ impl<'a> Engine<'a> {
         let tracker = tracked.borrow();
         let failure = match tracker.breach.clone()? {
             Breach::False(violation) => failed(violation.symptom, violation.message),
-            Breach::Unseen(doubt) => unseen(
+            Breach::Unseen(unknown) => unseen(
                 &format!(
                     "nobody could tell for {}",
                     format_duration(tracker.tolerance)
                 ),
-                doubt,
+                unknown,
             ),
         };
         Some(failure.with(check.symptom()))
@@ -679,7 +679,7 @@ impl<'a> Engine<'a> {
             ..
         } = self.backend.revert(on, spared).await;
         if !failed.is_empty() {
-            return Err(Failure::Broken(failed.join("; ")));
+            return Err(Failure::Error(failed.join("; ")));
         }
         if !reverted.is_empty() {
             return Err(crate::failure::failed(
@@ -688,7 +688,7 @@ impl<'a> Engine<'a> {
             ));
         }
         if !missed.is_empty() {
-            return Err(Failure::Broken(missed.join("; ")));
+            return Err(Failure::Error(missed.join("; ")));
         }
         Ok(())
     }
@@ -732,7 +732,7 @@ impl<'a> Engine<'a> {
             Ok(Ok(on)) => Ok(on),
             _ if self.cancel.is_cancelled() => Err(Failure::Interrupted),
             Ok(failed) => failed,
-            Err(_) => Err(Failure::Broken(span.overdue(deadline))),
+            Err(_) => Err(Failure::Error(span.overdue(deadline))),
         }
     }
 }

@@ -57,7 +57,7 @@ impl Monitor {
     }
 
     /// The history that the trackers have last been judged by.
-    pub(super) fn judged(&self) -> Ref<'_, History> {
+    pub(super) fn evaluated(&self) -> Ref<'_, History> {
         self.history.borrow()
     }
 
@@ -118,7 +118,7 @@ impl Monitor {
             self.updated.set(Some(now));
         }
         let mut trackers = self.trackers.borrow_mut();
-        let mut judge = |history: &History| {
+        let mut evaluate = |history: &History| {
             trackers.retain(|tracker| {
                 tracker
                     .upgrade()
@@ -132,11 +132,11 @@ impl Monitor {
             .chain(std::iter::from_fn(|| events.try_recv().ok()))
         {
             history.apply(&event);
-            judge(&history);
+            evaluate(&history);
         }
         if history.now < now {
             history.now = now;
-            judge(&history);
+            evaluate(&history);
         }
     }
 }

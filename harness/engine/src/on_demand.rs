@@ -51,7 +51,7 @@ impl Engine<'_> {
             let outdated = self
                 .monitor
                 .find(|it| (it.last_change() > last_change).then_some(()));
-            let (judgement, found) = tokio::select! {
+            let (evaluation, found) = tokio::select! {
                 biased;
                 tested = self.backend.test(check, history, cancel) => tested,
                 () = outdated, if check.spec().is_outdated_by_faults => continue,
@@ -71,7 +71,7 @@ impl Engine<'_> {
                 id: id.clone(),
                 check: check.inner().to_string(),
                 began,
-                judgement,
+                evaluation,
                 found,
             }));
             tokio::time::sleep(PAUSE).await;

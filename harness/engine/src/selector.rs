@@ -11,7 +11,7 @@ use quorate_model::record::Span;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
 use quorate_model::{
-    SelectorArgument, SelectorRule, Cluster, Doubt, Except, FaultAction, MachineName, Moment, Obstacle,
+    SelectorArgument, SelectorRule, Cluster, Unknown, Except, FaultAction, MachineName, Moment, Obstacle,
     Peers, Replicated, PodSelector, Service, Subject, SymptomKind, Target, qualified_name,
 };
 use quorate_observers::probe::locate::{NodeOrPod, RunningPod};
@@ -19,7 +19,7 @@ use quorate_steps::fault::Fault;
 use sha2::{Digest, Sha256};
 
 use crate::Engine;
-use crate::failure::{Result, broken, failed};
+use crate::failure::{Result, run_error, failed};
 
 /// The time limit for finding a leader. A lease of the control plane expires after 15 s, and etcd
 /// elects a leader within 2 s.
@@ -343,7 +343,7 @@ async fn others(
     let rest = rest(except, &without);
     if rest.is_empty() {
         let without = MachineName::list(&without);
-        return Err(broken(format!(
+        return Err(run_error(format!(
             "`{except}` leaves no machine: the choice is {without}"
         )));
     }
@@ -355,23 +355,23 @@ async fn search(
     engine: &Engine<'_>,
     target: &impl std::fmt::Display,
     span: &Span,
-    look: impl AsyncFn() -> Result<Selection, Doubt>,
+    look: impl AsyncFn() -> Result<Selection, Unknown>,
 ) -> Result<Selection> {
     span.progress(format!("looking for `{target}`"));
     let limit = SELECTOR_TIMEOUT * slowness();
     let deadline = engine.recorder.now() + limit;
     let target = target.to_string();
     loop {
-        let doubt = match look().await {
+        let unknown = match look().await {
             Ok(chosen) => {
                 engine.found_targets.borrow_mut().insert(target);
                 return Ok(chosen);
             }
-            Err(doubt) => doubt,
+            Err(unknown) => unknown,
         };
-        let reason = doubt.reason;
-        if doubt.obstacle == Obstacle::Quorate {
-            return Err(broken(format!("cannot choose `{target}`: {reason}")));
+        let reason = unknown.reason;
+        if unknown.obstacle == Obstacle::Quorate {
+            return Err(run_error(format!("cannot choose `{target}`: {reason}")));
         }
         if engine.recorder.now() >= deadline {
             let limit = format_duration(limit);
@@ -379,7 +379,7 @@ async fn search(
             // A target that was found before has no typo.
             return Err(match engine.found_targets.borrow().contains(&target) {
                 true => failed(SymptomKind::ConditionUnmet, reason).with(Subject::Mention(target)),
-                false => broken(reason),
+                false => run_error(reason),
             });
         }
         engine.wait(RETRY_INTERVAL, |_| None::<()>).await?;
@@ -387,7 +387,7 @@ async fn search(
 }
 
 /// The pods with some labels. The API says which they are, and the history whether they really run.
-async fn running_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
+async fn running_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
     let mut pods = engine.backend.pods(selector).await?;
     let none = if pods.is_empty() {
         "no running pod has these labels"
@@ -396,17 +396,17 @@ async fn running_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec
     };
     pods.retain(|pod| is_pod_running(engine, pod));
     if pods.is_empty() {
-        return Err(Doubt::new(Obstacle::Cluster, none));
+        return Err(Unknown::new(Obstacle::Cluster, none));
     }
     Ok(pods)
 }
 
 /// The same without those that are paused or wait for a restart. They keep their labels, but serve nobody.
-async fn serving_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
+async fn serving_pods(engine: &Engine<'_>, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
     let mut pods = running_pods(engine, selector).await?;
     pods.retain(|pod| serves(engine, pod));
     if pods.is_empty() {
-        return Err(Doubt::new(
+        return Err(Unknown::new(
             Obstacle::Cluster,
             "all pods with these labels are paused or wait for a restart",
         ));
@@ -430,14 +430,14 @@ fn nodes_of(
     engine: &Engine<'_>,
     selector: &PodSelector,
     pods: &[RunningPod],
-) -> Result<Selection, Doubt> {
+) -> Result<Selection, Unknown> {
     let machines = in_order(engine, pods.iter().map(|pod| &pod.machine))?;
     let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
     let why = format!("`{selector}` matches {}", names.join(", "));
     Ok(Selection::new(machines, why))
 }
 
-async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Doubt> {
+async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Unknown> {
     let mut nodes = Vec::new();
     let mut why_none = "the command printed nothing".to_owned();
     for named in engine.backend.named_by(command).await? {
@@ -458,7 +458,7 @@ async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Doubt
         }
     }
     if nodes.is_empty() {
-        return Err(Doubt::new(Obstacle::Cluster, why_none));
+        return Err(Unknown::new(Obstacle::Cluster, why_none));
     }
     Ok(Selection::new(
         in_order(engine, nodes.iter())?,
@@ -470,7 +470,7 @@ async fn named_by(engine: &Engine<'_>, command: &str) -> Result<Selection, Doubt
 fn in_order<'a>(
     engine: &Engine<'_>,
     names: impl Iterator<Item = &'a String>,
-) -> Result<Vec<MachineName>, Doubt> {
+) -> Result<Vec<MachineName>, Unknown> {
     let machines = names.map(|name| in_topology(engine, name));
     let mut machines = machines.collect::<Result<Vec<_>, _>>()?;
     machines.sort_by_key(|name| engine.scenario.cluster.machines.get_index_of(name));
@@ -493,7 +493,7 @@ async fn holder_of(
         let why = format!("{} holds the Lease {lease}", holder.identity);
         if needs_renewal && *first_seen.get_or_init(|| holder.renewed) == holder.renewed {
             let reason = format!("{why}, but does not renew it");
-            return Err(Doubt::new(Obstacle::Cluster, reason));
+            return Err(Unknown::new(Obstacle::Cluster, reason));
         }
         Ok(Selection::new(
             vec![in_topology(engine, &holder.machine)?],
@@ -508,12 +508,12 @@ fn is_lost(engine: &Engine<'_>, machine: &str) -> bool {
     engine.monitor.history().liveness(machine, None) != Liveness::Running
 }
 
-fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Doubt> {
+fn in_topology(engine: &Engine<'_>, name: &str) -> Result<MachineName, Unknown> {
     let mut machines = engine.scenario.cluster.machines.keys();
     let known = machines.find(|machine| machine.as_str() == name);
     known.cloned().ok_or_else(|| {
         let reason = format!("the chosen machine {name} is not in the topology");
-        Doubt::new(Obstacle::Quorate, reason)
+        Unknown::new(Obstacle::Quorate, reason)
     })
 }
 
@@ -549,7 +549,7 @@ fn pick(
     let mut healthy: Vec<&MachineName> = healthy.collect();
     if healthy.len() < size {
         let healthy = healthy.len();
-        return Err(broken(format!(
+        return Err(run_error(format!(
             "cannot choose `{rule}`: too few machines without an active fault ({healthy} of the {size} needed)"
         )));
     }
@@ -569,7 +569,7 @@ fn next_master(engine: &Engine<'_>) -> Result<MachineName> {
     let mut from_turn = masters.iter().cycle().skip(turn).take(masters.len());
     let next = from_turn.find(|master| !engine.has_fault(master));
     next.map(|master| (*master).clone())
-        .ok_or_else(|| broken("cannot choose `next-master`: every master has an active fault"))
+        .ok_or_else(|| run_error("cannot choose `next-master`: every master has an active fault"))
 }
 
 /// Waits until the leader of etcd or the holder of the virtual address is known.
@@ -586,16 +586,16 @@ async fn leader(engine: &Engine<'_>, rule: SelectorRule, span: &Span) -> Result<
     let limit = SELECTOR_TIMEOUT * slowness();
     let name = engine.wait(limit, find).await?;
     let name = name.ok_or_else(|| {
-        broken(format!(
+        run_error(format!(
             "cannot choose `{rule}`: Quorate saw none for {}",
             format_duration(limit)
         ))
     })?;
-    in_topology(engine, &name).map_err(|doubt| broken(doubt.reason))
+    in_topology(engine, &name).map_err(|unknown| run_error(unknown.reason))
 }
 
 /// The node of each running pod of a workload.
-async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String>, Doubt> {
+async fn nodes_running(engine: &Engine<'_>, workload: &str) -> Result<Vec<String>, Unknown> {
     let namespace = workload.split_once('/').map_or("default", |it| it.0);
     let whole_namespace = PodSelector {
         labels: String::new(),
@@ -622,7 +622,7 @@ fn most_pods(
     rule: SelectorRule,
     of: &str,
     nodes: &[String],
-) -> Result<Selection, Doubt> {
+) -> Result<Selection, Unknown> {
     let count = |machine: &MachineName| {
         nodes
             .iter()
@@ -644,7 +644,7 @@ fn most_pods(
         )),
         _ => {
             let role = rule.among(cluster.roles());
-            Err(Doubt::new(
+            Err(Unknown::new(
                 Obstacle::Cluster,
                 format!("none of the healthy {role} runs a pod of {of}"),
             ))

@@ -21,7 +21,7 @@ use quorate_syntax::Scope;
 use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use crate::failure::{Failure, Result, broken, failed};
+use crate::failure::{Failure, Result, run_error, failed};
 use crate::request::{Line, CustomStep, PassedStep, TestRequest};
 use crate::scenario::{Action, Step, Written, next_step, place};
 use crate::{Engine, StepLabel, plan};
@@ -101,7 +101,7 @@ impl<'a> StepServer<'a> {
         let Some(step) = self.dropped.get() else {
             return Ok(());
         };
-        Err(broken(Problem::new(
+        Err(run_error(Problem::new(
             format!("{step}: the test dropped this step before it had ended"),
             "await it to its end: it has a time limit of its own",
         )))
@@ -158,7 +158,7 @@ impl<'a> StepServer<'a> {
             &mut self.scope.borrow_mut(),
             &self.engine.monitor.history(),
         );
-        let (step, _) = read.map_err(|problems| broken(problems.brief()))?;
+        let (step, _) = read.map_err(|problems| run_error(problems.brief()))?;
         match step.action {
             Action::Expect { .. } | Action::Hold { .. } => {
                 self.unless_stopped(self.run(&step, written.at)).await
@@ -177,7 +177,7 @@ impl<'a> StepServer<'a> {
         );
         let work = async |span: &Span| {
             let cluster = &self.engine.scenario.cluster;
-            plan::check_next(cluster, self.changes.borrow().values(), step).map_err(broken)?;
+            plan::check_next(cluster, self.changes.borrow().values(), step).map_err(run_error)?;
             self.engine.backend.admit(step).await?;
             self.engine.step(heading.index, step, span).await
         };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::history::History;
-use quorate_model::{Cluster, Doubt, Judgement, Moment, Obstacle};
+use quorate_model::{Cluster, Unknown, Evaluation, Moment, Obstacle};
 use quorate_steps::check;
 use quorate_steps::check::{Check, Violation};
 
@@ -14,7 +14,7 @@ pub(super) struct CheckTracker {
     /// Only what was seen from then on counts.
     pub(super) since: Moment,
     /// The latest answer.
-    pub(super) latest: Judgement,
+    pub(super) latest: Evaluation,
     /// Since when that has been the answer.
     pub(super) latest_since: Moment,
     /// When it was first seen to be true.
@@ -39,7 +39,7 @@ pub(super) enum Breach {
     /// It was seen to be false.
     False(Violation),
     /// Nobody could look for too long.
-    Unseen(Doubt),
+    Unseen(Unknown),
 }
 
 impl CheckTracker {
@@ -56,7 +56,7 @@ impl CheckTracker {
         Self {
             check,
             since,
-            latest: Judgement::unknown(Obstacle::TooEarly, "nobody has looked yet"),
+            latest: Evaluation::unknown(Obstacle::TooEarly, "nobody has looked yet"),
             latest_since: since,
             first_true: None,
             applies_at_once: false,
@@ -74,14 +74,14 @@ impl CheckTracker {
             return;
         }
         let now = history.now;
-        self.note(check::judge(&self.check, cluster, history, self.since), now);
+        self.note(check::evaluate(&self.check, cluster, history, self.since), now);
         let applies = (self.applies_at_once || self.first_true.is_some())
             && !self.check.awaits_selection(cluster, history);
         if !applies {
             self.applies_since = now;
         }
         match &self.latest {
-            Judgement::False(mismatch) if applies => {
+            Evaluation::False(mismatch) if applies => {
                 let began = Some(now);
                 self.breach = Some(Breach::False(Violation {
                     message: mismatch.reason.clone(),
@@ -89,9 +89,9 @@ impl CheckTracker {
                     began,
                 }));
             }
-            Judgement::Unknown(doubt) if applies => {
+            Evaluation::Unknown(unknown) if applies => {
                 // An answer counts for a while, so its evidence may be older than the last `True`.
-                self.last_evidence = doubt
+                self.last_evidence = unknown
                     .since
                     .unwrap_or(self.last_evidence)
                     .max(self.applies_since);
@@ -100,19 +100,19 @@ impl CheckTracker {
                     self.unseen = self.unseen.max(unseen);
                 }
                 if unseen >= self.tolerance {
-                    self.breach = Some(Breach::Unseen(doubt.clone().since(self.last_evidence)));
+                    self.breach = Some(Breach::Unseen(unknown.clone().since(self.last_evidence)));
                 }
             }
             _ => self.last_evidence = now,
         }
     }
 
-    fn note(&mut self, judgement: Judgement, now: Moment) {
-        if judgement == Judgement::True {
+    fn note(&mut self, evaluation: Evaluation, now: Moment) {
+        if evaluation == Evaluation::True {
             self.first_true.get_or_insert(now);
         }
-        if judgement != self.latest {
-            self.latest = judgement;
+        if evaluation != self.latest {
+            self.latest = evaluation;
             self.latest_since = now;
         }
     }

@@ -11,7 +11,7 @@ use quorate_model::event::{
 use quorate_model::history::{History, between};
 use quorate_model::record::{Span, SpanOf};
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Obstacle, Subject};
+use quorate_model::{Unknown, Evaluation, Obstacle, Subject};
 use quorate_steps::check::{Invariant, Traffic};
 use tokio::time::timeout;
 
@@ -39,14 +39,14 @@ pub(super) struct FinalState {
     pub(super) ended: Result<()>,
     window: Window,
     /// For each invariant, the evidence that was still missing.
-    missing: Vec<Option<Doubt>>,
+    missing: Vec<Option<Unknown>>,
     /// For each invariant that is a check, what had been seen of it.
     trackers: Vec<Option<CheckTracker>>,
     span: Span,
 }
 
 /// Why the writes to an application, or to the API, could not be read back.
-type AuditErrors<'a> = BTreeMap<Option<&'a str>, Doubt>;
+type AuditErrors<'a> = BTreeMap<Option<&'a str>, Unknown>;
 
 /// Why a run did not pass. Of several reasons, the first one here is the one to report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +55,7 @@ enum Rank {
     FirstFailure,
     Violation,
     HiddenByCluster,
-    NotJudged,
+    Inconclusive,
     KnownFailure,
 }
 
@@ -88,13 +88,13 @@ impl Engine<'_> {
                 return Some(Err(failure));
             }
             let mut all = self.invariants.iter();
-            let Some((always, doubt)) =
+            let Some((always, unknown)) =
                 all.find_map(|it| Some((it.always, self.missing(it, history, window)?)))
             else {
                 return Some(Ok(()));
             };
             if !is_reported && window.to > window.steps_ended + Duration::from_secs(1) {
-                span.progress(format!("waiting for `{always}`: {}", doubt.reason));
+                span.progress(format!("waiting for `{always}`: {}", unknown.reason));
                 is_reported = true;
             }
             None
@@ -104,7 +104,7 @@ impl Engine<'_> {
             .run_until_cancelled(timeout(self.patience(&ended), complete))
             .await;
         ended = ended.and(waited.map_or(Err(Failure::Interrupted), |it| it.unwrap_or(Ok(()))));
-        let history = self.monitor.judged();
+        let history = self.monitor.evaluated();
         self.recorder.record(EventKind::Measured(window));
         self.is_closed.set(true);
         let all = self.invariants.iter();
@@ -136,7 +136,7 @@ impl Engine<'_> {
             Ok(()) => false,
             Err(Failure::Violated(_)) => self.unexpected_breach().is_some(),
             Err(Failure::Failed(_)) => self.step_failed_as_known.get() != Some(&true),
-            Err(Failure::Unhealthy(_) | Failure::Broken(_) | Failure::Interrupted) => true,
+            Err(Failure::Unhealthy(_) | Failure::Error(_) | Failure::Interrupted) => true,
         }
     }
 
@@ -164,7 +164,7 @@ impl Engine<'_> {
         watched: &WatchedInvariant<'_>,
         history: &History,
         window: Window,
-    ) -> Option<Doubt> {
+    ) -> Option<Unknown> {
         if watched.breach.get().is_some() {
             return None;
         }
@@ -177,13 +177,13 @@ impl Engine<'_> {
         };
         match &tracker.latest {
             _ if tracker.first_true.is_some() => None,
-            Judgement::Unknown(doubt) => Some(doubt.clone()),
-            _ => Some(Doubt::new(Obstacle::TooEarly, "it was never true")),
+            Evaluation::Unknown(unknown) => Some(unknown.clone()),
+            _ => Some(Unknown::new(Obstacle::TooEarly, "it was never true")),
         }
     }
 
     /// Reads the writes back, records the result of each invariant, and returns that of the run.
-    pub(super) async fn judge(&self, mut closing: FinalState) -> Result<()> {
+    pub(super) async fn evaluate(&self, mut closing: FinalState) -> Result<()> {
         let has_passed_so_far = closing.ended.is_ok();
         let unread = self.read_back(&closing).await.unwrap_or_else(|failure| {
             closing.ended = closing.ended.clone().and(Err(failure));
@@ -197,7 +197,7 @@ impl Engine<'_> {
             let rank = rank(watched, &result, failure.as_ref(), is_first);
             reasons.extend(failure.map(|failure| (rank, failure)));
             let invariant = watched.always.to_string();
-            self.recorder.record(EventKind::Judged {
+            self.recorder.record(EventKind::Evaluated {
                 index,
                 invariant,
                 result,
@@ -289,7 +289,7 @@ impl Engine<'_> {
 
     /// Reads back all writes to an application, or to the API. Tries again for a while if an
     /// invariant needs that.
-    async fn audit(&self, of: Option<&str>, span: &Span) -> Result<(), Doubt> {
+    async fn audit(&self, of: Option<&str>, span: &Span) -> Result<(), Unknown> {
         let mut all = self.scenario.always.iter();
         let is_needed = all.any(|always| always.invariant.needs_audit(of));
         let is_added = of.is_some_and(|of| self.scenario.clients.iter().all(|it| it.name != of));
@@ -297,11 +297,11 @@ impl Engine<'_> {
         let end = self.recorder.now() + limit * slowness();
         loop {
             match self.backend.audit(of).await {
-                Err(doubt)
-                    if (is_needed || is_added && doubt.obstacle == Obstacle::Cluster)
+                Err(unknown)
+                    if (is_needed || is_added && unknown.obstacle == Obstacle::Cluster)
                         && self.recorder.now() < end =>
                 {
-                    span.progress(doubt.reason);
+                    span.progress(unknown.reason);
                 }
                 audited => return audited,
             }
@@ -334,12 +334,12 @@ impl Engine<'_> {
         }
         let breach = breach.or_else(|| {
             let cut_short = (!has_verdict(&closing.ended))
-                .then(|| Doubt::new(Obstacle::Quorate, "the run ended early"));
+                .then(|| Unknown::new(Obstacle::Quorate, "the run ended early"));
             let unread = unread
                 .iter()
                 .find(|(of, _)| watched.always.invariant.needs_audit(**of));
             cut_short
-                .or(unread.map(|(_, doubt)| doubt.clone()))
+                .or(unread.map(|(_, unknown)| unknown.clone()))
                 .or(closing.missing[index].clone())
                 .or(limit.was_observed().err())
                 .map(Breach::Unseen)
@@ -356,10 +356,10 @@ impl Engine<'_> {
                 result.since = violation.began;
                 Some(watched.violated(violation.message, violation.symptom))
             }
-            Some(Breach::Unseen(doubt)) => {
-                result.reason = Some(doubt.reason.clone());
-                result.since = doubt.since;
-                Some(watched.unjudged(&doubt))
+            Some(Breach::Unseen(unknown)) => {
+                result.reason = Some(unknown.reason.clone());
+                result.since = unknown.since;
+                Some(watched.inconclusive(&unknown))
             }
         };
         (result, failure)
@@ -368,7 +368,7 @@ impl Engine<'_> {
 
 /// Whether a run whose steps have ended like this says anything about the cluster.
 fn has_verdict(ended: &Result<()>) -> bool {
-    !matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted))
+    !matches!(ended, Err(Failure::Error(_) | Failure::Interrupted))
 }
 
 /// What was left out of a check, and for how long nobody could tell.
@@ -408,6 +408,6 @@ fn rank(
         _ if is_first => Rank::FirstFailure,
         _ if is_violated => Rank::Violation,
         (_, Some(Failure::Violated(_))) => Rank::HiddenByCluster,
-        _ => Rank::NotJudged,
+        _ => Rank::Inconclusive,
     }
 }

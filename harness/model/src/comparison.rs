@@ -67,7 +67,7 @@ pub struct MetricResult {
     /// Probability that chance alone makes any metric differ this much.
     pub p: Option<f64>,
     /// The conclusion.
-    pub judgement: Conclusion,
+    pub conclusion: Conclusion,
 }
 
 impl MetricResult {
@@ -125,7 +125,7 @@ impl Spread {
 /// What a comparison concludes about a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[schemars(rename = "Judgement")]
+#[schemars(rename = "Evaluation")]
 pub enum Conclusion {
     /// Worse by more than is allowed, and not by chance.
     Regressed,
@@ -169,7 +169,7 @@ impl Comparison {
     pub fn regressed(&self) -> bool {
         self.findings
             .iter()
-            .any(|finding| finding.judgement == Conclusion::Regressed)
+            .any(|finding| finding.conclusion == Conclusion::Regressed)
     }
 }
 

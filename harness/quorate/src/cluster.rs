@@ -59,14 +59,14 @@ impl Cluster {
         ready: Ready,
         requests: mpsc::UnboundedSender<TestRequest>,
     ) -> Result<Self> {
-        let kubeconfig = Kubeconfig::read_from(&ready.kubeconfig).map_err(Error::broken)?;
+        let kubeconfig = Kubeconfig::read_from(&ready.kubeconfig).map_err(Error::run_error)?;
         let options = KubeConfigOptions::default();
         let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
-        let mut config = config.map_err(Error::broken)?;
+        let mut config = config.map_err(Error::run_error)?;
         config.default_namespace.clone_from(&ready.namespace);
         // A proxy cannot reach the private network of the machines.
         config.proxy_url = None;
-        let client = Client::try_from(config).map_err(Error::broken)?;
+        let client = Client::try_from(config).map_err(Error::run_error)?;
         Ok(Self {
             client,
             ready: Arc::new(ready),
@@ -131,7 +131,7 @@ impl Cluster {
     /// The fault lasts until you [revert](Injected::revert) it, or until the test ends.
     ///
     /// # Errors
-    /// [`Verdict::Broken`] if the fault is invalid, conflicts with an active one, or has no effect.
+    /// [`Verdict::Error`] if the fault is invalid, conflicts with an active one, or has no effect.
     #[track_caller]
     pub fn inject(&self, fault: Fault) -> impl Future<Output = Result<Injected>> + Send + 'static {
         let taken = self.take(Written::here(fault));
@@ -150,7 +150,7 @@ impl Cluster {
     /// Waits until a check is true. In a scenario file, this is `expect`.
     ///
     /// # Errors
-    /// [`Verdict::Failed`] if the check is not true `within` this time. [`Verdict::Broken`] if
+    /// [`Verdict::Failed`] if the check is not true `within` this time. [`Verdict::Error`] if
     /// Quorate could not look.
     #[track_caller]
     pub fn expect(
@@ -167,7 +167,7 @@ impl Cluster {
     /// time starts with that answer, and so do concurrent faults.
     ///
     /// # Errors
-    /// [`Verdict::Failed`] if the check is false during the time. [`Verdict::Broken`] if Quorate
+    /// [`Verdict::Failed`] if the check is false during the time. [`Verdict::Error`] if Quorate
     /// could not look.
     #[track_caller]
     pub fn hold(
@@ -191,7 +191,7 @@ impl Cluster {
     /// is `run` or `upgrade`.
     ///
     /// # Errors
-    /// [`Verdict::Failed`] if the command fails or exceeds its time limit. [`Verdict::Broken`] if it
+    /// [`Verdict::Failed`] if the command fails or exceeds its time limit. [`Verdict::Error`] if it
     /// cannot be started.
     #[track_caller]
     pub fn run<K: 'static>(
@@ -222,7 +222,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`Verdict::Failed`] if the code returns an error, panics, or has not ended `within` this
-    /// time. [`Verdict::Broken`] if you drop the step before it has ended.
+    /// time. [`Verdict::Error`] if you drop the step before it has ended.
     #[track_caller]
     pub fn step<T, C>(
         &self,
@@ -421,7 +421,7 @@ impl Injected {
     /// For a fault that ends by itself, such as `reboot`, this does nothing.
     ///
     /// # Errors
-    /// [`Verdict::Broken`] if the fault has already ended, or cannot be reverted.
+    /// [`Verdict::Error`] if the fault has already ended, or cannot be reverted.
     #[track_caller]
     pub fn revert(self) -> impl Future<Output = Result> + Send + 'static {
         let at = Location::caller();

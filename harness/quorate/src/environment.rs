@@ -24,7 +24,7 @@ pub(crate) struct Environment {
 
 impl Environment {
     pub(crate) fn read() -> Result<Self> {
-        slowness::check().map_err(Error::broken)?;
+        slowness::check().map_err(Error::run_error)?;
         let load = LoadOptions {
             network: variable("QUORATE_NETWORK")?,
             kubernetes_version: variable("QUORATE_KUBERNETES_VERSION")?,
@@ -34,7 +34,7 @@ impl Environment {
         let options = Options {
             provider: variable("QUORATE_PROVIDER")?,
             vm_box: variable("QUORATE_BOX")?,
-            sources: Sources::chosen(&[]).map_err(Error::broken)?,
+            sources: Sources::chosen(&[]).map_err(Error::run_error)?,
             seed: variable("QUORATE_SEED")?,
             drivers: quorate_databases::DRIVERS,
             ..Options::default()
@@ -43,7 +43,7 @@ impl Environment {
             load,
             options,
             jobs: variable("QUORATE_JOBS")?,
-            retention: Retention::from_environment().map_err(Error::broken)?,
+            retention: Retention::from_environment().map_err(Error::run_error)?,
         })
     }
 }
@@ -54,6 +54,6 @@ fn variable<T: FromStr<Err: Display>>(name: &str) -> Result<Option<T>> {
         return Ok(None);
     };
     let text = text.to_string_lossy();
-    let invalid = |error: T::Err| Error::broken(format!("{name} is `{text}`: {error}"));
+    let invalid = |error: T::Err| Error::run_error(format!("{name} is `{text}`: {error}"));
     text.parse().map(Some).map_err(invalid)
 }

@@ -60,8 +60,8 @@ impl Error {
     }
 
     /// Quorate or its host could not do its job.
-    pub(crate) fn broken(reason: impl fmt::Display) -> Self {
-        Self::new(Verdict::Broken, reason)
+    pub(crate) fn run_error(reason: impl fmt::Display) -> Self {
+        Self::new(Verdict::Error, reason)
     }
 
     pub(crate) fn with_report(mut self, report: PathBuf) -> Self {

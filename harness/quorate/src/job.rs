@@ -58,7 +58,7 @@ impl Job {
         environment: Environment,
     ) -> Result<Self> {
         let invalid = |problems: Problems| {
-            Error::broken(format!(
+            Error::run_error(format!(
                 "the test is invalid\n{}",
                 problems.render(Rendering::Plain)
             ))
@@ -68,7 +68,7 @@ impl Job {
         if !warnings.is_empty() {
             say(&warnings.render(Rendering::Plain));
         }
-        scenario.check_disruption_allowed().map_err(Error::broken)?;
+        scenario.check_disruption_allowed().map_err(Error::run_error)?;
         Ok(Self {
             name: name.to_owned(),
             scenario,
@@ -82,11 +82,11 @@ impl Job {
     /// Starts its thread.
     pub(crate) fn start(self) -> Result<TestThread> {
         if IN_TEST.try_with(|()| ()).is_ok() {
-            return Err(Error::broken(
+            return Err(Error::run_error(
                 "a test cannot run within another one, because tests take turns",
             ));
         }
-        let (cancel, delays_exit) = interrupt::register().map_err(Error::broken)?;
+        let (cancel, delays_exit) = interrupt::register().map_err(Error::run_error)?;
         let (end, ended) = oneshot::channel();
         let cancelled = cancel.clone();
         let thread = jobs::spawn(async move || {
@@ -96,7 +96,7 @@ impl Job {
         Ok(TestThread {
             cancel,
             ended,
-            thread: Some(thread.map_err(Error::broken)?),
+            thread: Some(thread.map_err(Error::run_error)?),
         })
     }
 
@@ -111,7 +111,7 @@ impl Job {
         };
         let turn = Turn::take(&paths::state(), jobs, cancel, on_wait).await;
         let turn = turn.map_err(|error| {
-            Error::broken(format!("cannot lock {}: {error}", paths::state().display()))
+            Error::run_error(format!("cannot lock {}: {error}", paths::state().display()))
         })?;
         let turn =
             turn.ok_or_else(|| Error::new(Verdict::Interrupted, "before it was the test's turn"))?;
@@ -131,7 +131,7 @@ impl Job {
         }
         let mut runs = Vec::new();
         let ended = self.repeat(&mut runs, jobs > 1, cancel).await;
-        let is_needed = turn.is_awaited().map_err(Error::broken)?;
+        let is_needed = turn.is_awaited().map_err(Error::run_error)?;
         let removed = if is_needed {
             Ok(())
         } else {
@@ -159,10 +159,10 @@ impl Job {
             std::slice::from_ref(&self.scenario),
             self.baseline.as_deref(),
         )
-        .map_err(Error::broken)?;
+        .map_err(Error::run_error)?;
         let count = baselines
             .count(&self.scenario, None)
-            .map_err(Error::broken)?;
+            .map_err(Error::run_error)?;
         for number in 1..=count {
             if cancel.is_cancelled() {
                 return Err(Error::new(Verdict::Interrupted, "before the run began"));
@@ -178,9 +178,9 @@ impl Job {
             };
             let run = Finished::run(self.open(cancel)?, &mut cluster, terminal).await;
             if let Some(cluster) = cluster {
-                cluster.leave().map_err(Error::broken)?;
+                cluster.leave().map_err(Error::run_error)?;
             }
-            runs.push(run.map_err(Error::broken)?);
+            runs.push(run.map_err(Error::run_error)?);
         }
         self.conclude(runs, &baselines)
     }
@@ -205,13 +205,13 @@ impl Job {
 
     fn open(&mut self, cancel: &CancellationToken) -> Result<Session> {
         let session = Session::open(self.scenario.clone(), self.options(), cancel.child_token());
-        Ok(session.map_err(Error::broken)?.linked_to(self.link.take()))
+        Ok(session.map_err(Error::run_error)?.linked_to(self.link.take()))
     }
 
     /// Compares the runs with the baseline, and turns the worst run into
     /// the result of the test.
     fn conclude(&self, runs: &mut [Finished], baselines: &Baselines) -> Result {
-        let comparisons = baselines.compare(runs.iter_mut()).map_err(Error::broken)?;
+        let comparisons = baselines.compare(runs.iter_mut()).map_err(Error::run_error)?;
         for comparison in &comparisons {
             say(&format!("\n{}", regression::lines(comparison).join("\n")));
         }
@@ -234,7 +234,7 @@ impl Job {
 async fn clean_up(owner: Owner, message: &str) -> Result {
     clean_up_runs(RunDirectory::is_test, owner, message)
         .await
-        .map_err(Error::broken)
+        .map_err(Error::run_error)
 }
 
 fn say(line: &str) {
@@ -253,7 +253,7 @@ impl TestThread {
     /// Waits for the result of the test.
     pub(crate) async fn end(mut self) -> Result {
         let ended = (&mut self.ended).await;
-        ended.unwrap_or_else(|_| Err(Error::broken("bug in Quorate: its thread has panicked")))
+        ended.unwrap_or_else(|_| Err(Error::run_error("bug in Quorate: its thread has panicked")))
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use futures::FutureExt;
-use quorate_engine::failure::{broken, bug, last_event};
+use quorate_engine::failure::{run_error, bug, last_event};
 use quorate_engine::scenario::Scenario;
 use quorate_engine::{Console, record_plan};
 use quorate_model::event::{EventKind, FORMAT};
@@ -78,7 +78,7 @@ impl Session {
         let Outcome { result, is_intact } = outcome.unwrap_or_else(Outcome::from);
         let (ending, cleaned_up) = cluster::release(&mut self.context, is_intact).await;
         let ended = match self.recorder.failure() {
-            Some(error) => Err(broken(format!(
+            Some(error) => Err(run_error(format!(
                 "cannot write the event log: {}",
                 paths::explain(&error)
             ))),

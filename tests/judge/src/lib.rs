@@ -1,4 +1,4 @@
-//! A second judge of runs, written from `docs/reference/judging.md` without a look at the engine.
+//! A second judge of runs, written from `docs/reference/evaluation.md` without a look at the engine.
 //!
 //! It reads an event log, works out which results the reference allows, and compares the engine's
 //! results with them. If more than one is allowed, it says that it has not decided.
@@ -147,7 +147,7 @@ impl Run<'_> {
 
     fn has_outcome(&self, outcome: &str) -> bool {
         self.log
-            .all("judged")
+            .all("evaluated")
             .iter()
             .any(|it| it["outcome"] == outcome)
     }
@@ -166,11 +166,11 @@ impl Run<'_> {
         self.steps.iter().find(|it| it.verdict != "passed")
     }
 
-    fn has_broken(&self) -> bool {
+    fn has_error(&self) -> bool {
         self.steps
             .iter()
             .chain(self.gate())
-            .any(|it| it.verdict == "broken")
+            .any(|it| it.verdict == "error")
     }
 
     fn gate(&self) -> impl Iterator<Item = &Span> {
@@ -181,7 +181,7 @@ impl Run<'_> {
     }
 
     fn may_be_ended_by_invariant(&self, time: f64) -> bool {
-        self.first_violation() <= time + self.log.clock.slack() || self.has_outcome("not-judged")
+        self.first_violation() <= time + self.log.clock.slack() || self.has_outcome("inconclusive")
     }
 
     /// Rules 3, 7 and 8: what was measured, and when the steps ended.
@@ -199,7 +199,7 @@ impl Run<'_> {
         });
         review.require(is_covered, "the measured time does not cover the steps");
         review.require(
-            log.all("judged").len() == log.all("invariant-planned").len(),
+            log.all("evaluated").len() == log.all("invariant-planned").len(),
             "not every invariant has one result",
         );
         let failure = self
@@ -235,14 +235,14 @@ impl Run<'_> {
 
     fn review_invariants(&self, review: &mut Review) {
         let invariants = invariants(&self.log.scenario);
-        let results = self.log.all("judged");
+        let results = self.log.all("evaluated");
         if invariants.len() != results.len() {
             return review.require(false, "the scenario has other invariants than the run");
         }
         for (Invariant { entry, limit }, result) in invariants.into_iter().zip(results) {
-            let is_broken = self.has_broken()
-                || self.has_lost_evidence() && self.log.last("run-ended")["verdict"] == "broken";
-            if is_broken && result["outcome"] == "not-judged" {
+            let is_broken = self.has_error()
+                || self.has_lost_evidence() && self.log.last("run-ended")["verdict"] == "error";
+            if is_broken && result["outcome"] == "inconclusive" {
                 review.skip("an invariant after the run broke");
                 continue;
             }
@@ -305,7 +305,7 @@ impl Run<'_> {
         let outcome = text(&result["outcome"]);
         if let Some(value) = result["measurement"]["value"]
             .as_f64()
-            .filter(|_| outcome != "not-judged")
+            .filter(|_| outcome != "inconclusive")
         {
             let margin = ROUNDING
                 + if limit.is_about_outages() {
@@ -336,8 +336,8 @@ impl Run<'_> {
                 high.value > 0.0 && high.value >= limit.threshold() - 1e-3,
             ),
             (
-                "not-judged",
-                may_be_below && may_lack_evidence || self.is_real() && outcome == "not-judged",
+                "inconclusive",
+                may_be_below && may_lack_evidence || self.is_real() && outcome == "inconclusive",
             ),
         ];
         review.compare(&title, outcome, &results);
@@ -346,8 +346,8 @@ impl Run<'_> {
 
     /// Whether another invariant than the one in question may have ended the wait.
     fn has_lost_evidence(&self) -> bool {
-        let results = self.log.all("judged").iter();
-        results.filter(|it| it["outcome"] == "not-judged").count() > 1
+        let results = self.log.all("evaluated").iter();
+        results.filter(|it| it["outcome"] == "inconclusive").count() > 1
     }
 
     fn may_have_stopped_waiting(&self) -> bool {
@@ -384,8 +384,8 @@ impl Run<'_> {
                 answers.first_possible(false).is_some() || self.is_real() && outcome == "violated",
             ),
             (
-                "not-judged",
-                may_lack_evidence || self.is_real() && outcome == "not-judged",
+                "inconclusive",
+                may_lack_evidence || self.is_real() && outcome == "inconclusive",
             ),
         ];
         review.compare(title, outcome, &results);
@@ -450,14 +450,14 @@ impl Run<'_> {
             .chain(self.gate())
             .map(|it| it.verdict.as_str())
             .collect();
-        let is_unjudged = self.has_outcome("not-judged");
+        let is_unjudged = self.has_outcome("inconclusive");
         let has_failed = self.has_outcome("violated") || spans.contains(&"failed");
         let is_right = match verdict {
             "passed" => !has_failed && !is_unjudged && self.failed_step().is_none(),
             // For example, `finally` may have failed, or a test in Rust may have panicked.
             _ if self.is_real() => true,
             "failed" => has_failed || is_unjudged,
-            _ => self.has_broken() || is_unjudged,
+            _ => self.has_error() || is_unjudged,
         };
         review.require(
             is_right,
@@ -473,7 +473,7 @@ impl Run<'_> {
             && !passed.any(|it| self.is_known_step(it))
             && is_known_step
             && self.gate().all(|it| it.verdict == "passed")
-            && log.all("judged").iter().all(|it| {
+            && log.all("evaluated").iter().all(|it| {
                 it["outcome"] == "held" || it["outcome"] == "violated" && self.is_known(it)
             });
         review.exit_code = Some(match verdict {

@@ -418,7 +418,7 @@ impl Threshold<'_> {
 
     /// None if nobody has read the writes back after the last step.
     fn wrong_writes(&self) -> Option<f64> {
-        let judged = at(self.log.last("judged"));
+        let judged = at(self.log.last("evaluated"));
         if self.subject == "watch" {
             let event = self.log.all("stream").iter().rfind(|it| at(it) <= judged)?;
             return event[self.key.strip_prefix("none-")?].as_f64();

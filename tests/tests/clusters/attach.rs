@@ -352,7 +352,7 @@ fn the_cluster_of_the_tutorial_is_broken_and_left_as_it_was(bench: Bench) {
     std::fs::copy(&file, &copy).unwrap();
     let second = bench.run_on(&fixture("portable.yaml"), &copy).finish();
     second
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["another run is using the cluster"]);
     assert!(
         !second.output.contains("restore the cluster"),
@@ -431,13 +431,13 @@ fn a_wrong_balancer_wrong_credentials_and_a_stopped_machine_are_noticed(bench: B
     let run = bench
         .run_on(&fixture("portable-balanced.yaml"), &file)
         .finish();
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["the kubeconfig has no client certificate"]);
     host::output("docker", &["kill", &tutorial.ids()[3]]);
     let run = bench
         .run_on(&fixture("portable-balanced.yaml"), &file)
         .finish();
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["master3 is stopped", "start it"]);
 }
 
@@ -587,7 +587,7 @@ fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands(bench: B
     std::fs::write(&file, only_ssh.collect::<Vec<_>>().join("\n")).unwrap();
     let refused = bench.run_on(&fixture("portable-kill.yaml"), &file).finish();
     refused
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["without `power`, Quorate cannot switch a machine off and on"]);
     let always = ["update", "--restart", "always"].map(str::to_owned);
     host::output(
@@ -613,7 +613,7 @@ fn machines_without_vagrant_are_reached_by_ssh_and_switched_by_commands(bench: B
     let run = bench
         .run_on(&fixture("portable-kill.yaml"), &by_ssh)
         .finish();
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["etcd", "2 members"]);
 }
 
@@ -647,7 +647,7 @@ fn an_unusual_cluster_is_as_it_was_after_every_fault(bench: Bench) {
     let full = bench
         .run_on(&workspace().join("scenarios/full-disk.yaml"), &file)
         .finish();
-    full.assert(Verdict::Broken)
+    full.assert(Verdict::Error)
         .assert_reason(&["/data/etcd is not a file system of its own"]);
     assert_unchanged();
 
@@ -953,7 +953,7 @@ fn the_workload_of_a_scenario_is_removed_and_takes_nothing_over(bench: Bench) {
     bench
         .run_on(&scenario, &file)
         .finish()
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["would take over the Deployment `staging/shop`"]);
     assert_eq!(objects(), before);
 }
@@ -972,7 +972,7 @@ fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(ben
     let failing = described.replace("docker inspect", "./bmc Planted-power");
     std::fs::write(&file, failing).unwrap();
     let run = bench.run_on(&scenario, &file).finish();
-    run.assert(Verdict::Broken).assert_reason(&["power.state"]);
+    run.assert(Verdict::Error).assert_reason(&["power.state"]);
     std::fs::write(&file, &described).unwrap();
 
     let plan = text(&bench.quorate(&[
@@ -989,7 +989,7 @@ fn clean_spares_the_work_of_a_colleague_and_does_not_wait_for_a_sick_machine(ben
         "echo Planted-cni > /etc/cni/net.d/calico-kubeconfig && kubectl create configmap settings",
     );
     let run = bench.run_on(&scenario, &file).finish();
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["would take over the ConfigMap `settings`"]);
     tutorial.on("master1", "kubectl delete configmap settings");
 

@@ -101,14 +101,14 @@ fn a_keepalived_that_does_not_watch_haproxy_fails_for_that_reason(bench: Bench) 
 
 fn keepalived_checks_its_file_and_the_error_names_the_users_line(bench: Bench) {
     two_balancers(&bench, "mistaken.conf")
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["keepalived.conf:5)", "VRID '300' not valid"])
         .assert_clean(&bench);
 }
 
 fn a_script_that_needs_another_host_breaks_the_run(bench: Bench) {
     two_balancers(&bench, "foreign-host.conf")
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["fails although nothing is broken", "theirs.invalid"])
         .assert_clean(&bench);
 }

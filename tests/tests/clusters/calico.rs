@@ -33,7 +33,7 @@ fn pods_that_a_network_policy_separates_are_reported(bench: Bench) {
 fn an_unhealthy_calico_breaks_the_run_before_the_first_step(bench: Bench) {
     let run = bench.run(&fixture("calico-unwell.yaml"), &[]);
     let reason = ["calico-node", "not ready"];
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&reason)
         .assert_clean(&bench);
 }

@@ -34,7 +34,7 @@ fn volumes_can_be_full(bench: Bench) {
     let (bench, _registry) = with_redis(bench);
     bench
         .run(&fixture("power/volumes.yaml"), &[])
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["step 6", "has no volume"]);
 }
 
@@ -71,7 +71,7 @@ fn faults_in_pods_hit_only_those_pods(bench: Bench) {
     let (bench, _registry) = with_redis(bench);
     bench
         .run(&fixture("clients/in-pods.yaml"), &[])
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["step 18", "the fault did not last"]);
 }
 

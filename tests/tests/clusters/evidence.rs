@@ -2,7 +2,7 @@
 //! machines, in `engine/tests`. These tests show that the real observers tell it the truth.
 
 use quorate_model::event::Verdict;
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Passed};
 use quorate_scenarios::{Bench, fixture};
 use rustix::process::Signal;
 
@@ -74,7 +74,7 @@ fn quorate_looks_past_its_faults_and_an_error_of_its_script_is_no_proof(bench: B
     assert_verdict(
         &bench,
         "past-the-faults",
-        Broken,
+        Error,
         &["step 8", "nobody could tell", "nsenter"],
     );
 }
@@ -95,7 +95,7 @@ fn nodes_are_not_known_to_be_ready_without_masters(bench: Bench) {
         &bench,
         "nodes-ready-without-masters",
         Failed,
-        &["cannot judge", "nobody could tell for 30s"],
+        &["cannot evaluate", "nobody could tell for 30s"],
     );
 }
 
@@ -139,7 +139,7 @@ fn an_observer_survives_the_drain_of_its_node(bench: Bench) {
 }
 
 fn a_run_step_can_create_a_workload_but_does_not_excuse_a_typo(bench: Bench) {
-    assert_verdict(&bench, "mistyped-name", Broken, &["the Deployment `wep`"]);
+    assert_verdict(&bench, "mistyped-name", Error, &["the Deployment `wep`"]);
 }
 
 fn the_gate_misses_the_pod_of_an_operator_in_spite_of_a_run_step(bench: Bench) {
@@ -171,7 +171,7 @@ fn a_frozen_quorate_is_not_blamed_on_the_cluster(bench: Bench) {
     std::thread::sleep(std::time::Duration::from_secs(6));
     run.signal(Signal::CONT);
     run.finish()
-        .assert(Broken)
+        .assert(Error)
         .assert_reason(&["the host did not let Quorate run"])
         .assert_clean(&bench);
 }
@@ -180,7 +180,7 @@ fn a_refusal_by_a_packet_filter_does_not_prove_that_etcd_is_down(bench: Bench) {
     assert_verdict(
         &bench,
         "etcd-unseen",
-        Broken,
+        Error,
         &["cannot reach the etcd member"],
     );
 }
@@ -190,7 +190,7 @@ fn the_same_labels_can_mean_another_pod_in_a_later_fault(bench: Bench) {
 }
 
 fn a_fault_does_not_last_if_its_pod_gets_a_new_network(bench: Bench) {
-    assert_verdict(&bench, "new-sandbox", Broken, &["did not last"]);
+    assert_verdict(&bench, "new-sandbox", Error, &["did not last"]);
 }
 
 fn a_pod_stays_paused_if_only_its_sidecar_restarts(bench: Bench) {
@@ -239,7 +239,7 @@ fn a_command_that_stops_a_kubelet_cannot_hide_a_crash(bench: Bench) {
     assert_verdict(
         &bench,
         "runbook-hides-a-crash",
-        Broken,
+        Error,
         &["was deleted by force"],
     );
 }
@@ -256,7 +256,7 @@ fn the_pings_that_prove_a_partition_are_no_effect_of_another(bench: Bench) {
     assert_verdict(
         &bench,
         "partition-drops-only-own-pings",
-        Broken,
+        Error,
         &["dropped no packet"],
     );
 }

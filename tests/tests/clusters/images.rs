@@ -66,7 +66,7 @@ fn a_mistyped_image_breaks_the_run_and_its_pod_says_why(bench: Bench) {
     let registry = Registry::start();
     let bench = bench.env(MIRROR, registry.url());
     let run = bench.run(&fixture("images/mistyped.yaml"), &[]);
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["cannot get the image registry.invalid/shop/wep:1"])
         .assert_clean(&bench);
 }

@@ -11,7 +11,7 @@ crate::case::cases! {
 
 fn kubeadm_rejects_a_misspelled_field(bench: Bench) {
     let run = bench.run(&fixture("kubeadm/unknown-field.yaml"), &[]);
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["kubeadm rejects", "unknown field", "maxPodz"])
         .assert_clean(&bench);
     assert!(
@@ -23,7 +23,7 @@ fn kubeadm_rejects_a_misspelled_field(bench: Bench) {
 
 fn an_unknown_flag_ends_the_run_with_the_error_of_its_component(bench: Bench) {
     let run = bench.run(&fixture("kubeadm/unknown-flag.yaml"), &[]);
-    run.assert(Verdict::Broken).assert_clean(&bench);
+    run.assert(Verdict::Error).assert_clean(&bench);
     assert!(
         run.output.contains("unknown flag: --node-monitor-grace"),
         "{}",

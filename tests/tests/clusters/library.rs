@@ -77,7 +77,7 @@ fn without_a_provider_a_test_fails_and_says_what_to_install(bench: Bench) {
     let path = host::path_without(bench.directory(), "vagrant");
     let bench = bench.env("PATH", path);
     let run = start(&bench, "passes").finish();
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["vagrant", "install"])
         .assert_clean(&bench);
 }

@@ -7,7 +7,7 @@ mod application;
 mod attach;
 mod balancer;
 mod batch;
-mod broken;
+mod errors;
 mod bugs;
 mod by_hand;
 mod calico;
@@ -39,7 +39,7 @@ fn main() {
         application::cases(),
         attach::cases(),
         balancer::cases(),
-        broken::cases(),
+        errors::cases(),
         bugs::cases(),
         by_hand::cases(),
         calico::cases(),

@@ -36,7 +36,7 @@ fn a_machine_killed_by_hand_breaks_the_run(bench: Bench) {
         "master2 is stopped, but not by this scenario",
         "perhaps the host ran out of memory",
     ];
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&reason)
         .assert_clean(&bench);
 }
@@ -49,7 +49,7 @@ fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {
     let leftover = "add table netdev quorate-partition";
     exec(&mut run, "master2", &["nft", leftover]);
     let run = run.finish();
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["step 6", "partition master2", "an earlier partition"])
         .assert_clean(&bench);
     for master in ["master1", "master3"] {
@@ -67,7 +67,7 @@ fn faults_that_cannot_be_injected_or_do_not_last_break_the_run(bench: Bench) {
 
 fn no_member_is_wiped_while_another_one_is_dead(bench: Bench) {
     let run = bench.run(&fixture("wipe-with-a-dead-member.yaml"), &[]);
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["refusing `wipe`", "not healthy on master3"])
         .assert_clean(&bench);
     assert!(

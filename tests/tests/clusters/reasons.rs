@@ -1,6 +1,6 @@
 //! Short scenarios, each with its own reason for its verdict.
 
-use quorate_model::event::Verdict::{Broken, Failed};
+use quorate_model::event::Verdict::{Error, Failed};
 use quorate_scenarios::{Bench, fixture, host};
 
 crate::case::cases! {
@@ -23,7 +23,7 @@ fn a_container_that_crashes_without_a_fault_is_named(bench: Bench) {
 fn a_process_that_does_not_exist_cannot_be_killed(bench: Bench) {
     bench
         .run(&fixture("no-such-process.yaml"), &[])
-        .assert(Broken)
+        .assert(Error)
         .assert_reason(&["step 1", "no calico-node process is running here"]);
 }
 
@@ -37,7 +37,7 @@ fn a_command_that_fails_is_quoted(bench: Bench) {
 fn a_fault_that_ends_too_early_breaks_the_run(bench: Bench) {
     bench
         .run(&fixture("fault-ends-too-early.yaml"), &[])
-        .assert(Broken)
+        .assert(Error)
         .assert_reason(&["step 4", "the fault did not last: unit haproxy is active"]);
 }
 

@@ -12,7 +12,7 @@ fn no_secret_is_in_the_evidence_however_a_run_ends(bench: Bench) {
     for (name, verdict) in [
         ("passes", Verdict::Passed),
         ("fails", Verdict::Failed),
-        ("breaks", Verdict::Broken),
+        ("breaks", Verdict::Error),
     ] {
         let scenario = fixture(&format!("secrets/{name}.yaml"));
         let run = bench.run(&scenario, &[]);

@@ -51,7 +51,7 @@ fn a_cluster_with_the_users_workload_is_reused_after_a_failure_and_without_the_r
     assert_reused(&second, true);
 
     third
-        .assert_verdict(Verdict::Broken)
+        .assert_verdict(Verdict::Error)
         .assert_reason(&["the network plugin bypasses the fault"]);
     assert_reused(&third, true);
     for run in [&first, &second, &third] {
@@ -67,7 +67,7 @@ fn a_missing_image_is_found_before_a_machine_starts(bench: Bench) {
     let text = "name: a\ntopology: single\nworkload: pod.yaml\nsteps: [{ hold: 1s }]\n";
     std::fs::write(&scenario, text).unwrap();
     let run = bench.run(&scenario, &[]);
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["no/such:1"])
         .assert_clean(&bench);
     assert!(!run.output.contains("start the machines"), "{}", run.output);
@@ -80,7 +80,7 @@ fn a_new_image_gets_a_new_cluster_and_a_crash_is_shown_with_its_last_words(bench
     let [first, second] = run(&bench, ["works", "crashes"], push);
     first.assert_verdict(Verdict::Passed);
     second
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["last words of crashing-0", "the disk is on fire"])
         .assert_clean(&bench);
     assert_reused(&second, false);
@@ -92,7 +92,7 @@ fn a_changed_workload_is_not_reused_and_a_scenario_never_takes_over_an_object(be
     first.assert_verdict(Verdict::Passed);
     assert_reused(&second, false);
     second
-        .assert(Verdict::Broken)
+        .assert(Verdict::Error)
         .assert_reason(&["would take over the Deployment `staging/shop`"])
         .assert_clean(&bench);
 }

@@ -227,7 +227,7 @@ fn the_verdict_fits_on_every_screen() {
     let logs = [
         Verdict::Passed,
         Verdict::Failed,
-        Verdict::Broken,
+        Verdict::Error,
         Verdict::Interrupted,
     ]
     .map(|verdict| (verdict.to_string(), jsonl(&short(verdict).events())));

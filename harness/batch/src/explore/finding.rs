@@ -31,7 +31,7 @@ pub(super) enum Outcome {
     Passed,
     /// It has violated this promise.
     Failed(String),
-    Broken,
+    Error,
 }
 
 impl Trial {
@@ -59,7 +59,7 @@ impl Trial {
                     Outcome::Failed(invariant.to_owned())
                 }
                 // A failure before the first fault says nothing about the schedule.
-                Verdict::Failed | Verdict::Broken | Verdict::Interrupted => Outcome::Broken,
+                Verdict::Failed | Verdict::Error | Verdict::Interrupted => Outcome::Error,
             },
             reason: summary.failure_reason().to_owned(),
         }
@@ -81,7 +81,7 @@ impl<'a> Tally<'a> {
             .collect();
         let runs = all
             .iter()
-            .filter(|it| it.outcome != Outcome::Broken)
+            .filter(|it| it.outcome != Outcome::Error)
             .count();
         Self { all, runs }
     }

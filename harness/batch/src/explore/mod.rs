@@ -164,7 +164,7 @@ impl Exploration {
     ) -> Option<Schedule> {
         let latest = trials.iter().rev();
         if latest
-            .take_while(|it| it.outcome == Outcome::Broken)
+            .take_while(|it| it.outcome == Outcome::Error)
             .count()
             >= MAX_BROKEN
         {

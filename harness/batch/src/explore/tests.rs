@@ -191,7 +191,7 @@ fn an_accident_does_not_hide_a_real_failure() {
 fn nothing_is_claimed_about_smaller_schedules_that_could_not_run() {
     let exploration = exploration("stacked-3");
     let trials = search(&exploration, 20, |it, run| match it.0.len() {
-        1 if it.0[0].seconds == LONG => Outcome::Broken,
+        1 if it.0[0].seconds == LONG => Outcome::Error,
         _ => fails_if(run < 4),
     });
     let result = &exploration.coverage(&trials).findings[0].result;
@@ -210,7 +210,7 @@ fn a_scenario_that_was_found_names_the_topology_of_the_command_line() {
 #[test]
 fn broken_runs_cover_nothing_and_end_the_search() {
     let exploration = exploration("stacked-3");
-    let trials = search(&exploration, 100, |_, _| Outcome::Broken);
+    let trials = search(&exploration, 100, |_, _| Outcome::Error);
     assert_eq!(trials.len(), MAX_BROKEN);
     let coverage = exploration.coverage(&trials);
     assert_eq!(coverage.untried.len(), coverage.pairs);

@@ -78,7 +78,7 @@ impl Report {
         let done = &results.done[..];
         let mut rows: Vec<Row> = done.iter().map(|it| Row::of(plan, it, base)).collect();
         rows.sort_by_key(|row| {
-            let rank = [Verdict::Failed, Verdict::Broken, Verdict::Interrupted];
+            let rank = [Verdict::Failed, Verdict::Error, Verdict::Interrupted];
             let rank = rank.iter().position(|it| *it == row.verdict);
             rank.unwrap_or(usize::MAX)
         });
@@ -223,7 +223,7 @@ fn notes(results: &Results, skipped: &[String]) -> Vec<String> {
     }
     if results
         .runs()
-        .any(|run| run.summary.verdict == Verdict::Broken)
+        .any(|run| run.summary.verdict == Verdict::Error)
     {
         notes.push(
             "Broken runs say nothing about the cluster. Their reports say what went wrong."

@@ -100,7 +100,7 @@ impl Report {
 
     fn runs(&self) -> Vec<String> {
         // Variants and explorations have many runs, and a better summary of those with a verdict.
-        let is_shown = |row: &&Row| self.weaknesses.is_some() || row.verdict == Verdict::Broken;
+        let is_shown = |row: &&Row| self.weaknesses.is_some() || row.verdict == Verdict::Error;
         let rows: Vec<&Row> = self.rows.iter().filter(is_shown).collect();
         let mut lines = Vec::new();
         for row in rows.iter().take(MAX_ROWS) {

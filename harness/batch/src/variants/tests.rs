@@ -103,7 +103,7 @@ fn a_variant_that_fails_is_an_answer_and_one_that_is_broken_is_none() {
         })
     };
     assert_eq!(different(&with(Verdict::Failed).1), ["failed-runs"]);
-    let (turns, comparison) = with(Verdict::Broken);
+    let (turns, comparison) = with(Verdict::Error);
     assert_eq!(turns, [0, 1, 1, 1]);
     assert!(different(&comparison).is_empty());
 }

@@ -64,7 +64,7 @@ fn parallel_runs_are_labelled_and_end_in_one_report() {
         assert_eq!(output.status.code(), Some(2), "{printed}");
         assert_eq!(
             rows_of_batch(directory.path()),
-            ["hold-1 broken", "hold-2 broken", "hold-3 broken"]
+            ["hold-1 error", "hold-2 error", "hold-3 error"]
         );
         let has_label = printed.lines().any(|line| line.starts_with(" 3 hold-"));
         assert_eq!(has_label, is_parallel, "{printed}");
@@ -161,14 +161,14 @@ fn workflow_runs_each_scenario_in_one_part_and_merges_the_parts() {
 
     assert_eq!(repository.run_job("containers", 1), Some(2));
     let report = repository.merge();
-    assert_eq!(rows(&report), ["hold-30 broken", "kill-one-master broken"]);
+    assert_eq!(rows(&report), ["hold-30 error", "kill-one-master error"]);
     assert!(mentions_missing_part(&report), "{report}");
 
     assert_eq!(repository.run_job("containers", 2), Some(2));
     let report = repository.merge();
     assert_eq!(
         rows(&report),
-        ["hold-20 broken", "hold-30 broken", "kill-one-master broken"]
+        ["hold-20 error", "hold-30 error", "kill-one-master error"]
     );
     assert!(!mentions_missing_part(&report), "{report}");
     let summary = fs::read_to_string(directory.join("summary.md")).unwrap();
@@ -185,6 +185,6 @@ fn workflow_accepts_more_parts_than_scenarios() {
     assert_eq!(repository.run_job("containers", 1), Some(2));
     assert_eq!(repository.run_job("containers", 2), Some(0));
     let report = repository.merge();
-    assert_eq!(rows(&report), ["kill-one-master broken"]);
+    assert_eq!(rows(&report), ["kill-one-master error"]);
     assert!(!mentions_missing_part(&report), "{report}");
 }

@@ -197,7 +197,7 @@ fn a_scenario_with_a_baseline_runs_often_enough_to_detect_a_regression() {
             .dir(state.0.path());
         let printed = String::from_utf8(command.run().unwrap().stderr).unwrap();
         assert_eq!(
-            printed.matches("BROKEN  kill-one-master in").count(),
+            printed.matches("ERROR  kill-one-master in").count(),
             expected,
             "{printed}"
         );

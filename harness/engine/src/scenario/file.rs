@@ -272,7 +272,7 @@ pub fn decode_scenario(
         scope,
     };
     if let Some(node) = fields.get("clients").filter(|_| !problems.has_errors()) {
-        warn_of_unjudged(node, &scenario, problems);
+        warn_of_inconclusive(node, &scenario, problems);
     }
     let requirements = requirements(&scenario);
     resolver.require(&mut scenario.cluster, &requirements, problems);
@@ -280,7 +280,7 @@ pub fn decode_scenario(
 }
 
 /// Warns of each application whose lost writes would not change the verdict.
-fn warn_of_unjudged(node: &Node, scenario: &Scenario, problems: &mut Problems) {
+fn warn_of_inconclusive(node: &Node, scenario: &Scenario, problems: &mut Problems) {
     for entry in node.entries().unwrap_or_default() {
         let name = &entry.key;
         let invariants = scenario.invariants();

@@ -26,7 +26,7 @@ const PAGES: [(&str, &[&str]); 8] = [
     ),
     ("topology", &["topology", "machines", "workload", "images"]),
     ("cluster-file", &[]),
-    ("judging", &[]),
+    ("evaluation", &[]),
 ];
 const END: &str = "<!-- end -->";
 

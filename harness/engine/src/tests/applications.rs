@@ -1,7 +1,7 @@
 //! Targets and checks that are about the user's applications.
 
 use quorate_model::event::EventKind;
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Passed};
 
 use super::fake_cluster::Anomaly::{
     ApiDown, AppDown, NotReady, ReplicaStuck, ScriptsFail, TestsFail, TwoPrimaries, WriteRepeated,
@@ -74,26 +74,26 @@ fn a_choice_waits_for_its_pods_and_breaks_the_run_without_them() {
     assert_verdict(
         &primary,
         &[(FOREVER, ApiDown)],
-        Broken,
+        Error,
         "within 30s: connection refused",
     );
     assert_verdict(
         &primary,
         &[(FOREVER, NotReady("worker2"))],
-        Broken,
+        Error,
         "down or NotReady",
     );
-    assert_verdict(&kill("node-of $(echo)"), &[], Broken, "printed nothing");
+    assert_verdict(&kill("node-of $(echo)"), &[], Error, "printed nothing");
     assert_verdict(
         &kill("node-of app=typo"),
         &[],
-        Broken,
+        Error,
         "no running pod has these labels",
     );
     assert_verdict(
         &kill("workers except node-of app=web"),
         &[],
-        Broken,
+        Error,
         "leaves no machine",
     );
 }
@@ -185,7 +185,7 @@ fn any_lease_has_moved_if_another_holder_has_it_than_before_the_fault() {
             "worker1 still holds the Lease",
         ),
         ("workers", "my-lease", Failed, "nobody holds the Lease"),
-        ("worker1", "typo", Broken, "did not exist before `kill`"),
+        ("worker1", "typo", Error, "did not exist before `kill`"),
     ] {
         let text = format!(
             "steps: [{{ kill: {victim} }}, {{ expect: {{ lease: operators/{lease}, is: moved, within: 1m }} }}]"
@@ -207,7 +207,7 @@ fn an_application_that_does_not_answer_fails_a_check_but_a_client_that_cannot_as
         Failed,
         "connection refused",
     );
-    assert_verdict(&expect, &[(FOREVER, ScriptsFail)], Broken, "nsenter");
+    assert_verdict(&expect, &[(FOREVER, ScriptsFail)], Error, "nsenter");
 }
 
 #[test]

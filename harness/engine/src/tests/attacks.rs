@@ -1,6 +1,6 @@
 //! Scenarios that were written to get a wrong verdict. Each test asserts the right one.
 
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Passed};
 use quorate_model::history::History;
 
 use super::fake_cluster::Anomaly::*;
@@ -30,7 +30,7 @@ fn a_power_cut_excuses_a_client_only_while_it_lasts() {
     assert_verdict(
         text,
         &[(2.5..110.0, ScriptsFail), (30.0..90.0, ApiDown)],
-        Broken,
+        Error,
         "nsenter",
     );
 }
@@ -41,7 +41,7 @@ fn a_power_cut_at_the_end_does_not_excuse_the_time_before_it() {
     assert_verdict(
         text,
         &[(5.0..EVER, ScriptsFail), (30.0..90.0, ApiDown)],
-        Broken,
+        Error,
         "nsenter",
     );
 }
@@ -103,7 +103,7 @@ fn a_blind_spot_that_is_longer_than_the_limit_is_not_ignored() {
     assert_verdict(
         text,
         &[(5.0..6.6, ScriptsFail), (5.0..6.6, ApiDown)],
-        Broken,
+        Error,
         "nsenter",
     );
 }
@@ -144,7 +144,7 @@ fn a_stall_does_not_use_up_the_time_of_expect() {
     assert_verdict(
         text,
         &[(2.0..28.0, Stall), (5.0..25.0, NotReady("worker1"))],
-        Broken,
+        Error,
         "",
     );
 }
@@ -294,7 +294,7 @@ fn the_cluster_is_not_to_blame_if_the_only_client_of_a_check_is_off() {
     let text = "
         always: [api: { is: reachable, from: worker1 }]
         steps: [{ kill: worker1 }, { hold: 40s }]";
-    assert_verdict(text, &[], Broken, "worker1 is down");
+    assert_verdict(text, &[], Error, "worker1 is down");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Verdicts about the clients of an application.
 
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Passed};
 
 use super::assert_verdict;
 use super::fake_cluster::Anomaly::{AppDown, ReplicaStuck, ScriptsFail, WriteLost, WritesUnlisted};
@@ -24,7 +24,7 @@ fn a_lost_write_fails_the_run_and_the_report_says_so() {
     let summary = assert_verdict(&none_lost, &lost, Failed, "acknowledged writes to db");
     assert_eq!(summary.applications[0].read_back.as_ref().unwrap().lost, 1);
     let unread = [(9.0..EVER, WritesUnlisted)];
-    assert_verdict(&none_lost, &unread, Failed, "cannot judge");
+    assert_verdict(&none_lost, &unread, Failed, "cannot evaluate");
 }
 
 /// A limit of 20 s on the pauses of clients on the workers.
@@ -58,7 +58,7 @@ fn the_pause_of_a_client_that_is_cut_off_counts_unless_the_scenario_leaves_it_ou
     assert_verdict(
         &pauses("{ on: workers }", CUT),
         &[],
-        Broken,
+        Error,
         "all of its requests are left out",
     );
 }
@@ -100,8 +100,8 @@ fn a_client_that_is_off_has_no_pause_but_one_client_must_run() {
         assert_verdict(
             &text("worker1", "outage-below: 20s", steps),
             &[],
-            Broken,
-            "cannot judge",
+            Error,
+            "cannot evaluate",
         );
     }
 }
@@ -133,7 +133,7 @@ fn a_client_may_be_off_with_its_node_but_not_silent_without_a_fault() {
     assert_verdict(&text("worker1", "none-lost: true", KILL), &[], Passed, "");
     let silent = [(5.0..50.0, ScriptsFail)];
     let text = text("workers", "none-lost: true", "{ hold: 60s }");
-    assert_verdict(&text, &silent, Broken, "cannot judge");
+    assert_verdict(&text, &silent, Error, "cannot evaluate");
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn one_client_that_is_left_cannot_vouch_for_one_primary() {
     assert_verdict(
         &one_primary("{ kill: worker1 }, { hold: 60s }"),
         &[],
-        Broken,
+        Error,
         "it takes two clients",
     );
 }

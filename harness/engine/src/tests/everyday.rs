@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Passed};
 use quorate_model::event::{EventKind, Verdict};
 
 use super::fake_cluster::Timeline;
@@ -64,7 +64,7 @@ fn none_crashed_needs_pods_in_its_namespace() {
     let crash = [(5.0..6.0, Exits("worker1"))];
     check(&text("default"), &[], Passed);
     check(&text("default"), &crash, Failed);
-    check(&text("misspelled"), &crash, Broken);
+    check(&text("misspelled"), &crash, Error);
 }
 
 #[test]

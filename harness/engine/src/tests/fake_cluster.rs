@@ -20,7 +20,7 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::record::Recorder;
 use quorate_model::{
-    App, Doubt, Effect, FaultAction, Judgement, MachineName, Moment, Obstacle, Replicated,
+    App, Unknown, Effect, FaultAction, Evaluation, MachineName, Moment, Obstacle, Replicated,
     PodSelector, Service, State, SymptomKind,
 };
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
@@ -424,7 +424,7 @@ impl<'a> FakeCluster<'a> {
                 {
                     self.recorder.record(EventKind::Unsent {
                         client: app.clone(),
-                        doubt: script_error(),
+                        unknown: script_error(),
                     });
                     false
                 }
@@ -902,8 +902,8 @@ impl<'a> FakeCluster<'a> {
     }
 }
 
-fn script_error() -> Doubt {
-    Doubt::new(Obstacle::Quorate, "nsenter: command not found")
+fn script_error() -> Unknown {
+    Unknown::new(Obstacle::Quorate, "nsenter: command not found")
 }
 
 #[async_trait(?Send)]
@@ -936,7 +936,7 @@ impl ClusterBackend for FakeCluster<'_> {
             sleep(Duration::from_secs_f64(rest)).await;
         }
         if self.has(Anomaly::FaultsFail) {
-            return Err(Failure::Broken("the fault had no effect".to_owned()));
+            return Err(Failure::Error("the fault had no effect".to_owned()));
         }
         if self.has(Anomaly::FaultsSlow) {
             if verb.boots() {
@@ -1072,23 +1072,23 @@ impl ClusterBackend for FakeCluster<'_> {
     async fn test(&self, _: &Check, _: History, _: &CancellationToken) -> TestOutcome {
         sleep(Duration::from_millis(100)).await;
         self.unless_silent().await;
-        let judgement = match () {
+        let evaluation = match () {
             () if self.has(Anomaly::ScriptsFail) => script_error().into(),
             () if !self.is_api_up() => {
-                Judgement::unknown(Obstacle::Cluster, "the API could not be asked")
+                Evaluation::unknown(Obstacle::Cluster, "the API could not be asked")
             }
-            () => Judgement::unless(
+            () => Evaluation::unless(
                 self.has(Anomaly::TestsFail)
                     .then(|| "the test failed".to_owned()),
             ),
         };
-        (judgement, Json::Null)
+        (evaluation, Json::Null)
     }
 
     /// `app=web` runs on the workers, and `role=primary` on the last of them. The DNS runs on master2.
-    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
+    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
         if !self.is_api_up() {
-            return Err(Doubt::new(Obstacle::Cluster, "connection refused"));
+            return Err(Unknown::new(Obstacle::Cluster, "connection refused"));
         }
         let machines = match selector.labels.as_str() {
             "" | "app=web" => self.workers().collect(),
@@ -1117,12 +1117,12 @@ impl ClusterBackend for FakeCluster<'_> {
     }
 
     /// Every command is `echo`.
-    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Doubt> {
+    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Unknown> {
         let nodes = command.split(' ').skip(1).map(str::to_owned);
         Ok(nodes.map(NodeOrPod::Node).collect())
     }
 
-    async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {
+    async fn holder(&self, lease: &str) -> Result<Holder, Unknown> {
         let (machine, renewed) = match lease {
             "kube-system/kube-scheduler" => (self.leader_of(Service::KubeScheduler), true),
             "kube-system/kube-controller-manager" => {
@@ -1136,7 +1136,7 @@ impl ClusterBackend for FakeCluster<'_> {
             machine: machine.to_string(),
             renewed: renewed.then(|| self.recorder.wall()),
         });
-        holder.ok_or_else(|| Doubt::new(Obstacle::Cluster, "nobody holds the Lease"))
+        holder.ok_or_else(|| Unknown::new(Obstacle::Cluster, "nobody holds the Lease"))
     }
 
     async fn start_observer_pods(&self) -> Result<()> {
@@ -1169,9 +1169,9 @@ impl ClusterBackend for FakeCluster<'_> {
         Ok(())
     }
 
-    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
+    async fn audit(&self, of: Option<&str>) -> Result<(), Unknown> {
         if self.leader().is_none() || self.has(Anomaly::WritesUnlisted) {
-            return Err(Doubt::new(
+            return Err(Unknown::new(
                 Obstacle::Cluster,
                 "no API server lists the writes",
             ));

@@ -1,7 +1,7 @@
 //! What a run counts as if its scenario has a known failure.
 
 use quorate_model::event::Verdict;
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Passed};
 
 use super::fake_cluster::Anomaly::{ApiDown, Silent, WriteLost, WritesUnlisted};
 use super::{play, scenario};
@@ -95,7 +95,7 @@ fn an_invariant_that_nobody_could_judge_has_not_shown_the_bug() {
 fn a_broken_run_stays_broken() {
     let text = format!("steps: [{{ hold: {{ nodes: ready, for: 1m }}, {LINK} }}]");
     let summary = play(&scenario(&text).unwrap(), &[(15.0..f64::MAX, Silent)]);
-    assert_eq!(summary.effective_verdict(), Broken);
+    assert_eq!(summary.effective_verdict(), Error);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn mistakes_are_refused_with_a_fix() {
 fn a_check_that_is_false_before_the_first_step_has_reproduced_nothing() {
     let always = format!("{{ node: master1, is: not-ready, {LINK} }}");
     let text = format!("always: [{always}]\nsteps: [{{ hold: 1s }}]");
-    assert_result(&text, Broken, Broken);
+    assert_result(&text, Error, Error);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use proptest::prelude::*;
 use quorate_model::event::Verdict;
-use quorate_model::event::Verdict::{Broken, Failed, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Passed};
 use quorate_reports::report::Summary;
 use quorate_steps::check::{Invariant, Traffic, invariant, syntax};
 use quorate_syntax::table::Field;
@@ -139,7 +139,7 @@ fn without_observers_neither_a_check_nor_its_negation_gets_a_verdict() {
             else {
                 continue;
             };
-            assert_eq!(verdict, Broken, "{name}: {check}: {reason}");
+            assert_eq!(verdict, Error, "{name}: {check}: {reason}");
         }
     }
 }
@@ -157,7 +157,7 @@ fn a_check_that_must_stay_true_never_passes_if_its_observers_fall_silent() {
                     continue;
                 };
                 assert_eq!(
-                    verdict, Broken,
+                    verdict, Error,
                     "{name}: {check}, silent at {silence:?}: {reason}"
                 );
             }
@@ -191,7 +191,7 @@ fn no_limit_passes_if_its_client_falls_silent() {
             .unwrap();
             // A pod remembers its last crash, so the list at the end covers a gap before it.
             let has_caught_up = limit.contains("none-crashed") && silence.end < f64::MAX;
-            let expected = if has_caught_up { Passed } else { Broken };
+            let expected = if has_caught_up { Passed } else { Error };
             assert_eq!(
                 verdict, expected,
                 "{limit}, silent at {silence:?}: {reason}"
@@ -282,11 +282,11 @@ proptest! {
             // A run that fails for lack of evidence has no number to compare, and no violation.
             // Neither has one whose outage ends so close to the limit that its client is too slow to tell.
             let lacks_evidence = summary.verdict == Failed || summary.reason.contains("`rate` is low");
-            let is_judged = !(lacks_evidence && summary.reason.starts_with("cannot judge"));
-            if is_judged {
+            let is_evaluated = !(lacks_evidence && summary.reason.starts_with("cannot evaluate"));
+            if is_evaluated {
                 prop_assert_eq!(summary.verdict, expected, "{}: {}", limit, summary.reason);
             }
-            prop_assert_eq!(summary.always[0].violation.is_some(), is_judged && summary.verdict == Failed);
+            prop_assert_eq!(summary.always[0].violation.is_some(), is_evaluated && summary.verdict == Failed);
         }
     }
 }

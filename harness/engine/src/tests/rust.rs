@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join;
 use quorate_builder::topology::LoadOptions;
 use quorate_model::event::Verdict;
-use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Interrupted, Passed};
 use quorate_reports::report::Summary;
 use quorate_steps::constructors::{Check, Fault, Pods, Procedure, Requests, Target};
 use quorate_syntax::Rendering;
@@ -209,13 +209,13 @@ fn a_step_that_cannot_work_breaks_the_test_and_injects_nothing() {
         test.take(Written::here(Fault::kill(Target::Chosen))).await
     };
     assert_eq!(
-        assert_verdict(twice, &[], Broken, "step 2 (line ")
+        assert_verdict(twice, &[], Error, "step 2 (line ")
             .faults
             .len(),
         1
     );
     let unknown = async |test: &Code| test.take(Written::here(Fault::kill("master9"))).await;
-    assert_verdict(unknown, &[], Broken, "engine/src/tests/rust.rs:");
+    assert_verdict(unknown, &[], Error, "engine/src/tests/rust.rs:");
 }
 
 #[test]
@@ -258,13 +258,13 @@ fn a_step_of_the_tests_own_must_succeed_in_time() {
         Failed,
         "step 1 (line 7, a widget): no",
     );
-    assert_verdict(own(soon, None), &[], Broken, "the test dropped this step");
+    assert_verdict(own(soon, None), &[], Error, "the test dropped this step");
     let late = || own(2 * MINUTE, Some(Ok(())));
     assert_verdict(late(), &[], Failed, "not done within 1m: no widget yet");
     assert_verdict(
         late(),
         &[(10.0..50.0, Stall)],
-        Broken,
+        Error,
         "did not let Quorate run",
     );
 }
@@ -425,5 +425,5 @@ fn a_second_snapshot_of_a_procedure_does_not_replace_the_first() {
         .restores_snapshot()
         .saves_snapshot();
     let code = async |test: &Code| test.take(Written::here(twice)).await;
-    assert_verdict(code, &[], Broken, "found a list");
+    assert_verdict(code, &[], Error, "found a list");
 }

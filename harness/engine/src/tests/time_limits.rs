@@ -1,7 +1,7 @@
 //! How long the engine waits, and what it says when the time is up.
 
 use quorate_model::event::EventKind;
-use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Interrupted, Passed};
 use quorate_model::slowness::slowness;
 
 use super::fake_cluster::Timeline;
@@ -19,13 +19,13 @@ fn a_fault_that_fails_or_hangs_breaks_the_run_unless_the_user_has_stopped_it() {
     assert_verdict(
         text,
         &[(0.0..EVER, FaultsFail)],
-        Broken,
+        Error,
         "the fault had no effect",
     );
     assert_verdict(
         text,
         &[(0.0..400.0, FaultsHang), (0.0..EVER, Silent)],
-        Broken,
+        Error,
         "not done within 6m",
     );
     assert_verdict(
@@ -70,7 +70,7 @@ fn a_check_that_is_first_seen_to_be_true_after_a_stall_may_have_been_too_late() 
     assert_verdict(
         &text,
         &[(1.0..7.0, Stall)],
-        Broken,
+        Error,
         "did not let Quorate run",
     );
 }
@@ -151,13 +151,13 @@ fn a_slow_host_gets_more_time_for_everything() {
     assert_verdict(
         "steps: [{ hold: { api: reachable, for: 2m } }]",
         silent,
-        Broken,
+        Error,
         "nobody could tell for 1m30s",
     );
     assert_verdict(
         "always: [{ api: reachable }]\nsteps: [{ hold: 2m }]",
         silent,
-        Broken,
+        Error,
         "nobody could tell for 1m30s",
     );
     let unwell = &[
@@ -171,5 +171,5 @@ fn a_slow_host_gets_more_time_for_everything() {
         "still failing after 18m",
     );
     let too_early = "steps: [{ hold: 5s }, { run: { command: sleep 1, within: 1m } }, { expect: { nodes: ready, within: 1s } }]";
-    assert_verdict(too_early, &[], Broken, "the time was too short to tell");
+    assert_verdict(too_early, &[], Error, "the time was too short to tell");
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::event::Verdict::{Broken, Failed, Interrupted, Passed};
+use quorate_model::event::Verdict::{Error, Failed, Interrupted, Passed};
 
 use super::fake_cluster::Anomaly::*;
 use super::{assert_verdict, play, scenario};
@@ -47,7 +47,7 @@ fn what_the_cluster_hides_for_too_long_has_failed() {
             "always: [{{ nodes: ready }}]\nsteps: [{{ kill: masters }}, {{ hold: {time} }}, {{ start: masters }}]"
         )
     };
-    let reason = "cannot judge `all nodes Ready`: nobody could tell for 30s: the API has not reported nodes since";
+    let reason = "cannot evaluate `all nodes Ready`: nobody could tell for 30s: the API has not reported nodes since";
     let summary = assert_verdict(&text("90s"), &[], Failed, reason);
     assert_eq!(summary.always[0].violation, None);
     assert_eq!(summary.always[0].result.unseen.as_secs_f64().round(), 30.0);
@@ -87,7 +87,7 @@ fn a_watch_that_hangs_is_blamed_on_the_cluster_if_clients_get_no_answer_either()
     assert_verdict(
         text,
         &[(1.0..3.0, ApiDown), (15.0..EVER, Silent)],
-        Broken,
+        Error,
         "nobody could tell for 30s",
     );
 }
@@ -130,7 +130,7 @@ fn none_crashed_is_inconclusive_if_a_node_loses_power_during_another_fault() {
         let steps = "[{ stop-service: { service: kubelet, on: worker1 } }, { hold: 5s }, { kill: worker1 }]";
         format!("always: [{{ containers: {{ none-crashed: true }}{except} }}]\nsteps: {steps}")
     };
-    assert_verdict(&text(""), &[], Broken, "can hide a crash");
+    assert_verdict(&text(""), &[], Error, "can hide a crash");
     assert_verdict(&text(", except: { during: local-fault }"), &[], Passed, "");
 }
 
@@ -151,13 +151,13 @@ fn a_time_limit_that_is_too_short_for_evidence_does_not_blame_the_cluster() {
     assert_verdict(
         text,
         &[],
-        Broken,
+        Error,
         "the time was too short to tell: nobody has heard from master1",
     );
     assert_verdict(
         "steps: [{ expect: { writes: stopped, within: 1s } }]",
         &[(0.0..EVER, ReadOnly)],
-        Broken,
+        Error,
         "at least 30s",
     );
 }
@@ -174,7 +174,7 @@ fn etcd_is_neither_leaderless_nor_unhealthy_because_quorate_cannot_reach_it() {
         assert_verdict(
             &text,
             &[(0.0..EVER, EtcdUnreached)],
-            Broken,
+            Error,
             "cannot reach the etcd member on master1",
         );
     }
@@ -209,7 +209,7 @@ fn an_error_of_quorate_proves_nothing_either_way() {
         assert_verdict(
             &text,
             &[(0.0..EVER, ScriptsFail)],
-            Broken,
+            Error,
             "nobody could tell: nsenter: command not found",
         );
     }
@@ -217,7 +217,7 @@ fn an_error_of_quorate_proves_nothing_either_way() {
     let summary = assert_verdict(
         text,
         &[(5.0..50.0, ScriptsFail)],
-        Broken,
+        Error,
         "nobody could tell for 30s: nsenter",
     );
     assert_eq!(summary.always[0].violation, None);
@@ -225,14 +225,14 @@ fn an_error_of_quorate_proves_nothing_either_way() {
     assert_verdict(
         text,
         &[(5.0..12.0, ScriptsFail)],
-        Broken,
+        Error,
         " s, nsenter: command not found",
     );
     assert_verdict(text, &[(5.0..8.0, ScriptsFail)], Passed, "");
     assert_verdict(
         text,
         &[(0.0..EVER, ScriptsFail)],
-        Broken,
+        Error,
         "nsenter: command not found",
     );
 }
@@ -335,7 +335,7 @@ fn writes_that_nobody_can_read_back_are_not_known_to_be_there() {
 fn the_gate_includes_every_api_server() {
     let text = "steps: [{ isolate: master1 }, { restore: master1 }]";
     let reason = "the API server on master3 has not been ready";
-    assert_verdict(text, &[(BEFORE..EVER, Unready("master3"))], Broken, reason);
+    assert_verdict(text, &[(BEFORE..EVER, Unready("master3"))], Error, reason);
     assert_verdict(text, &[(0.0..EVER, Unready("master3"))], Failed, reason);
     assert_verdict(text, &[(0.0..40.0, Unready("master3"))], Passed, "");
 }
@@ -347,7 +347,7 @@ fn the_gate_includes_the_workload() {
     let summary = assert_verdict(
         text,
         &[(BEFORE..EVER, unwell)],
-        Broken,
+        Error,
         "the cluster is unhealthy: still failing after 3m: Workload",
     );
     assert!(summary.faults.is_empty());
@@ -362,7 +362,7 @@ fn the_gate_includes_the_workload() {
     assert_verdict(
         text,
         &[(BEFORE..EVER, NotReady("worker2"))],
-        Broken,
+        Error,
         "expected all nodes Ready: worker2 has been NotReady",
     );
     assert_verdict(
@@ -374,7 +374,7 @@ fn the_gate_includes_the_workload() {
     let clocks = assert_verdict(
         text,
         &[(BEFORE..EVER, Unwell(Inspection::Clocks))],
-        Broken,
+        Error,
         "Clocks is unwell",
     );
     assert!(
@@ -420,7 +420,7 @@ fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
         let never = assert_verdict(
             &text,
             &[(BEFORE..EVER, missing)],
-            Broken,
+            Error,
             "step 2 (line 4, kill master2): cannot watch `",
         );
         assert!(never.faults.is_empty());
@@ -435,7 +435,7 @@ fn an_application_that_a_step_brings_up_is_watched_from_its_first_answer() {
         assert_verdict(
             &without_fault,
             &[(BEFORE..EVER, missing)],
-            Broken,
+            Error,
             "cannot watch `",
         );
     }
@@ -448,7 +448,7 @@ fn an_application_that_no_step_brings_up_must_work_before_the_first_step() {
     let summary = assert_verdict(
         text,
         &[(BEFORE..40.0, AppDown)],
-        Broken,
+        Error,
         "master1:80 never worked: connection refused",
     );
     assert_eq!(summary.steps[0].start, None);
@@ -480,25 +480,25 @@ fn a_client_without_power_has_no_outage() {
     assert_verdict(
         &text("{ kill: worker2 }, { hold: 30s }"),
         &fails,
-        Broken,
+        Error,
         "nsenter",
     );
     assert_verdict(
         &text("{ kill: worker1 }, { start: worker1 }, { hold: 30s }"),
         &fails,
-        Broken,
+        Error,
         "nsenter",
     );
     assert_verdict(
         &text("{ hold: 30s }, { kill: worker1 }"),
         &fails,
-        Broken,
+        Error,
         "nsenter",
     );
     assert_verdict(
         &text("{ stop-service: { on: worker1, service: cron } }, { hold: 30s }"),
         &fails,
-        Broken,
+        Error,
         "nsenter",
     );
 }
@@ -515,7 +515,7 @@ fn a_host_that_does_not_let_quorate_run_is_not_blamed_on_the_cluster() {
     assert_verdict(
         &text("5s"),
         &timeline,
-        Broken,
+        Error,
         "the host did not let Quorate run",
     );
     assert_eq!(
@@ -529,7 +529,7 @@ fn a_host_that_does_not_let_quorate_run_is_not_blamed_on_the_cluster() {
     assert_verdict(
         text,
         &[(5.0..12.0, Stall), (8.0..EVER, NotReady("worker1"))],
-        Broken,
+        Error,
         "for a part of this time",
     );
     assert_verdict(text, &[(2.0..3.5, Stall)], Failed, "worker1 is still Ready");
@@ -595,7 +595,7 @@ fn an_invariant_about_chosen_machines_applies_from_the_choice() {
         Failed,
         "nobody has heard from worker",
     );
-    assert_verdict(&text(""), &[], Broken, "no machine has been chosen");
+    assert_verdict(&text(""), &[], Error, "no machine has been chosen");
 }
 
 #[test]
@@ -729,7 +729,7 @@ fn targets_are_chosen_when_their_step_runs() {
             "too few machines without an active fault (0 of the 1 needed)",
         ),
     ] {
-        assert_verdict(&format!("steps: [{steps}]"), &[], Broken, reason);
+        assert_verdict(&format!("steps: [{steps}]"), &[], Error, reason);
     }
 }
 

@@ -20,7 +20,7 @@ use crate::comparison::Comparison;
 use crate::named::named;
 use crate::snapshot::Snapshot;
 use crate::{
-    App, SelectorRule, Doubt, FaultAction, Judgement, MachineName, Moment, Object, ScenarioPart,
+    App, SelectorRule, Unknown, FaultAction, Evaluation, MachineName, Moment, Object, ScenarioPart,
     Service, State, Symptom,
 };
 
@@ -83,7 +83,7 @@ named! {
         /// The cluster misbehaved.
         Failed = "failed",
         /// Quorate or its host could not do its job, so nothing is known about the cluster.
-        Broken = "broken",
+        Error = "error",
         /// The user stopped the run.
         #[default]
         Interrupted = "interrupted",
@@ -96,7 +96,7 @@ impl Verdict {
         match self {
             Self::Passed => 0,
             Self::Failed => 1,
-            Self::Broken => 2,
+            Self::Error => 2,
             Self::Interrupted => 130,
         }
     }
@@ -440,7 +440,7 @@ pub struct Test {
     pub began: Moment,
     /// The result.
     #[serde(flatten)]
-    pub judgement: Judgement,
+    pub evaluation: Evaluation,
     /// What it found. Its keys depend on the check.
     #[serde(default, skip_serializing_if = "Json::is_null")]
     pub found: Json,
@@ -836,7 +836,7 @@ pub enum EventKind {
         /// The client.
         client: App,
         /// Why it could not send the request.
-        doubt: Doubt,
+        unknown: Unknown,
     },
     /// Quorate did not run for a while, for example because its host was overloaded. What it
     /// measured meanwhile does not count.
@@ -972,7 +972,7 @@ pub enum EventKind {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pending: bool,
     },
-    /// An invariant was seen to be violated. [`EventKind::Judged`] has its final number.
+    /// An invariant was seen to be violated. [`EventKind::Evaluated`] has its final number.
     Violation {
         /// The index of the invariant, from 0.
         index: usize,
@@ -988,7 +988,7 @@ pub enum EventKind {
     /// Quorate has stopped measuring.
     Measured(Window),
     /// The result of an invariant. They come in the order of [`EventKind::InvariantPlanned`].
-    Judged {
+    Evaluated {
         /// The index of the invariant, from 0.
         index: usize,
         /// The invariant in words.

@@ -32,7 +32,7 @@ named! {
         Violated = "violated",
         /// The evidence is not enough for either.
         #[default]
-        NotJudged = "not-judged",
+        Inconclusive = "inconclusive",
     }
 }
 

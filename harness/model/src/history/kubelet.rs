@@ -12,7 +12,7 @@ use super::History;
 use crate::event::Ready;
 use crate::event::names::LEASES;
 use crate::slowness::slowness;
-use crate::{Cluster, Doubt, Effect, Judgement, Moment, Obstacle, Service};
+use crate::{Cluster, Unknown, Effect, Evaluation, Moment, Obstacle, Service};
 
 /// How often a kubelet syncs the status of its pods, and by default renews its Lease.
 const PERIOD: Duration = crate::DEFAULT_LEASE_PERIOD;
@@ -34,13 +34,13 @@ pub struct KubeletSilence {
 
 impl KubeletSilence {
     /// The unknown result of a check that needs the confirmation.
-    pub fn judgement(&self, reason: String) -> Judgement {
-        self.doubt(reason).into()
+    pub fn evaluation(&self, reason: String) -> Evaluation {
+        self.unknown(reason).into()
     }
 
-    /// Like [`judgement`](Self::judgement), as a [`Doubt`].
-    pub fn doubt(&self, reason: String) -> Doubt {
-        Doubt::new(self.obstacle, reason).since(self.alive)
+    /// Like [`conclusion`](Self::evaluation), as a [`Unknown`].
+    pub fn unknown(&self, reason: String) -> Unknown {
+        Unknown::new(self.obstacle, reason).since(self.alive)
     }
 }
 

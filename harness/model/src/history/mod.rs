@@ -31,7 +31,7 @@ use crate::event::{
 };
 use crate::slowness::slowness;
 use crate::snapshot::Snapshot;
-use crate::{App, SelectorRule, Doubt, Effect, FaultAction, Judgement, Moment, State};
+use crate::{App, SelectorRule, Unknown, Effect, FaultAction, Evaluation, Moment, State};
 
 /// The minimum duration of a shutdown. After a reboot begins, no pod can restart sooner than this.
 const SHUTDOWN: SignedDuration = SignedDuration::from_secs(1);
@@ -140,7 +140,7 @@ pub struct History {
     /// The requests to each application, in the order in which they ended.
     pub apps: BTreeMap<App, Vec<Request>>,
     /// Why each client could not send requests, oldest first.
-    pub unsent: BTreeMap<App, Vec<LastSeen<Doubt>>>,
+    pub unsent: BTreeMap<App, Vec<LastSeen<Unknown>>>,
     /// The times in which Quorate did not run, as (start, end).
     stalls: Vec<(Moment, Moment)>,
 }
@@ -509,11 +509,11 @@ impl History {
             } => self.watch(event.at, of, *connected, error.as_ref()),
             EventKind::ApiSample { .. } => self.requests.extend(Request::of(event, &self.stalls)),
             EventKind::AppSample { app, .. } => self.app_request(event, app),
-            EventKind::Unsent { client, doubt } => {
+            EventKind::Unsent { client, unknown } => {
                 self.unsent
                     .entry(client.clone())
                     .or_default()
-                    .push(LastSeen::new(event.at, doubt));
+                    .push(LastSeen::new(event.at, unknown));
             }
             EventKind::Stall { from, to } => self.stall(*from, *to),
             EventKind::Etcd(etcd) => self.etcd(event.at, etcd),
@@ -612,7 +612,7 @@ impl History {
     }
 
     fn test(&mut self, at: Moment, test: &Test) {
-        let is_evidence = !matches!(test.judgement, Judgement::Unknown(_));
+        let is_evidence = !matches!(test.evaluation, Evaluation::Unknown(_));
         LastSeen::after(self.tests.get(&test.id), at, test, is_evidence)
             .replace(&test.id, &mut self.tests);
     }

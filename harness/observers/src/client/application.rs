@@ -19,7 +19,7 @@ use futures::future::join_all;
 use quorate_model::event::{EventKind, FileRole, Loss, WriteOutcome, WritesAudit};
 use quorate_model::record::{Recorder, Span};
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, MachineName, Moment, Obstacle};
+use quorate_model::{Unknown, MachineName, Moment, Obstacle};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -104,7 +104,7 @@ impl Application {
                 match writer.read().await {
                     Ok(numbers) => break numbers,
                     Err(ReadFailure::Crashed(why)) => return Err(why),
-                    Err(ReadFailure::Doubt(doubt)) => span.progress(doubt.reason),
+                    Err(ReadFailure::Unknown(unknown)) => span.progress(unknown.reason),
                 }
                 sleep(PAUSE).await;
             };
@@ -184,7 +184,7 @@ impl Application {
                         writer.name(),
                         first.number
                     )),
-                    Err(doubt) => span.progress(doubt.reason),
+                    Err(unknown) => span.progress(unknown.reason),
                 }
             }
         }
@@ -202,12 +202,12 @@ impl Application {
         crash.ok().and_then(|it| it.clone()).unwrap_or_default()
     }
 
-    async fn read(&self, writer: &Writer) -> Result<Vec<u64>, Doubt> {
+    async fn read(&self, writer: &Writer) -> Result<Vec<u64>, Unknown> {
         writer.read().await.map_err(|unread| match unread {
-            ReadFailure::Doubt(doubt) => doubt,
+            ReadFailure::Unknown(unknown) => unknown,
             ReadFailure::Crashed(why) => {
                 self.crash.send_replace(Some(why.clone()));
-                Doubt::new(Obstacle::Quorate, why)
+                Unknown::new(Obstacle::Quorate, why)
             }
         })
     }
@@ -217,7 +217,7 @@ impl Application {
     pub async fn audit(
         &self,
         cut_off: impl Fn(&MachineName) -> bool,
-    ) -> Result<WritesAudit, Doubt> {
+    ) -> Result<WritesAudit, Unknown> {
         self.audit_after(0, cut_off).await
     }
 
@@ -225,7 +225,7 @@ impl Application {
     pub async fn final_audit(
         &self,
         cut_off: impl Fn(&MachineName) -> bool,
-    ) -> Result<WritesAudit, Doubt> {
+    ) -> Result<WritesAudit, Unknown> {
         self.audit_after(MAX_LAG, cut_off).await
     }
 
@@ -234,15 +234,15 @@ impl Application {
         &self,
         lag: u64,
         cut_off: impl Fn(&MachineName) -> bool,
-    ) -> Result<WritesAudit, Doubt> {
+    ) -> Result<WritesAudit, Unknown> {
         if let Some(why) = self.crash.borrow().clone() {
-            return Err(Doubt::new(Obstacle::Quorate, why));
+            return Err(Unknown::new(Obstacle::Quorate, why));
         }
         let is_connected = |writer: &&Writer| !writer.node.as_ref().is_some_and(&cut_off);
         let readers: Vec<&Writer> = self.writers().filter(is_connected).collect();
         if readers.is_empty() {
             let reason = format!("all clients of {} are on nodes with a fault", self.name);
-            return Err(Doubt::new(Obstacle::Quorate, reason));
+            return Err(Unknown::new(Obstacle::Quorate, reason));
         }
         let ended: Vec<usize> = self.writers().map(|it| it.writes().len()).collect();
         sleep(Duration::from_secs(self.lag.get())).await;
@@ -294,7 +294,7 @@ impl Application {
         self.lag.get() == MAX_LAG && self.recorder.now() - latest.at > MAX_SILENCE
     }
 
-    fn not_converged(&self, writer: &Writer, audit: &WritesAudit) -> Doubt {
+    fn not_converged(&self, writer: &Writer, audit: &WritesAudit) -> Unknown {
         let reason = format!(
             "{} of {} acknowledged writes to {} are missing, among them the latest of {}",
             audit.lost,
@@ -302,14 +302,14 @@ impl Application {
             self.name,
             writer.name()
         );
-        Doubt::new(Obstacle::Cluster, reason)
+        Unknown::new(Obstacle::Cluster, reason)
     }
 
     fn writers(&self) -> impl Iterator<Item = &Writer> {
         self.writers.iter().map(Arc::as_ref)
     }
 
-    async fn read_all(&self, readers: &[&Writer]) -> Result<Found, Doubt> {
+    async fn read_all(&self, readers: &[&Writer]) -> Result<Found, Unknown> {
         let reads = join_all(readers.iter().map(|writer| self.read(writer))).await;
         let mut reads = reads.into_iter();
         let first = reads.next().transpose()?.unwrap_or_default();

@@ -25,21 +25,21 @@ pub(super) async fn run(reader: &Writer, writers: &[Arc<Writer>]) -> Result<Infa
                 recorder.record(EventKind::StaleRead(stale));
             }
         }
-        let doubt = match read {
+        let unknown = match read {
             Ok(_) => None,
-            Err(ReadFailure::Doubt(doubt)) => Some(doubt),
+            Err(ReadFailure::Unknown(unknown)) => Some(unknown),
             Err(ReadFailure::Crashed(why)) => return Err(why),
         };
-        recorder.record(match doubt {
-            Some(doubt) if doubt.obstacle == Obstacle::Quorate => EventKind::Unsent {
+        recorder.record(match unknown {
+            Some(unknown) if unknown.obstacle == Obstacle::Quorate => EventKind::Unsent {
                 client: id.clone(),
-                doubt,
+                unknown,
             },
             _ => EventKind::AppSample {
                 app: id.clone(),
-                ok: doubt.is_none(),
+                ok: unknown.is_none(),
                 latency_ms: milliseconds(recorder.now() - began),
-                error: doubt.map(|it| it.reason),
+                error: unknown.map(|it| it.reason),
             },
         });
         sleep(BACK_OFF).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_model::event::{EventKind, Phase, WritesAudit};
 use quorate_model::record::Recorder;
-use quorate_model::{Doubt, MachineName};
+use quorate_model::{Unknown, MachineName};
 use quorate_remote::process::Command;
 use tempfile::TempDir;
 use tokio::time::sleep;
@@ -99,7 +99,7 @@ impl Bench {
         started.unwrap_or_else(|_| Err(span.overdue(limit)))
     }
 
-    async fn audit(&self) -> Result<WritesAudit, Doubt> {
+    async fn audit(&self) -> Result<WritesAudit, Unknown> {
         self.application.audit(|_| false).await
     }
 }
@@ -170,9 +170,9 @@ async fn nothing_is_concluded_while_an_old_primary_acknowledges() {
     );
     bench.start().await.unwrap();
     sleep(Duration::from_secs(20)).await;
-    let doubt = bench.audit().await.unwrap_err();
+    let unknown = bench.audit().await.unwrap_err();
     assert!(
-        doubt
+        unknown
             .reason
             .ends_with("the latest of the client of db on worker1")
     );

@@ -18,7 +18,7 @@ use quorate_model::milliseconds;
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
 use quorate_model::text::format_duration;
-use quorate_model::{App, Doubt, MachineName, Moment, Obstacle};
+use quorate_model::{App, Unknown, MachineName, Moment, Obstacle};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
 use super::{AnyClient, ClientLoss, ClientSpec, Endpoint, Factory, Outcome};
@@ -64,7 +64,7 @@ pub struct Writer {
 /// Why a client could not read.
 pub(super) enum ReadFailure {
     Crashed(String),
-    Doubt(Doubt),
+    Unknown(Unknown),
 }
 
 impl Writer {
@@ -263,7 +263,7 @@ impl Writer {
             (None, _) => (Obstacle::Cluster, too_late(limit)),
         };
         let reason = format!("{} cannot read: {}", self.name(), self.hide_password(&why));
-        Err(ReadFailure::Doubt(Doubt::new(obstacle, reason)))
+        Err(ReadFailure::Unknown(Unknown::new(obstacle, reason)))
     }
 
     /// Awaits a call of a client within a time limit. Also returns the problem that its tunnel has
@@ -275,12 +275,12 @@ impl Writer {
     ) -> (Option<T>, Option<String>) {
         let started = std::time::Instant::now();
         let answer = timeout(limit, call).await.ok();
-        let doubt = self
+        let unknown = self
             .endpoint
             .tunnel
             .as_ref()
-            .and_then(|it| it.relay.doubt_since(started));
-        (answer, doubt.map(|it| it.reason))
+            .and_then(|it| it.relay.unknown_since(started));
+        (answer, unknown.map(|it| it.reason))
     }
 
     fn crash(&self, why: &str) -> String {
@@ -306,7 +306,7 @@ impl Writer {
         self.recorder.record(match unreached {
             Some(why) => EventKind::Unsent {
                 client: self.id(),
-                doubt: Doubt::new(Obstacle::Quorate, format!("{} is gone: {why}", self.name())),
+                unknown: Unknown::new(Obstacle::Quorate, format!("{} is gone: {why}", self.name())),
             },
             None => EventKind::ClientWrite {
                 of: self.application.clone(),

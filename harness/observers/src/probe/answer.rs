@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_connector::RequestError;
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Obstacle};
+use quorate_model::{Unknown, Obstacle};
 use rustix::io::Errno;
 
 use super::ANSWER_TIMEOUT;
@@ -76,8 +76,8 @@ impl NoAnswer {
         }
     }
 
-    pub(super) fn doubt(self) -> Doubt {
-        Doubt::new(self.obstacle(), self.reason)
+    pub(super) fn unknown(self) -> Unknown {
+        Unknown::new(self.obstacle(), self.reason)
     }
 }
 
@@ -98,12 +98,12 @@ pub async fn within<T, E: Error + 'static>(
 }
 
 /// The answer to a request that Quorate needs to look at the cluster.
-pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Doubt> {
+pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Unknown> {
     let answered = async {
         match request.await {
             // The API works, but not for this request or for these credentials.
             Err(kube::Error::Api(status)) if [400, 403, 405].contains(&status.code) => {
-                Ok(Err(Doubt::new(Obstacle::Quorate, status.message)))
+                Ok(Err(Unknown::new(Obstacle::Quorate, status.message)))
             }
             other => other.map(Ok),
         }
@@ -111,7 +111,7 @@ pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Re
     within(ANSWER_TIMEOUT * slowness(), "answer", answered)
         .await
         .map_err(|error| {
-            Doubt::new(
+            Unknown::new(
                 error.obstacle(),
                 format!("the API does not answer: {error}"),
             )

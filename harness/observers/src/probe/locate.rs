@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_model::event::RestartPolicy;
-use quorate_model::{Cluster, Doubt, Obstacle, PodSelector};
+use quorate_model::{Cluster, Unknown, Obstacle, PodSelector};
 
 use super::answer::ask;
 use super::machine;
@@ -63,12 +63,12 @@ pub struct Holder {
 
 /// The running pods that a selector matches, unless they are being deleted. They are all in one
 /// namespace.
-pub async fn pods(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
+pub async fn pods(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
     in_one_namespace(staying(matching(client, selector).await?), selector)
 }
 
 /// All running pods that are not being deleted.
-async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Doubt> {
+async fn all_pods(client: &Client) -> Result<Vec<RunningPod>, Unknown> {
     let params = ListParams::default().fields(RUNNING);
     list(&Api::all(client.clone()), &params).await.map(staying)
 }
@@ -79,7 +79,7 @@ fn staying(mut pods: Vec<RunningPod>) -> Vec<RunningPod> {
 }
 
 /// Finds the node or pod with this host name or address. A port may follow.
-pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<NodeOrPod, Doubt> {
+pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<NodeOrPod, Unknown> {
     let host = name.trim_start_matches("pod/").trim_start_matches("node/");
     let host = host.split(':').next().unwrap_or(host);
     let mut nodes = cluster.nodes().filter(|_| !name.starts_with("pod/"));
@@ -102,11 +102,11 @@ pub async fn resolve(client: &Client, name: &str, cluster: &Cluster) -> Result<N
         return Ok(NodeOrPod::IdlePod(host.to_owned()));
     }
     let reason = format!("`{host}` names neither a node nor exactly one running pod");
-    Err(Doubt::new(Obstacle::Cluster, reason))
+    Err(Unknown::new(Obstacle::Cluster, reason))
 }
 
 /// Fails if the host name of a node also names a pod that runs elsewhere.
-fn reject_ambiguous_name(host: &str, node: &str, pods: &[RunningPod]) -> Result<(), Doubt> {
+fn reject_ambiguous_name(host: &str, node: &str, pods: &[RunningPod]) -> Result<(), Unknown> {
     let Some(RunningPod { name, machine, .. }) = pod_at(host, pods).filter(|it| it.machine != node)
     else {
         return Ok(());
@@ -114,7 +114,7 @@ fn reject_ambiguous_name(host: &str, node: &str, pods: &[RunningPod]) -> Result<
     let reason = format!(
         "`{host}` names both a node and a pod on {machine}: print `node/{node}` or `pod/{name}`"
     );
-    Err(Doubt::new(Obstacle::Quorate, reason))
+    Err(Unknown::new(Obstacle::Quorate, reason))
 }
 
 /// `host` is an address, the name of a pod, or `POD.SERVICE.NAMESPACE…`.
@@ -129,7 +129,7 @@ fn pod_at<'a>(host: &str, pods: &'a [RunningPod]) -> Option<&'a RunningPod> {
     named.next().is_none().then_some(first)
 }
 
-fn in_one_namespace(pods: Vec<RunningPod>, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
+fn in_one_namespace(pods: Vec<RunningPod>, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
     let namespaces: BTreeSet<&str> = pods.iter().map(|pod| pod.namespace.as_str()).collect();
     let namespaces = Vec::from_iter(namespaces);
     let [first, _, ..] = namespaces[..] else {
@@ -139,10 +139,10 @@ fn in_one_namespace(pods: Vec<RunningPod>, selector: &PodSelector) -> Result<Vec
         "pods in several namespaces match: {}; name one, as in `{selector} in {first}`",
         namespaces.join(", ")
     );
-    Err(Doubt::new(Obstacle::Quorate, reason))
+    Err(Unknown::new(Obstacle::Quorate, reason))
 }
 
-async fn matching(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
+async fn matching(client: &Client, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
     let api = match &selector.namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
@@ -151,7 +151,7 @@ async fn matching(client: &Client, selector: &PodSelector) -> Result<Vec<Running
     list(&api, &params.fields(RUNNING)).await
 }
 
-async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Doubt> {
+async fn list(api: &Api<Pod>, params: &ListParams) -> Result<Vec<RunningPod>, Unknown> {
     let pods = ask(api.list(params)).await?;
     let placed = pods.iter().filter_map(|pod| {
         Some(RunningPod {
@@ -180,8 +180,8 @@ fn has_all_containers(pod: &Pod) -> bool {
 }
 
 /// The holder of the Lease `NAME` or `NAMESPACE/NAME`.
-pub async fn holder(client: &Client, lease: &str, cluster: &Cluster) -> Result<Holder, Doubt> {
-    let missing = |reason: String| Doubt::new(Obstacle::Cluster, reason);
+pub async fn holder(client: &Client, lease: &str, cluster: &Cluster) -> Result<Holder, Unknown> {
+    let missing = |reason: String| Unknown::new(Obstacle::Cluster, reason);
     let (namespace, name) = lease.split_once('/').unwrap_or(("default", lease));
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let lease = ask(leases.get_opt(name)).await?;

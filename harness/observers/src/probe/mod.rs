@@ -42,7 +42,7 @@ use kube::Client;
 use quorate_model::event::{EventKind, WritesAudit};
 use quorate_model::record::Recorder;
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Cluster, Destination, Doubt, MachineName, Probe, Role};
+use quorate_model::{App, Cluster, Destination, Unknown, MachineName, Probe, Role};
 use quorate_remote::access::{Access, AccessError};
 use quorate_remote::fleet::Fleet;
 use readyz::ApiServer;
@@ -339,7 +339,7 @@ impl Observers {
     }
 
     /// Lists all writes at the first API server that answers.
-    pub async fn audit(&self) -> Result<WritesAudit, Doubt> {
+    pub async fn audit(&self) -> Result<WritesAudit, Unknown> {
         let each = (0..).zip(&self.servers).map(|(index, (name, client))| {
             async move {
                 tokio::time::sleep(AUDIT_HEAD_START * index).await;
@@ -354,7 +354,7 @@ impl Observers {
             .boxed()
         });
         let (audit, _) = futures::future::select_ok(each).await.map_err(|error| {
-            Doubt::new(
+            Unknown::new(
                 error.obstacle(),
                 format!("no API server lists the writes: {error}"),
             )

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceLis
 use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject};
 use kube::{Api, Client};
-use quorate_model::{Doubt, Obstacle};
+use quorate_model::{Unknown, Obstacle};
 
 use super::answer::ask;
 
@@ -29,19 +29,19 @@ pub enum ObjectSelector {
 
 impl Kind {
     /// Finds the kind `NAME` or `NAME.GROUP`. The name can be plural, singular or short.
-    pub async fn discover(client: &Client, word: &str) -> Result<Self, Doubt> {
+    pub async fn discover(client: &Client, word: &str) -> Result<Self, Unknown> {
         Self::only(word, Self::all_named(client, word).await?)
     }
 
     /// The same for a kind that the API has stopped serving. It may have a new version or group, or be gone.
-    pub async fn rediscover(client: &Client, word: &str) -> Result<Option<Self>, Doubt> {
+    pub async fn rediscover(client: &Client, word: &str) -> Result<Option<Self>, Unknown> {
         let found = Self::all_named(client, word).await?;
         (!found.is_empty())
             .then(|| Self::only(word, found))
             .transpose()
     }
 
-    async fn all_named(client: &Client, word: &str) -> Result<Vec<Self>, Doubt> {
+    async fn all_named(client: &Client, word: &str) -> Result<Vec<Self>, Unknown> {
         let (name, group) = word.split_once('.').unwrap_or((word, ""));
         if group.is_empty()
             && let Some(kind) = Self::among(&ask(client.list_core_api_resources("v1")).await?, name)
@@ -60,9 +60,9 @@ impl Kind {
         let mut found: Vec<Self> = served.filter_map(|it| Self::among(it, name)).collect();
         found.dedup_by(|one, other| one.resource.group == other.resource.group);
         match lists.into_iter().find_map(Result::err) {
-            Some(doubt) if found.is_empty() => Err(Doubt {
-                reason: format!("the kind `{word}` was not found: {}", doubt.reason),
-                ..doubt
+            Some(unknown) if found.is_empty() => Err(Unknown {
+                reason: format!("the kind `{word}` was not found: {}", unknown.reason),
+                ..unknown
             }),
             _ => Ok(found),
         }
@@ -92,7 +92,7 @@ impl Kind {
     }
 
     /// A mistyped kind must not prove that an object is gone.
-    fn only(word: &str, mut found: Vec<Self>) -> Result<Self, Doubt> {
+    fn only(word: &str, mut found: Vec<Self>) -> Result<Self, Unknown> {
         let full = |kind: &Self| format!("`{word}.{}`", kind.resource.group);
         let reason = match found.len() {
             0 => format!("the API has no kind `{word}`; see `kubectl api-resources`"),
@@ -105,11 +105,11 @@ impl Kind {
                 )
             }
         };
-        Err(Doubt::new(Obstacle::Quorate, reason))
+        Err(Unknown::new(Obstacle::Quorate, reason))
     }
 
     /// A mistyped namespace must not prove that an object is gone either.
-    pub async fn require_namespace(&self, client: &Client, name: &str) -> Result<(), Doubt> {
+    pub async fn require_namespace(&self, client: &Client, name: &str) -> Result<(), Unknown> {
         let namespaces = Api::<Namespace>::all(client.clone());
         if !self.is_namespaced || ask(namespaces.get_opt(name)).await?.is_some() {
             return Ok(());
@@ -117,7 +117,7 @@ impl Kind {
         let reason = format!(
             "the API has no namespace `{name}`; to wait for it or its end, check `namespace/{name}`"
         );
-        Err(Doubt::new(Obstacle::Quorate, reason))
+        Err(Unknown::new(Obstacle::Quorate, reason))
     }
 
     /// The objects that exist, or `None` if the API no longer serves this kind. The namespace counts only for kinds that have one.
@@ -126,7 +126,7 @@ impl Kind {
         client: &Client,
         namespace: &str,
         which: &ObjectSelector,
-    ) -> Result<Option<Vec<DynamicObject>>, Doubt> {
+    ) -> Result<Option<Vec<DynamicObject>>, Unknown> {
         let api: Api<DynamicObject> = if self.is_namespaced {
             Api::namespaced_with(client.clone(), namespace, &self.resource)
         } else {
@@ -181,9 +181,9 @@ mod tests {
             (Vec::new(), "the API has no kind `cl`"),
             (both.into(), "write `cl.a.io` or `cl.b.io`"),
         ] {
-            let doubt = Kind::only("cl", found).unwrap_err();
-            assert_eq!(doubt.obstacle, Obstacle::Quorate);
-            assert!(doubt.reason.contains(reason), "{doubt:?}");
+            let unknown = Kind::only("cl", found).unwrap_err();
+            assert_eq!(unknown.obstacle, Obstacle::Quorate);
+            assert!(unknown.reason.contains(reason), "{unknown:?}");
         }
     }
 }

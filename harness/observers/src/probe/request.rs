@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use quorate_connector::{Connector, RequestError, ReusedConnection};
 use quorate_model::slowness::slowness;
-use quorate_model::{Destination, Doubt, Probe};
+use quorate_model::{Destination, Unknown, Probe};
 use quorate_remote::access::AccessError;
 use tokio::net::{TcpStream, lookup_host};
 
@@ -104,12 +104,12 @@ pub async fn failures(
     to: Destination,
     count: usize,
     timeout: Duration,
-) -> Result<Vec<NoAnswer>, Doubt> {
+) -> Result<Vec<NoAnswer>, Unknown> {
     let probe = Probe::to(to);
-    let request = Request::new(&probe, Some(from)).map_err(|it| NoAnswer::own(&it).doubt())?;
+    let request = Request::new(&probe, Some(from)).map_err(|it| NoAnswer::own(&it).unknown())?;
     let _ = tokio::time::timeout(START_TIMEOUT * slowness(), from.start()).await;
     let started = Instant::now();
-    from.doubt_since(started).map_or(Ok(()), Err)?;
+    from.unknown_since(started).map_or(Ok(()), Err)?;
     let send = async || match request.send(&mut None).await? {
         status if probe.to != Destination::Api || is_success(&probe.to, status) => Ok(()),
         status => Err(RequestError::Status(status)),
@@ -121,6 +121,6 @@ pub async fn failures(
         .iter()
         .find(|it| it.was_not_sent())
         .cloned()
-        .map(NoAnswer::doubt);
-    from.doubt_since(started).or(unsent).map_or(Ok(errors), Err)
+        .map(NoAnswer::unknown);
+    from.unknown_since(started).or(unsent).map_or(Ok(errors), Err)
 }

@@ -122,14 +122,14 @@ impl Sampler {
             .clone()
             .err()
             .filter(NoAnswer::was_not_sent)
-            .map(NoAnswer::doubt);
-        if let Some(doubt) = self
+            .map(NoAnswer::unknown);
+        if let Some(unknown) = self
             .relay
             .as_ref()
-            .and_then(|it| it.doubt_since(started))
+            .and_then(|it| it.unknown_since(started))
             .or(unsent)
         {
-            return recorder.record(EventKind::Unsent { client: app, doubt });
+            return recorder.record(EventKind::Unsent { client: app, unknown });
         }
         let latency_ms = milliseconds(started.elapsed());
         let (status, error) = match answer {

@@ -160,7 +160,7 @@ impl Writer {
     fn unsent(&self, error: NoAnswer) {
         self.context.recorder.record(EventKind::Unsent {
             client: App::ApiWriter,
-            doubt: error.doubt(),
+            unknown: error.unknown(),
         });
     }
 

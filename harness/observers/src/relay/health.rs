@@ -4,13 +4,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Obstacle};
+use quorate_model::{Unknown, Obstacle};
 
 /// A relay that sends no heartbeat for this long is frozen, or cut off from this host.
 const MAX_SILENCE: Duration = Duration::from_millis(1250);
 
-fn silent() -> Doubt {
-    Doubt::new(Obstacle::Quorate, "the machine does not answer")
+fn silent() -> Unknown {
+    Unknown::new(Obstacle::Quorate, "the machine does not answer")
 }
 
 #[derive(Default)]
@@ -21,7 +21,7 @@ struct Activity {
     /// When the last frame arrived, if the relay runs.
     heard: Option<Instant>,
     /// The latest problem, and when it was last seen.
-    problem: Option<(Instant, Doubt)>,
+    problem: Option<(Instant, Unknown)>,
 }
 
 impl Health {
@@ -30,7 +30,7 @@ impl Health {
         self.signs().heard = Some(Instant::now());
     }
 
-    pub(super) fn end(&self, reason: Doubt) {
+    pub(super) fn end(&self, reason: Unknown) {
         *self.signs() = Activity {
             heard: None,
             problem: Some((Instant::now(), reason)),
@@ -41,11 +41,11 @@ impl Health {
     pub(super) fn note(&self, problem: String) {
         let mut signs = self.signs();
         if signs.heard.is_some() {
-            signs.problem = Some((Instant::now(), Doubt::new(Obstacle::Quorate, problem)));
+            signs.problem = Some((Instant::now(), Unknown::new(Obstacle::Quorate, problem)));
         }
     }
 
-    pub(super) fn problem_since(&self, start: Instant) -> Option<Doubt> {
+    pub(super) fn problem_since(&self, start: Instant) -> Option<Unknown> {
         let Activity { heard, problem } = &*self.signs();
         match problem {
             Some((seen, problem)) => (heard.is_none() || *seen >= start).then(|| problem.clone()),

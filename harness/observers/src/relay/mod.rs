@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use quorate_connector::{Connector, Stream};
-use quorate_model::{Doubt, MachineName};
+use quorate_model::{Unknown, MachineName};
 use quorate_remote::fleet::Fleet;
 use quorate_remote::process::Command;
 use tokio::io::AsyncReadExt;
@@ -95,13 +95,13 @@ impl Relay {
     }
 
     /// Why a request that began at this time says nothing about its server, if the relay is the reason.
-    pub(crate) fn doubt_since(&self, start: Instant) -> Option<Doubt> {
-        let doubt = self.health.problem_since(start)?;
+    pub(crate) fn unknown_since(&self, start: Instant) -> Option<Unknown> {
+        let unknown = self.health.problem_since(start)?;
         let reason = format!(
             "Quorate cannot send requests from {}: {}",
-            self.place, doubt.reason
+            self.place, unknown.reason
         );
-        Some(Doubt { reason, ..doubt })
+        Some(Unknown { reason, ..unknown })
     }
 
     /// Notes that the requests that are under way say nothing about their servers.

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use bytes::{BufMut, Bytes};
-use quorate_model::{Doubt, Obstacle};
+use quorate_model::{Unknown, Obstacle};
 use quorate_remote::process::{Command, ProcessError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, ReadBuf};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -124,10 +124,10 @@ async fn run(
     frames: UnboundedReceiver<(u32, Frame)>,
     channels: &Mutex<Channels>,
     health: &Health,
-) -> Doubt {
+) -> Unknown {
     let (command, socket) = match command.and_then(Command::connected) {
         Ok(connected) => connected,
-        Err(error) => return Doubt::new(Obstacle::Quorate, error.to_string()),
+        Err(error) => return Unknown::new(Obstacle::Quorate, error.to_string()),
     };
     let (reader, writer) = socket.into_split();
     let passing = async {
@@ -149,7 +149,7 @@ async fn run(
         _ => Obstacle::Quorate,
     };
     let last_line = result.err().and_then(|error| error.tail().last().cloned());
-    Doubt::new(obstacle, last_line.unwrap_or_else(|| ended().to_string()))
+    Unknown::new(obstacle, last_line.unwrap_or_else(|| ended().to_string()))
 }
 
 async fn read_frames(

@@ -80,7 +80,7 @@ async fn only_a_relay_that_works_can_report_that_nothing_listens() {
     ] {
         assert_eq!(relay.connect(LOOPBACK, 1).await.err().unwrap().kind(), kind);
         assert_eq!(
-            relay.doubt_since(Instant::now()).map(|it| it.obstacle),
+            relay.unknown_since(Instant::now()).map(|it| it.obstacle),
             obstacle
         );
     }
@@ -100,7 +100,7 @@ async fn a_connection_that_ends_with_its_pod_is_not_blamed_on_the_server() {
     drop((process, server));
     rest(client).await.unwrap_err();
     assert_eq!(
-        relay.doubt_since(start).unwrap().obstacle,
+        relay.unknown_since(start).unwrap().obstacle,
         Obstacle::Cluster
     );
 }

@@ -52,7 +52,7 @@ impl Context {
             match &result {
                 Ok(_) => span.end(Verdict::Passed, None),
                 Err(ArtifactError::Cancelled) => span.end(Verdict::Interrupted, None),
-                Err(error) => span.end(Verdict::Broken, Some(error.to_string())),
+                Err(error) => span.end(Verdict::Error, Some(error.to_string())),
             }
         }
         result

@@ -87,7 +87,7 @@ impl<'a> Context<'a> {
                 .map(Cause::Crash)
         };
         match self.summary.verdict {
-            Verdict::Broken => crash(),
+            Verdict::Error => crash(),
             // A service crashes while one that it needs is restarted, so restarts come first.
             Verdict::Failed => match self.restarts() {
                 Some(restarts) => Some(Cause::Steps(self.active_faults().unwrap_or(restarts))),
@@ -182,7 +182,7 @@ impl<'a> Context<'a> {
     fn is_caused_by(&self, crashed: &CrashedContainer<'_>) -> bool {
         let is_related = match &crashed.crash.pod {
             Some(pod) => self.names(pod),
-            None if self.summary.verdict == Verdict::Broken => self.in_bring_up,
+            None if self.summary.verdict == Verdict::Error => self.in_bring_up,
             None => {
                 self.machines.is_empty() || self.machines.contains(crashed.crash.machine.as_str())
             }

@@ -12,7 +12,7 @@ use quorate_model::event::{
 use quorate_model::history::History;
 use quorate_model::output::without_number;
 use quorate_model::text::{member, time};
-use quorate_model::{Judgement, Moment};
+use quorate_model::{Evaluation, Moment};
 use serde::Serialize;
 
 use super::span::{Outcome, title};
@@ -252,8 +252,8 @@ impl Describer {
             } => describe_stream(*state, *gap, error)?,
             EventKind::WritesAudit(audit) => describe_audit(audit),
             EventKind::Test(test) => describe_test(test),
-            EventKind::Unsent { client, doubt } => {
-                format!("no request for {client}: {}", shorten(&doubt.reason))
+            EventKind::Unsent { client, unknown } => {
+                format!("no request for {client}: {}", shorten(&unknown.reason))
             }
             EventKind::Stall { from, to } => format!(
                 "note: the host did not let Quorate run for {}",
@@ -351,10 +351,10 @@ fn describe_audit(audit: &WritesAudit) -> String {
 
 fn describe_test(test: &Test) -> String {
     let check = &test.check;
-    match &test.judgement {
-        Judgement::True => check.clone(),
-        Judgement::False(mismatch) => format!("not {check}: {}", mismatch.reason),
-        Judgement::Unknown(doubt) => format!("cannot test `{check}`: {}", doubt.reason),
+    match &test.evaluation {
+        Evaluation::True => check.clone(),
+        Evaluation::False(mismatch) => format!("not {check}: {}", mismatch.reason),
+        Evaluation::Unknown(unknown) => format!("cannot test `{check}`: {}", unknown.reason),
     }
 }
 
@@ -436,14 +436,14 @@ mod tests {
             1,
             "kill master2",
             (6.0, 7.0),
-            Verdict::Broken,
+            Verdict::Error,
             "no such container",
         );
         let expected = [
             "1.0 step 1  hold for 5s starts",
             "6.0 step 2  kill master2 starts",
         ];
-        let broken = "7.0 step 2  kill master2: broken: no such container";
+        let broken = "7.0 step 2  kill master2: error: no such container";
         assert_eq!(described(log), [&expected[..], &[broken]].concat());
     }
 

@@ -45,7 +45,7 @@ pub(super) fn explanation(summary: &Summary) -> Vec<Line> {
     let comparisons = summary.comparisons.iter().flat_map(regression::verdict);
     lines.extend(labelled("baseline", comparisons));
     lines.extend(labelled("note", summary.caveats.clone()));
-    if summary.verdict == Verdict::Broken {
+    if summary.verdict == Verdict::Error {
         let meaning = "the run could not be completed, so it says nothing about failover";
         lines.push(("note", meaning.to_owned()));
     }
@@ -67,7 +67,7 @@ fn of_failure(failure: &Failure, verdict: Verdict) -> Vec<Line> {
     match &failure.diagnosis.findings[..] {
         [first, others @ ..] => {
             lines.extend(of_finding("cause", first));
-            lines.extend(others.iter().map(|other| ("cause", other.because.clone())));
+            lines.extend(others.iter().map(|other| ("cause", other.cause.clone())));
         }
         [] => match clues(failure) {
             clues if clues.is_empty() && verdict == Verdict::Failed => {
@@ -80,11 +80,11 @@ fn of_failure(failure: &Failure, verdict: Verdict) -> Vec<Line> {
 }
 
 fn of_finding(label: &'static str, finding: &Finding) -> Vec<Line> {
-    let mut lines = vec![(label, finding.because.clone())];
-    if !finding.seen.is_empty() {
-        lines.push(("evidence", finding.seen.join("; ")));
+    let mut lines = vec![(label, finding.cause.clone())];
+    if !finding.evidence.is_empty() {
+        lines.push(("evidence", finding.evidence.join("; ")));
     }
-    lines.extend(labelled("fix", finding.change.clone()));
+    lines.extend(labelled("fix", finding.fix.clone()));
     lines
 }
 
@@ -93,7 +93,7 @@ fn clues(failure: &Failure) -> Vec<String> {
     let diagnosis = &failure.diagnosis;
     let all = [&failure.crashes, &failure.warnings, &diagnosis.clues];
     let unread = diagnosis
-        .not_seen
+        .not_collected
         .iter()
         .map(|gap| format!("not collected: {gap}"));
     all.into_iter().flatten().cloned().chain(unread).collect()

@@ -77,8 +77,8 @@ impl Failure {
             Diagnosis::default()
         };
         // Keep only findings with a remedy. Otherwise, pods that are still starting would be reported as causes.
-        if summary.verdict == Verdict::Broken {
-            diagnosis.findings.retain(|it| it.change.is_some());
+        if summary.verdict == Verdict::Error {
+            diagnosis.findings.retain(|it| it.fix.is_some());
         }
         // Beside a cause with a fix, a crash is probably a consequence.
         if let Some(crashed) = crashed.filter(|_| !diagnosis.has_remedy()) {
@@ -242,7 +242,7 @@ fn warnings(context: &Context<'_>, from: Moment) -> Vec<String> {
         let is_current = *pending || (from..=context.at).contains(&event.began());
         let is_shown = match verdict {
             Verdict::Failed => *pending || is_named && is_current,
-            Verdict::Broken => {
+            Verdict::Error => {
                 is_named && object.kind == "Pod" && (*pending || context.in_bring_up && is_current)
             }
             Verdict::Passed | Verdict::Interrupted => false,
@@ -371,7 +371,7 @@ mod tests {
             ("failed", testing::failed()),
             ("violated", testing::violated()),
             ("no-quorum", no_quorum),
-            ("broken", testing::broken()),
+            ("error", testing::run_error()),
             ("interrupted", testing::interrupted()),
             ("killed", killed),
         ] {
@@ -386,7 +386,7 @@ mod tests {
             let mut log = LogBuilder::new("cleanup");
             log.step(0, "hold for 30s", (10.0, 15.0), step, "");
             log.clean_up_broken(16.0, "master2 is gone");
-            log.end(20.0, Verdict::Broken, "");
+            log.end(20.0, Verdict::Error, "");
             failure(&log.finish()).at.since_start()
         };
         assert_eq!(
@@ -426,11 +426,11 @@ mod tests {
         let join = work(Phase::BringUp, "add the etcd member", 10.0, 20.0);
         log.work(&Work {
             machine,
-            verdict: Verdict::Broken,
+            verdict: Verdict::Error,
             message,
             ..join
         });
-        log.end(30.0, Verdict::Broken, "cannot add the etcd member");
+        log.end(30.0, Verdict::Error, "cannot add the etcd member");
         insta::assert_snapshot!("crash", text(&log.finish()));
     }
 }

@@ -9,7 +9,7 @@ impl Always {
     /// Its outcome, as reports label it.
     pub(super) fn label(&self) -> &'static str {
         match self.result.outcome {
-            InvariantOutcome::NotJudged => "not judged",
+            InvariantOutcome::Inconclusive => "inconclusive",
             InvariantOutcome::Violated => "violated",
             InvariantOutcome::Held => "held",
         }
@@ -19,7 +19,7 @@ impl Always {
     pub(super) fn describe(&self) -> String {
         let result = &self.result;
         let mut parts = Vec::from_iter(result.measurement.as_ref().map(ToString::to_string));
-        if parts.is_empty() || result.outcome == InvariantOutcome::NotJudged {
+        if parts.is_empty() || result.outcome == InvariantOutcome::Inconclusive {
             parts.extend(result.reason.clone());
         }
         if !result.excluded.is_empty() {
@@ -102,13 +102,13 @@ mod tests {
             unseen: Duration::from_secs(3),
             ..InvariantResult::default()
         };
-        let mut judged = events.last().unwrap().clone();
-        judged.what = EventKind::Judged {
+        let mut evaluated = events.last().unwrap().clone();
+        evaluated.what = EventKind::Evaluated {
             index: 0,
             invariant: String::new(),
             result,
         };
-        events.push(judged);
+        events.push(evaluated);
         let mut xml = Vec::new();
         junit::write(&[(&Summary::of(&events), Path::new("x"))], &mut xml).unwrap();
         let log = Log { events };

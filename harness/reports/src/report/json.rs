@@ -45,7 +45,7 @@ mod tests {
         for events in [
             testing::passed(),
             testing::failed(),
-            testing::broken(),
+            testing::run_error(),
             testing::interrupted(),
             Vec::new(),
         ] {
@@ -88,7 +88,7 @@ mod tests {
         let logs = [
             testing::passed(),
             testing::failed(),
-            testing::broken(),
+            testing::run_error(),
             testing::interrupted(),
             testing::regressed(),
             Vec::new(),

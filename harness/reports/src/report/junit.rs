@@ -154,7 +154,7 @@ mod tests {
         let logs = [
             testing::passed(),
             testing::failed(),
-            testing::broken(),
+            testing::run_error(),
             testing::interrupted(),
             testing::regressed(),
         ];

@@ -19,7 +19,7 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
     let is_marked =
         |failure: &Option<ScenarioPart>| marks.iter().any(|it| Some(it.0) == failure.as_ref());
     let is_all_known = failures.iter().all(is_marked);
-    let judge = |of: &ScenarioPart| match summary.verdict {
+    let evaluate = |of: &ScenarioPart| match summary.verdict {
         Verdict::Passed => Reproduction::Gone,
         Verdict::Failed if has_passed(of, summary) => Reproduction::Gone,
         Verdict::Failed if is_all_known && failures.contains(&Some(*of)) => {
@@ -27,12 +27,12 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
         }
         _ => Reproduction::Undecided,
     };
-    let judged = marks.iter().map(|(of, link)| KnownFailure {
+    let evaluated = marks.iter().map(|(of, link)| KnownFailure {
         of: describe(of, summary),
         link: (*link).clone(),
-        outcome: judge(of),
+        outcome: evaluate(of),
     });
-    judged.min_by_key(|known| known.outcome)
+    evaluated.min_by_key(|known| known.outcome)
 }
 
 /// Everything that went wrong. `None` can never be a known failure, such as a failed cleanup.
@@ -41,7 +41,7 @@ fn failures(summary: &Summary) -> Vec<Option<ScenarioPart>> {
     // A violation also ends the work that was under way.
     let counts = |span: &&Span| match span.outcome {
         Outcome::Failed => !violated || span.phase == Phase::CleanUp,
-        Outcome::Broken => true,
+        Outcome::Error => true,
         _ => false,
     };
     // An old cluster that could not be reused has been replaced by then.
@@ -57,7 +57,7 @@ fn failures(summary: &Summary) -> Vec<Option<ScenarioPart>> {
         .filter_map(|(index, always)| match always.result.outcome {
             InvariantOutcome::Violated => Some(Some(ScenarioPart::Invariant(index))),
             // Earlier versions judged nothing after a failure.
-            InvariantOutcome::NotJudged if summary.window.is_some() => Some(None),
+            InvariantOutcome::Inconclusive if summary.window.is_some() => Some(None),
             _ => None,
         });
     spans.chain(invariants).collect()
@@ -204,7 +204,7 @@ mod tests {
             (reproduced(), r#"errors="0" failures="0""#),
             (marked(testing::passed(), 0), r#"errors="0" failures="1""#),
             (marked(testing::failed(), 0), r#"errors="0" failures="1""#),
-            (marked(testing::broken(), 0), r#"errors="1" failures="0""#),
+            (marked(testing::run_error(), 0), r#"errors="1" failures="0""#),
         ] {
             let xml = junit(&Summary::of(&events));
             assert!(xml.contains(counts), "{xml}");
@@ -218,7 +218,7 @@ mod tests {
             EventKind::SpanEnded { verdict, .. } => Some(verdict),
             _ => None,
         });
-        *last.unwrap() = Verdict::Broken;
+        *last.unwrap() = Verdict::Error;
         assert_eq!(Summary::of(&events).effective_verdict(), Verdict::Failed);
     }
 }

@@ -16,7 +16,7 @@ pub fn markdown(log: &Log, artifacts: Option<&Path>) -> String {
     let sign = match summary.effective_verdict() {
         Verdict::Passed => "✅",
         Verdict::Failed => "❌",
-        Verdict::Broken => "⚠️",
+        Verdict::Error => "⚠️",
         Verdict::Interrupted => "⏹️",
     };
     let mut text = format!(
@@ -65,7 +65,7 @@ mod tests {
         for (name, events) in [
             ("markdown-passed", testing::passed()),
             ("markdown-failed", testing::failed()),
-            ("markdown-broken", testing::broken()),
+            ("markdown-broken", testing::run_error()),
             ("markdown-interrupted", testing::interrupted()),
             ("markdown-regressed", testing::regressed()),
         ] {

@@ -233,19 +233,19 @@ mod tests {
             brought_up(&Summary::of(&log.finish()).spans)
                 .map(|(start, end)| (start.since_start(), end.since_start()))
         };
-        use Verdict::{Broken, Passed};
+        use Verdict::{Error, Passed};
         assert_eq!(
             brought_up(&[(1.0, 5.0, Passed), (2.0, 9.0, Passed)]),
             Some((1.0, 9.0))
         );
-        assert_eq!(brought_up(&[(1.0, 5.0, Passed), (5.0, 9.0, Broken)]), None);
+        assert_eq!(brought_up(&[(1.0, 5.0, Passed), (5.0, 9.0, Error)]), None);
         assert_eq!(
-            brought_up(&[(1.0, 5.0, Broken), (2.0, 9.0, Passed)]),
+            brought_up(&[(1.0, 5.0, Error), (2.0, 9.0, Passed)]),
             None,
             "side by side"
         );
         assert_eq!(
-            brought_up(&[(1.0, 5.0, Broken), (6.0, 9.0, Passed), (9.0, 10.0, Passed)]),
+            brought_up(&[(1.0, 5.0, Error), (6.0, 9.0, Passed), (9.0, 10.0, Passed)]),
             Some((6.0, 10.0))
         );
     }

@@ -41,11 +41,11 @@ pub fn markdown(comparison: &Comparison) -> String {
 /// The result: every regression, or why there is none.
 pub fn verdict(comparison: &Comparison) -> Vec<String> {
     let mut problems = Vec::from_iter(comparison.findings.iter().filter_map(regression));
-    problems.extend(comparison.mismatch().map(|it| format!("BROKEN  {it}")));
+    problems.extend(comparison.mismatch().map(|it| format!("ERROR  {it}")));
     let unclear = comparison
         .findings
         .iter()
-        .filter(|it| it.judgement == Conclusion::Unclear);
+        .filter(|it| it.conclusion == Conclusion::Unclear);
     let unclear = Vec::from_iter(unclear.map(|it| it.metric.as_str())).join(", ");
     match comparison.needed {
         _ if !problems.is_empty() => problems,
@@ -63,7 +63,7 @@ fn regression(finding: &MetricResult) -> Option<String> {
     let (before, after) = finding
         .before
         .zip(finding.after)
-        .filter(|_| finding.judgement == Conclusion::Regressed)?;
+        .filter(|_| finding.conclusion == Conclusion::Regressed)?;
     let before = value(before.median, finding.unit);
     let after = value(after.median, finding.unit);
     let allowed = value(finding.allowed, finding.unit);
@@ -106,7 +106,7 @@ fn row(comparison: &Comparison, finding: &MetricResult) -> [String; 7] {
         or_dash(finding.change.map(signed)),
         value(finding.allowed, unit),
         or_dash(p.map(|p| format!("{p:.3}"))),
-        finding.judgement.to_string(),
+        finding.conclusion.to_string(),
     ]
 }
 
@@ -156,7 +156,7 @@ mod tests {
         let regressed =
             "REGRESSED  bring-up: 60.0 s instead of 40.0 s (a change of 10.0 s is allowed)";
         assert_eq!(verdict(&comparison), [regressed]);
-        comparison.findings[0].judgement = Conclusion::Unclear;
+        comparison.findings[0].conclusion = Conclusion::Unclear;
         assert_eq!(
             verdict(&comparison),
             ["no clear regression, but these look worse: bring-up"]

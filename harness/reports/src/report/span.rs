@@ -22,7 +22,7 @@ named! {
         /// The cluster misbehaved.
         Failed = "failed",
         /// Quorate or the host could not do its job.
-        Broken = "broken",
+        Error = "error",
         /// It was stopped.
         Interrupted = "interrupted",
         /// It started, but the log ends before it finished.
@@ -38,7 +38,7 @@ impl From<Verdict> for Outcome {
         match verdict {
             Verdict::Passed => Self::Passed,
             Verdict::Failed => Self::Failed,
-            Verdict::Broken => Self::Broken,
+            Verdict::Error => Self::Error,
             Verdict::Interrupted => Self::Interrupted,
         }
     }

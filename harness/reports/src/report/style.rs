@@ -18,7 +18,7 @@ pub(super) fn symbol(outcome: Outcome) -> String {
     let symbol = match outcome {
         Outcome::Passed => "✓",
         Outcome::Failed => "✗",
-        Outcome::Broken => "!",
+        Outcome::Error => "!",
         Outcome::Interrupted | Outcome::Unfinished => "~",
         Outcome::NotReached => return dim("·"),
     };

@@ -100,7 +100,7 @@ impl Summary {
     /// recorded only violations.
     fn add_results(&mut self, events: &[Event]) {
         let mut results = events.iter().filter_map(|event| match &event.what {
-            EventKind::Judged { result, .. } => Some(result.clone()),
+            EventKind::Evaluated { result, .. } => Some(result.clone()),
             _ => None,
         });
         for always in &mut self.always {
@@ -108,7 +108,7 @@ impl Summary {
                 Some(violation) => (InvariantOutcome::Violated, Some(violation.message.clone())),
                 None if self.verdict == Verdict::Passed => (InvariantOutcome::Held, None),
                 None => (
-                    InvariantOutcome::NotJudged,
+                    InvariantOutcome::Inconclusive,
                     Some("the run ended early".to_owned()),
                 ),
             };
@@ -154,12 +154,12 @@ impl Summary {
             .filter(|start| *start >= from)
             .fold(end, Moment::min);
         // If the invariants were judged, the numbers are those of the verdict.
-        let judged = self
+        let evaluated = self
             .spans
             .iter()
             .find(|span| span.stage == Some(Stage::EvaluateInvariants))
             .and_then(|span| span.end);
-        (from, judged.unwrap_or(stopped))
+        (from, evaluated.unwrap_or(stopped))
     }
 
     /// Adds what single events say.
@@ -336,7 +336,7 @@ fn caveats(summary: &Summary) -> Vec<String> {
         .spans
         .iter()
         .filter(|span| span.phase == Phase::CleanUp);
-    let failed = cleanup.filter(|span| matches!(span.outcome, Outcome::Failed | Outcome::Broken));
+    let failed = cleanup.filter(|span| matches!(span.outcome, Outcome::Failed | Outcome::Error));
     let messages = failed.map(|span| (span, span.message.as_deref().unwrap_or("no reason given")));
     let messages = messages.filter(|(_, message)| *message != summary.reason);
     messages
@@ -402,7 +402,7 @@ mod tests {
                 Verdict::Failed,
                 "step 5 (line 11, expect etcd healthy",
             ),
-            (testing::broken(), Verdict::Broken, "master1 is stopped"),
+            (testing::run_error(), Verdict::Error, "master1 is stopped"),
             (testing::interrupted(), Verdict::Interrupted, "interrupted"),
             (
                 unended,
@@ -443,7 +443,7 @@ mod tests {
         let caveats = |reason: &str| {
             let mut log = LogBuilder::new("cleanup");
             log.clean_up_broken(21.0, "m1 is gone");
-            log.end(25.0, Verdict::Broken, reason);
+            log.end(25.0, Verdict::Error, reason);
             Summary::of(&log.finish()).caveats
         };
         assert_eq!(

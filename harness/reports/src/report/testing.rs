@@ -394,7 +394,7 @@ impl LogBuilder {
     pub(crate) fn clean_up_broken(&mut self, from: f64, message: &str) {
         let revert = work(Phase::CleanUp, "revert active faults", from, from + 1.0);
         self.work(&Work {
-            verdict: Verdict::Broken,
+            verdict: Verdict::Error,
             message: Some(message),
             ..revert
         });
@@ -437,8 +437,8 @@ pub(crate) fn violated() -> Vec<Event> {
 }
 
 /// Somebody else kills a master.
-pub(crate) fn broken() -> Vec<Event> {
-    recorded("broken")
+pub(crate) fn run_error() -> Vec<Event> {
+    recorded("error")
 }
 
 /// Ctrl-C while master3 was isolated.
@@ -481,7 +481,7 @@ pub(crate) fn regressed() -> Vec<Event> {
         change: Some(20.0),
         allowed: 10.0,
         p: Some(0.0179),
-        judgement: Conclusion::Regressed,
+        conclusion: Conclusion::Regressed,
     };
     let comparison = Comparison {
         scenario: "kill-master2".to_owned(),

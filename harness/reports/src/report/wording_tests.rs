@@ -122,6 +122,6 @@ fn renaming_a_deployment_keeps_the_diagnosis() {
             .collect();
         let findings = Summary::of(&events).failure.unwrap().diagnosis.findings;
         assert_eq!(kinds(&findings), [FindingKind::NotReplaced], "{name}");
-        assert!(findings[0].because.contains(name), "{findings:?}");
+        assert!(findings[0].cause.contains(name), "{findings:?}");
     }
 }

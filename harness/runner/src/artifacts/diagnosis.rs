@@ -42,7 +42,7 @@ pub(crate) async fn record(testbed: &Testbed, ended: &Result<()>) {
             Some(format!("cannot look for crashes on {name}: {error}"))
         });
     let state = async {
-        if !matches!(ended, Err(Failure::Broken(_))) {
+        if !matches!(ended, Err(Failure::Error(_))) {
             Box::pin(snapshot::record(testbed, deadline)).await;
         }
     };

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use futures::future::try_join_all;
 use quorate_builder::recipe::Recipe;
-use quorate_engine::failure::{Result, broken, stopped};
+use quorate_engine::failure::{Result, run_error, stopped};
 
 use crate::attach;
 use crate::testbed::Testbed;
@@ -16,7 +16,7 @@ pub(super) async fn revive(testbed: &Testbed) -> Result<()> {
     let cluster = &testbed.scenario.cluster;
     let is_own = Recipe::of(cluster).is_some_and(|it| !it.load_balancer.keepalived.is_empty());
     let each = cluster.balancers().filter(|_| is_own).map(async |machine| {
-        let ssh = fleet.ssh(&machine.name).map_err(broken)?;
+        let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
         let start = ssh.command(["systemctl", "start", "keepalived"]);
         start
             .run_async(cancel)
@@ -31,14 +31,14 @@ pub(super) async fn use_all_masters(testbed: &Testbed) -> Result<()> {
     let Some(servers) = servers(testbed) else {
         return Ok(());
     };
-    let address = attach::balancer::start(servers).await.map_err(broken)?;
-    testbed.access.use_server(address).map_err(broken)
+    let address = attach::balancer::start(servers).await.map_err(run_error)?;
+    testbed.access.use_server(address).map_err(run_error)
 }
 
 /// Gives the kubeconfig an address that still works after this process has ended.
 pub(super) fn use_first_master(testbed: &Testbed) -> Result<()> {
     match servers(testbed).filter(|_| testbed.access.identity().exists()) {
-        Some(servers) => testbed.access.use_server(servers[0]).map_err(broken),
+        Some(servers) => testbed.access.use_server(servers[0]).map_err(run_error),
         None => Ok(()),
     }
 }

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use quorate_builder::balancer::Balancer;
 use quorate_builder::provisioner::{Provisioner, Secrets};
 use quorate_builder::recipe::Recipe;
-use quorate_engine::failure::{Result, broken, end, stopped};
+use quorate_engine::failure::{Result, run_error, end, stopped};
 use quorate_model::event::Phase;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::built::BuiltMachines;
@@ -74,16 +74,16 @@ fn prepare(testbed: &Testbed, machines: &BuiltMachines) -> Result<()> {
     } = testbed;
     let BuiltMachines { provider, site, .. } = machines;
     let cluster = &testbed.scenario.cluster;
-    directory.create_sockets().map_err(broken)?;
+    directory.create_sockets().map_err(run_error)?;
     let entry = Entry::Machines {
         provider: provider.name().to_owned(),
     };
-    directory.enter(&entry).map_err(broken)?;
-    let vagrantfile = vagrant::render(cluster, site, provider.name()).map_err(broken)?;
+    directory.enter(&entry).map_err(run_error)?;
+    let vagrantfile = vagrant::render(cluster, site, provider.name()).map_err(run_error)?;
     recorder.config_file("vagrant/Vagrantfile", None, &vagrantfile);
     let path = directory.path().join("vagrant/Vagrantfile");
     std::fs::write(&path, vagrantfile)
-        .map_err(|error| broken(format!("cannot write {}: {error}", path.display())))
+        .map_err(|error| run_error(format!("cannot write {}: {error}", path.display())))
 }
 
 async fn start(testbed: &Testbed, machines: &BuiltMachines, recipe: &Recipe) -> Result<()> {
@@ -114,7 +114,7 @@ async fn provision(
     image: &NodeImage,
 ) -> Result<()> {
     let cluster = testbed.scenario.cluster.clone();
-    let balancer = Balancer::of(&cluster, &recipe.load_balancer).map_err(broken)?;
+    let balancer = Balancer::of(&cluster, &recipe.load_balancer).map_err(run_error)?;
     let provisioner = Provisioner {
         cluster,
         balancer,

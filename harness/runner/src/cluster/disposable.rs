@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, try_join, try_join_all};
-use quorate_engine::failure::{Failure, Result, broken, end, within};
+use quorate_engine::failure::{Failure, Result, run_error, end, within};
 use quorate_model::event::{FileRole, Phase};
 use quorate_providers::machine::built::BuiltMachines;
 use quorate_providers::machine::providers;
@@ -52,7 +52,7 @@ impl<'a> DisposableCluster<'a> {
             network: cluster.network,
             vm_box,
         };
-        let machines = BuiltMachines::new(providers::by_name(provider).map_err(broken)?, site);
+        let machines = BuiltMachines::new(providers::by_name(provider).map_err(run_error)?, site);
         let fleet = machines.fleet(cluster, owner.sockets(), context.recorder.clone());
         Ok(Self {
             testbed: context.testbed(fleet, owner, Some(machines.provider.name()), persistent),
@@ -121,7 +121,7 @@ impl<'a> DisposableCluster<'a> {
     /// unless the run was interrupted.
     pub(super) fn startup_failure(&self, ended: &Result<()>) -> Option<String> {
         match ended {
-            Err(failure @ (Failure::Failed(_) | Failure::Unhealthy(_) | Failure::Broken(_)))
+            Err(failure @ (Failure::Failed(_) | Failure::Unhealthy(_) | Failure::Error(_)))
                 if !self.testbed.was_healthy() =>
             {
                 Some(failure.reason())
@@ -136,7 +136,7 @@ impl<'a> DisposableCluster<'a> {
             ClusterCondition::Blameless => true,
             ClusterCondition::Healthy => !matches!(
                 ended,
-                Err(Failure::Unhealthy(_) | Failure::Broken(_) | Failure::Interrupted)
+                Err(Failure::Unhealthy(_) | Failure::Error(_) | Failure::Interrupted)
             ),
             ClusterCondition::Unchecked | ClusterCondition::Changed => ended.is_ok(),
         };
@@ -156,14 +156,14 @@ impl<'a> DisposableCluster<'a> {
                     fleet.connect(&testbed.cancel),
                 )
                 .await
-                .map_err(broken)?;
+                .map_err(run_error)?;
                 forget_restarts(testbed).await
             };
             let objects = async {
-                let client = testbed.access.through_balancer().await.map_err(broken)?;
+                let client = testbed.access.through_balancer().await.map_err(run_error)?;
                 clear_until_done(client, ClearScope::Writes, |error| span.progress(error))
                     .await
-                    .map_err(broken)
+                    .map_err(run_error)
             };
             try_join(machines, objects).await.map(drop)
         };
@@ -177,11 +177,11 @@ impl<'a> DisposableCluster<'a> {
 /// Makes kubelet start a container that ends as quickly as in a new cluster.
 async fn forget_restarts(Testbed { fleet, .. }: &Testbed) -> Result<()> {
     let each = fleet.machines().map(async |machine| {
-        let ssh = fleet.ssh(&machine.name).map_err(broken)?;
+        let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
         ssh.script(include_str!("forget-restarts.sh"), &[])
             .output()
             .await
-            .map_err(broken)
+            .map_err(run_error)
     });
     try_join_all(each).await.map(drop)
 }

@@ -1,7 +1,7 @@
 //! Carries out the [`Ending`] of a run's cluster.
 
 use futures::FutureExt;
-use quorate_engine::failure::{Result, broken, end};
+use quorate_engine::failure::{Result, run_error, end};
 use quorate_model::event::{FileRole, Phase, REMOVAL_LOG, Verdict};
 
 use super::{BorrowedCluster, Context, images};
@@ -27,30 +27,30 @@ pub(crate) async fn release(context: &mut Context, is_intact: bool) -> (Ending, 
 
 /// Gives the cluster of `quorate up` back, without anything of this run in it.
 async fn give_back(context: &Context, taken: BorrowedCluster, is_intact: bool) -> Result<()> {
-    images::add(&context.images, taken.directory()).map_err(broken)?;
+    images::add(&context.images, taken.directory()).map_err(run_error)?;
     let span = context
         .recorder
         .span(Phase::CleanUp, "give the cluster back");
     let given = taken.give_back(is_intact).boxed_local().await;
     // The verdict is about the steps. The next command tries again.
     span.end(Verdict::Passed, given.err().map(|error| error.to_string()));
-    context.own.directory.remove().await.map(drop).map_err(broken)
+    context.own.directory.remove().await.map(drop).map_err(run_error)
 }
 
 /// Carries out the ending.
 async fn clean_up(context: &Context, ending: Ending) -> Result<()> {
     let directory = &context.left.as_ref().unwrap_or(&context.own).directory;
     match ending {
-        Ending::Leave => images::save(&context.images, directory).map_err(broken),
+        Ending::Leave => images::save(&context.images, directory).map_err(run_error),
         Ending::Remove => remove(context, directory, Phase::CleanUp, "remove the machines").await,
         // The cluster may be in use by another run.
         Ending::Restore if !directory.has_changed_cluster() => {
-            directory.remove().await.map(drop).map_err(broken)
+            directory.remove().await.map(drop).map_err(run_error)
         }
         Ending::Restore => remove(context, directory, Phase::CleanUp, "restore the cluster").await,
         Ending::Persist => {
-            images::save(&context.images, directory).map_err(broken)?;
-            directory.enter(&Entry::Up).map_err(broken)
+            images::save(&context.images, directory).map_err(run_error)?;
+            directory.enter(&Entry::Up).map_err(run_error)
         }
     }
 }
@@ -74,6 +74,6 @@ pub(super) async fn remove(
         &span,
         removed
             .map(drop)
-            .map_err(|error| broken(format!("{error}\nto try again, run `quorate clean`"))),
+            .map_err(|error| run_error(format!("{error}\nto try again, run `quorate clean`"))),
     )
 }

@@ -32,7 +32,7 @@ pub(super) fn serve(images: &Images, testbed: &Testbed, directory: &RunDirectory
 pub(super) fn blame(ended: Result<()>, problem: Option<String>) -> Result<()> {
     match (ended, problem) {
         (Err(failure @ (Failure::Failed(_) | Failure::Violated(_))), Some(problem)) => {
-            Err(Failure::Broken(format!("{}\n{problem}", failure.reason())))
+            Err(Failure::Error(format!("{}\n{problem}", failure.reason())))
         }
         (Err(failure), Some(problem)) => Err(failure.map(|reason| format!("{reason}\n{problem}"))),
         (ended, _) => ended,
@@ -104,10 +104,10 @@ mod tests {
         for failure in [
             Failure::Failed(no_pod()),
             Failure::Violated(no_pod()),
-            Failure::Broken("no pod".into()),
+            Failure::Error("no pod".into()),
         ] {
             let blamed = blame(Err(failure), problem());
-            assert!(matches!(blamed, Err(Failure::Broken(it)) if it == "no pod\nno image"));
+            assert!(matches!(blamed, Err(Failure::Error(it)) if it == "no pod\nno image"));
         }
         let failed = blame(Err(Failure::Failed(no_pod())), None);
         assert!(matches!(failed, Err(Failure::Failed(_))));

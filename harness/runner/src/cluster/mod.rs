@@ -37,7 +37,7 @@ pub use held::{HeldCluster, can_share_cluster};
 use persistent::{BorrowedCluster, PersistentCluster};
 use quorate_builder::recipe::Recipe;
 use quorate_engine::Monitor;
-use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::failure::{Failure, Result, run_error};
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::EventKind;
 use quorate_model::record::Recorder;
@@ -62,7 +62,7 @@ pub(crate) async fn run(context: &mut Context, left: Option<HeldCluster>) -> Res
         return existing::run(context, &attachment).boxed_local().await;
     }
     let recipe = Recipe::of(&context.scenario.cluster).cloned();
-    let recipe = recipe.ok_or_else(|| broken("bug: the cluster has no recipe"))?;
+    let recipe = recipe.ok_or_else(|| run_error("bug: the cluster has no recipe"))?;
     let persistent = persistent::find(context)?;
     let running = persistent.as_ref().and_then(PersistentCluster::record);
     let running = running.map(|record| record.provider);

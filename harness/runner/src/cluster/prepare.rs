@@ -4,7 +4,7 @@
 use std::io::IsTerminal;
 
 use quorate_builder::recipe::Recipe;
-use quorate_engine::failure::{Failure, Result, broken, end, stopped};
+use quorate_engine::failure::{Failure, Result, run_error, end, stopped};
 use quorate_model::event::{self, EventKind, Phase};
 use quorate_providers::artifact::{self, ImageFormat, NodeImage, Binaries};
 use quorate_providers::machine::approval::Approval;
@@ -42,7 +42,7 @@ pub(super) async fn provider(
                 skipped: Vec::new(),
             })
         });
-        let chosen = choice.await.ok_or(Failure::Interrupted)?.map_err(broken)?;
+        let chosen = choice.await.ok_or(Failure::Interrupted)?.map_err(run_error)?;
         for notice in chosen.skipped {
             recorder.notice(notice);
         }
@@ -55,7 +55,7 @@ pub(super) async fn provider(
         // A persistent cluster has already made its changes to the host.
         if running.is_none() {
             let checked = Approval::of_user().check(name, std::io::stdin().is_terminal());
-            if let Some(changes) = checked.map_err(broken)? {
+            if let Some(changes) = checked.map_err(run_error)? {
                 recorder.notice(changes);
             }
         }
@@ -82,12 +82,12 @@ pub(super) async fn software(
 
     render(context, Some(&image.software.kubernetes.binaries)).await?;
     if format == ImageFormat::Image
-        && let Some(warning) = context.workloads.check_for_containers().map_err(broken)?
+        && let Some(warning) = context.workloads.check_for_containers().map_err(run_error)?
     {
         context.recorder.notice(warning);
     }
     let names = context.workloads.images(|name| image.contains(name));
-    let names = names.map_err(broken)?.into_iter();
+    let names = names.map_err(run_error)?.into_iter();
     let names: Vec<_> = names.map(|name| (name.value, Some(name.place))).collect();
     let fetched = context.images.fetch(&names, cancel).await;
     fetched.map_err(|error| stopped(&error, cancel))?;

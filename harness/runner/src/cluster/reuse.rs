@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use ipnet::Ipv4Net;
-use quorate_engine::failure::{Result, broken};
+use quorate_engine::failure::{Result, run_error};
 use quorate_model::event::Phase;
 use quorate_providers::artifact::NodeImage;
 use quorate_providers::machine::provider::Provider;
@@ -37,10 +37,10 @@ pub(super) async fn run(
     let required_network = (!cluster.any_network).then_some(cluster.network);
     let options = &context.options;
     if context.left.is_none() && options.test.is_some() && options.ending == Ending::Leave {
-        let mut directories = RunDirectory::all().map_err(broken)?;
+        let mut directories = RunDirectory::all().map_err(run_error)?;
         directories.retain(RunDirectory::is_test);
         let found = HeldCluster::find(directories, &context.own.fingerprint, required_network).await;
-        context.left = found.map_err(broken)?;
+        context.left = found.map_err(run_error)?;
     }
     let Some(left) = &context.left else {
         return Ok(None);

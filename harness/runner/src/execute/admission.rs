@@ -1,6 +1,6 @@
 //! Whether the cluster can take a step that arrives during the run.
 
-use quorate_engine::failure::{Failure, Result, broken, stopped};
+use quorate_engine::failure::{Failure, Result, run_error, stopped};
 use quorate_engine::scenario::{Action, Scenario, Step, StepSource};
 use quorate_model::Target;
 use quorate_model::event::EventKind;
@@ -39,14 +39,14 @@ pub(super) async fn supports(testbed: &Testbed, step: &Step) -> Result<()> {
             (_, true) => "start from a scenario that has it, as in `quorate console full-disk`",
             (_, false) => "start from a scenario that has it, as in `quorate console upgrade`",
         };
-        return Err(broken(Problem::new(
+        return Err(run_error(Problem::new(
             "the cluster must be built for this step",
             fix,
         )));
     }
     if alone.needs_dns() && lacks_dns(testbed) {
         let fix = "`quorate doctor` says why CoreDNS cannot be downloaded";
-        return Err(broken(Problem::new("this cluster has no DNS", fix)));
+        return Err(run_error(Problem::new("this cluster has no DNS", fix)));
     }
     let Some(fault) = step.fault() else {
         return Ok(());
@@ -70,7 +70,7 @@ pub(crate) async fn require_support(
     let problems = problems.await.ok_or(Failure::Interrupted)?;
     let problems = problems.map_err(|error| stopped(&error, cancel))?;
     if problems.has_errors() {
-        return Err(broken(problems.brief()));
+        return Err(run_error(problems.brief()));
     }
     for warning in problems.iter() {
         let message = warning.message().to_owned();

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use quorate_engine::failure::{Failure, Result, broken, failed};
+use quorate_engine::failure::{Failure, Result, run_error, failed};
 use quorate_engine::scenario::{Step, StepSource};
 use quorate_engine::{Inspection, ClusterBackend};
 use quorate_model::history::History;
 use quorate_model::problem::Problem;
-use quorate_model::{App, Doubt, FaultAction, MachineName, Obstacle, PodSelector};
+use quorate_model::{App, Unknown, FaultAction, MachineName, Obstacle, PodSelector};
 use quorate_observers::probe::locate::{Holder, NodeOrPod, RunningPod};
 use quorate_observers::probe::{Observers, locate};
 use quorate_remote::capability::Capability;
@@ -59,7 +59,7 @@ fn failure_of(error: FaultError) -> Failure {
         FaultError::Blocked {
             symptom, reason, ..
         } => failed(symptom, reason),
-        error => broken(error),
+        error => run_error(error),
     }
 }
 
@@ -75,7 +75,7 @@ impl ClusterBackend for RealBackend<'_> {
         } = self.testbed;
         self.observers
             .use_app(app, &scenario.cluster, fleet)
-            .map_err(broken)
+            .map_err(run_error)
     }
 
     async fn await_requests(&self, clients: &[App]) {
@@ -156,7 +156,7 @@ impl ClusterBackend for RealBackend<'_> {
             Some(Snapshot::Restored) => {
                 let is_provable = self.observers.restored(self.saved.get(), acknowledged);
                 if !is_provable {
-                    return Err(broken(Problem::new(
+                    return Err(run_error(Problem::new(
                         "no write was made between the snapshot and the restore, so nobody can tell whether it was restored",
                         "add `- hold: 10s` between them",
                     )));
@@ -191,11 +191,11 @@ impl ClusterBackend for RealBackend<'_> {
             .await
     }
 
-    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Doubt> {
+    async fn pods(&self, selector: &PodSelector) -> Result<Vec<RunningPod>, Unknown> {
         locate::pods(&any_api(self.testbed).await?, selector).await
     }
 
-    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Doubt> {
+    async fn named_by(&self, command: &str) -> Result<Vec<NodeOrPod>, Unknown> {
         let Testbed {
             scenario,
             fleet,
@@ -203,7 +203,7 @@ impl ClusterBackend for RealBackend<'_> {
             ..
         } = self.testbed;
         let output = procedure::strict(self.testbed, command, None)
-            .map_err(|failure| Doubt::new(Obstacle::Quorate, failure.reason()))?
+            .map_err(|failure| Unknown::new(Obstacle::Quorate, failure.reason()))?
             .deadline(fleet.timeout(TARGET_COMMAND_TIMEOUT))
             .run_async(cancel)
             .await
@@ -212,7 +212,7 @@ impl ClusterBackend for RealBackend<'_> {
                     Some(_) => Obstacle::Quorate,
                     None => Obstacle::Cluster,
                 };
-                Doubt::new(obstacle, error.to_string())
+                Unknown::new(obstacle, error.to_string())
             })?;
         let mut named = Vec::new();
         for host in output.stdout.split_whitespace() {
@@ -222,7 +222,7 @@ impl ClusterBackend for RealBackend<'_> {
         Ok(named)
     }
 
-    async fn holder(&self, lease: &str) -> Result<Holder, Doubt> {
+    async fn holder(&self, lease: &str) -> Result<Holder, Unknown> {
         let cluster = &self.testbed.scenario.cluster;
         locate::holder(&any_api(self.testbed).await?, lease, cluster).await
     }
@@ -278,10 +278,10 @@ impl ClusterBackend for RealBackend<'_> {
         self.observers
             .settle()
             .await
-            .map_err(|panic| broken(format!("an observer failed: {panic}")))
+            .map_err(|panic| run_error(format!("an observer failed: {panic}")))
     }
 
-    async fn audit(&self, of: Option<&str>) -> Result<(), Doubt> {
+    async fn audit(&self, of: Option<&str>) -> Result<(), Unknown> {
         let mut applications = self.applications.all().into_iter();
         let Some(application) = applications.find(|it| Some(it.name.as_str()) == of) else {
             return self.observers.audit().await.map(drop);
@@ -297,11 +297,11 @@ impl ClusterBackend for RealBackend<'_> {
 }
 
 /// A client for any API server that works, because the balancer may have a fault.
-async fn any_api(testbed: &Testbed) -> Result<kube::Client, Doubt> {
+async fn any_api(testbed: &Testbed) -> Result<kube::Client, Unknown> {
     let faults = testbed.faults(None, &testbed.cancel);
     let client = faults.tools().client().await;
     client.map_err(|error| {
-        Doubt::new(
+        Unknown::new(
             error.obstacle(),
             format!("the API does not answer: {error}"),
         )

@@ -10,7 +10,7 @@ use futures::future::select_all;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::api::ListParams;
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, broken, end, within};
+use quorate_engine::failure::{Failure, Result, run_error, end, within};
 use quorate_model::event::Phase;
 use quorate_model::problem::Problem;
 use quorate_model::record::Span;
@@ -67,7 +67,7 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
                     application: spec.name.clone(),
                     advice: spec.leftover(testbed.directory.run()),
                 };
-                testbed.directory.enter(&entry).map_err(broken)?;
+                testbed.directory.enter(&entry).map_err(run_error)?;
             }
             applications.push(Rc::new(
                 Application::new(&spec.name, writers, &started.next, &testbed.recorder)
@@ -81,7 +81,7 @@ pub(super) async fn start(testbed: &Testbed, api: &Client, started: &Application
             .extend(applications.iter().cloned());
         for application in applications {
             let start = application.start(testbed.directory.path(), &span);
-            start.await.map_err(broken)?;
+            start.await.map_err(run_error)?;
         }
         Ok(())
     };
@@ -106,7 +106,7 @@ pub(super) async fn guard(
     let crashes = applications.iter().map(|it| Box::pin(it.crashed()));
     tokio::select! {
         biased;
-        (why, ..) = select_all(crashes) => Err(Failure::Broken(why)),
+        (why, ..) = select_all(crashes) => Err(Failure::Error(why)),
         ended = work => ended,
     }
 }
@@ -124,11 +124,11 @@ pub(super) async fn clean_up(testbed: &Testbed, applications: Applications) {
         let entry = Entry::WritesDeleted {
             application: application.name.clone(),
         };
-        let deleted = application.clean_up().await.map_err(broken);
+        let deleted = application.clean_up().await.map_err(run_error);
         // Reports mention a failure, but it says nothing about the scenario.
         let _ = end(
             &span,
-            deleted.and_then(|()| testbed.directory.enter(&entry).map_err(broken)),
+            deleted.and_then(|()| testbed.directory.enter(&entry).map_err(run_error)),
         );
     }
 }
@@ -175,7 +175,7 @@ async fn writers(
                 let resolv_conf = resolv_conf(testbed, api, spec).await.unwrap_or_default();
                 let relay = Relay::on_machine(&testbed.fleet, node, &resolv_conf);
                 let tunnel = Tunnel::new(relay, testbed.fleet.timeout(spec.timeout));
-                client::through(tunnel, endpoint).map_err(broken)?
+                client::through(tunnel, endpoint).map_err(run_error)?
             }
             None => endpoint.clone(),
         };
@@ -246,7 +246,7 @@ fn factory(testbed: &Testbed, spec: &ClientSpec) -> Result<Factory> {
     let run = testbed.directory.run();
     Ok(match &spec.kind {
         Kind::Database(database) => {
-            let driver = database.driver(testbed.drivers).map_err(broken)?;
+            let driver = database.driver(testbed.drivers).map_err(run_error)?;
             (driver.factory)(database.clone(), spec.store(run))
         }
         Kind::Rust(factory) => factory.clone(),
@@ -277,14 +277,14 @@ fn service_host(service: Service, address: &Address) -> Result<String> {
     let spec = service.spec.clone().unwrap_or_default();
     if spec.external_name.is_some() {
         // It could be the user's real database.
-        return Err(broken(Problem::new(
+        return Err(run_error(Problem::new(
             format!("{host} is only a name for another host"),
             "name a Service that selects pods",
         )));
     }
     let ports = Vec::from_iter(spec.ports.iter().flatten().map(|it| it.port.to_string()));
     match cluster_ip(service) {
-        Some(_) if !ports.contains(&port.to_string()) => Err(broken(Problem::new(
+        Some(_) if !ports.contains(&port.to_string()) => Err(run_error(Problem::new(
             format!("{host} has no port {port}"),
             format!("use one of its ports: {}", ports.join(", ")),
         ))),
@@ -298,7 +298,7 @@ async fn password(api: &Client, of: &SecretKey, span: &Span) -> Result<String> {
     let data = data.unwrap_or_default();
     let password = data.get(&of.key).ok_or_else(|| {
         let keys: Vec<&str> = data.keys().map(String::as_str).collect();
-        broken(Problem::new(
+        run_error(Problem::new(
             format!("the Secret {} has no key `{}`", of.name, of.key),
             format!("set `key` to one of its keys: {}", keys.join(", ")),
         ))

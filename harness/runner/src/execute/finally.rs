@@ -1,6 +1,6 @@
 //! The steps of `finally`, which clean up after a scenario.
 
-use quorate_engine::failure::{Result, broken, end};
+use quorate_engine::failure::{Result, run_error, end};
 use quorate_engine::known_machines;
 use quorate_engine::scenario::Action;
 use quorate_model::event::Phase;
@@ -36,7 +36,7 @@ pub(super) async fn run(testbed: &Testbed) -> Result<()> {
         )
         .await;
         let ended = ended.map_err(|failure| {
-            broken(format!(
+            run_error(format!(
                 "a step of `finally` failed (line {}): {}",
                 step.line(),
                 failure.reason()

@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Failure, Result, broken, failed};
+use quorate_engine::failure::{Failure, Result, run_error, failed};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
 use quorate_model::{Cluster, Machine, MachineName, Service, Subject, Supervisor, SymptomKind};
@@ -35,7 +35,7 @@ pub(super) async fn clocks(testbed: &Testbed) -> Result<()> {
     match wrong.as_slice() {
         _ if cancel.is_cancelled() => Err(Failure::Interrupted),
         [] => Ok(()),
-        wrong => Err(broken(wrong.join("; "))),
+        wrong => Err(run_error(wrong.join("; "))),
     }
 }
 
@@ -161,7 +161,7 @@ async fn run(
     (name, script): (&str, &str),
     args: Vec<&str>,
 ) -> Result<()> {
-    let session = fleet.ssh(&machine.name).map_err(broken)?;
+    let session = fleet.ssh(&machine.name).map_err(run_error)?;
     let script = session
         .script(script, &args)
         .label(name)
@@ -173,7 +173,7 @@ async fn run(
             ProcessError::Status { status, .. } if status.code() == Some(1) => {
                 failed(Subject::machine(&machine.name), reason)
             }
-            _ => Failure::Broken(reason),
+            _ => Failure::Error(reason),
         }
     })
 }

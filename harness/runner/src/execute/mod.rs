@@ -19,7 +19,7 @@ pub(crate) use admission::require_support;
 use clients::Applications;
 use futures::FutureExt;
 use futures::future::try_join_all;
-use quorate_engine::failure::{Result, broken, end, stopped};
+use quorate_engine::failure::{Result, run_error, end, stopped};
 use quorate_engine::scenario::StepSource;
 use quorate_engine::{Console, Engine};
 use quorate_model::event::Phase;
@@ -71,7 +71,7 @@ impl<'a> Execution<'a> {
             &testbed.fleet,
         )
         .await;
-        let observers = observers.map_err(broken)?;
+        let observers = observers.map_err(run_error)?;
         let backend = RealBackend {
             testbed,
             observers: &observers,
@@ -101,8 +101,8 @@ impl<'a> Execution<'a> {
         }
         match observers.stop().await {
             // Whatever the verdict was, it may rest on what this observer no longer saw.
-            Err(panic) => Err(broken(format!("an observer failed: {panic}"))),
-            Ok(Some(0)) => ended.and(Err(broken("no write of the background load succeeded"))),
+            Err(panic) => Err(run_error(format!("an observer failed: {panic}"))),
+            Ok(Some(0)) => ended.and(Err(run_error("no write of the background load succeeded"))),
             Ok(_) => ended,
         }
     }
@@ -178,7 +178,7 @@ async fn flush(testbed: &Testbed) -> Result<()> {
         .recorder
         .span(Phase::BringUp, "write all files to the disks");
     let each = fleet.machines().map(async |machine| {
-        let ssh = fleet.ssh(&machine.name).map_err(broken)?;
+        let ssh = fleet.ssh(&machine.name).map_err(run_error)?;
         let sync = ssh.script(include_str!("flush.sh"), &[]);
         sync.run_async(cancel)
             .await

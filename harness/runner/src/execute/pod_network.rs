@@ -2,7 +2,7 @@
 //! rules of a fault, and the scenario would then pass without having tested anything.
 
 use futures::future::join_all;
-use quorate_engine::failure::{Result, broken, unseen};
+use quorate_engine::failure::{Result, run_error, unseen};
 use quorate_model::problem::Problem;
 use quorate_model::{Direction, Effect, FaultAction, MachineName, NetworkPlugin, Obstacle};
 use quorate_observers::Relay;
@@ -43,7 +43,7 @@ pub(super) async fn verify(
     let Some(PodPath { from, to }) = open(testbed, verb, before).await?.into_iter().next() else {
         return Ok(());
     };
-    Err(broken(Problem::new(
+    Err(run_error(Problem::new(
         format!(
             "after `{fault}`, a pod on {} still reaches a pod on {}: the network plugin bypasses the fault",
             from.machine, to.machine
@@ -104,8 +104,8 @@ async fn open(testbed: &Testbed, verb: &FaultAction, paths: Vec<PodPath>) -> Res
             // Nothing listens on a blocked port, but a refusal shows that the packet has arrived.
             Ok(Some(error)) => Ok(blocked.is_some() && !error.is_timeout()),
             // The pod no longer exists, so it sends nothing.
-            Err(doubt) if doubt.obstacle == Obstacle::Cluster => Ok(false),
-            Err(doubt) => Err(unseen("cannot verify the fault between pods", doubt)),
+            Err(unknown) if unknown.obstacle == Obstacle::Cluster => Ok(false),
+            Err(unknown) => Err(unseen("cannot verify the fault between pods", unknown)),
         }
     });
     let arrived: Vec<bool> = join_all(each).await.into_iter().collect::<Result<_>>()?;

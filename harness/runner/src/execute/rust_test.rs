@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use kube::Client;
-use quorate_engine::failure::{Result, broken};
+use quorate_engine::failure::{Result, run_error};
 use quorate_engine::{Engine, StepServer, TestRequest};
 use quorate_model::Cluster;
 use quorate_remote::access::Recipient;
@@ -40,7 +40,7 @@ pub(super) async fn run(
     Link { ready, requests }: Link,
 ) -> Result<()> {
     let namespace = test_namespace::create(testbed, api).await?;
-    let kubeconfig = testbed.access.hand_out(Recipient::Test).map_err(broken)?;
+    let kubeconfig = testbed.access.hand_out(Recipient::Test).map_err(run_error)?;
     let server = StepServer::new(engine);
     let ended = engine.run(async {
         let _ = ready.send(Ready {

@@ -34,8 +34,8 @@ pub(super) async fn guard(
     let faults = testbed.faults(None, &testbed.cancel);
     let ended = tokio::select! {
         ended = work => ended,
-        change = watched => return Err(Failure::Broken(change)),
-        reason = host_failure => return Err(Failure::Broken(reason)),
+        change = watched => return Err(Failure::Error(change)),
+        reason = host_failure => return Err(Failure::Error(reason)),
         never = faults.renew_leases() => match never {},
         never = faults.await_runtimes() => match never {},
     };
@@ -45,7 +45,7 @@ pub(super) async fn guard(
         Ok(()) | Err(Failure::Failed(_) | Failure::Violated(_)) => {
             unexpected_change(testbed, &mut known)
                 .await
-                .map_or(ended, |change| Err(Failure::Broken(change)))
+                .map_or(ended, |change| Err(Failure::Error(change)))
         }
         Err(_) => ended,
     }

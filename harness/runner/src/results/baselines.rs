@@ -12,7 +12,7 @@ use quorate_model::problem::Problem;
 use quorate_model::record::EVENTS;
 use quorate_model::{output, record};
 use quorate_reports::compare::baseline::Baseline;
-use quorate_reports::compare::judge;
+use quorate_reports::compare::evaluate;
 
 use super::Finished;
 
@@ -49,7 +49,7 @@ impl Baselines {
             }
             let file = Baseline::file(path, name);
             let baseline = Baseline::read(&file)?;
-            judge::check_scenarios(&baseline.scenario, name)?;
+            evaluate::check_scenarios(&baseline.scenario, name)?;
             baselines.push((file, baseline));
         }
         Ok(Self(baselines))
@@ -63,8 +63,8 @@ impl Baselines {
             wanted,
         ) {
             (None, wanted) => Ok(wanted.unwrap_or(1)),
-            (Some((_, baseline)), None) => judge::default_run_count(baseline),
-            (Some((_, baseline)), Some(wanted)) => judge::require_enough(baseline, wanted),
+            (Some((_, baseline)), None) => evaluate::default_run_count(baseline),
+            (Some((_, baseline)), Some(wanted)) => evaluate::require_enough(baseline, wanted),
         }
     }
 
@@ -89,7 +89,7 @@ impl Baselines {
                 continue;
             }
             let file = Some(file.display().to_string());
-            let comparison = judge::compare(before, file, &Baseline::of(own)?)?;
+            let comparison = evaluate::compare(before, file, &Baseline::of(own)?)?;
             for run in &mut runs {
                 if comparison.after.runs.contains(&run.summary.run.id) {
                     add_to_run(&comparison, run)?;

@@ -48,7 +48,7 @@ impl Conclusion {
             },
             _ if comparisons.iter().any(Comparison::regressed) => Self::Regressed,
             Some(run) if !mismatches.is_empty() => Self::NotPassed {
-                verdict: Verdict::Broken,
+                verdict: Verdict::Error,
                 reason: mismatches.join("; "),
                 directory: run.directory.clone(),
             },

@@ -154,7 +154,7 @@ impl Testbed {
             if problems.is_empty() {
                 Ok(())
             } else {
-                Err(Failure::Broken(problems.join("; ")))
+                Err(Failure::Error(problems.join("; ")))
             },
         )
     }

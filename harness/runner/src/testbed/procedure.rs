@@ -5,7 +5,7 @@ use std::path::Path;
 
 use futures::future::join_all;
 use jiff::Timestamp;
-use quorate_engine::failure::{Failure, Result, broken, failed};
+use quorate_engine::failure::{Failure, Result, run_error, failed};
 use quorate_model::event::{EventKind, FileRole};
 use quorate_model::problem::Problem;
 use quorate_model::{MachineName, Subject, Symptom, SymptomKind, output};
@@ -60,7 +60,7 @@ pub(crate) async fn run(
         since,
     });
     // The reason quotes the output, which may have a Secret that the command has just created.
-    if let Err(Failure::Failed(_) | Failure::Broken(_)) = ended {
+    if let Err(Failure::Failed(_) | Failure::Error(_)) = ended {
         secrets::learn(testbed).await;
     }
     ended
@@ -92,7 +92,7 @@ async fn run_on(
     if testbed.scenario.steps_from.has_console() {
         command = command.on_line(|line| _ = writeln!(output::stderr(), "{line}"));
     }
-    judge(procedure, command.run_async(cancel).await.map(drop))
+    evaluate(procedure, command.run_async(cancel).await.map(drop))
 }
 
 /// Whether an error ends a command.
@@ -135,7 +135,7 @@ fn shell(
         return Ok(bash(&strictness.script(command), directory, &variables(testbed)?).label(title));
     };
     let script = testbed.exports(machine) + &on_machine(command, strictness, directory)?;
-    let session = testbed.fleet.ssh(machine).map_err(broken)?;
+    let session = testbed.fleet.ssh(machine).map_err(run_error)?;
     Ok(session
         .script(&script, &[])
         .label(format!("{title} on {machine}")))
@@ -143,7 +143,7 @@ fn shell(
 
 /// What a machine gets for a command whose files are in this directory.
 fn on_machine(command: &str, strictness: Strictness, directory: &Path) -> Result<String> {
-    let files = command::files(command, directory).map_err(broken)?;
+    let files = command::files(command, directory).map_err(run_error)?;
     for text in files.values() {
         quorate_model::secret::learn(text);
     }
@@ -176,7 +176,7 @@ fn bash(text: &str, directory: &Path, variables: &[(String, String)]) -> Command
 }
 
 /// What the end of a command says about the cluster. One that could not do its work says nothing.
-fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
+fn evaluate(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
     let mut symptom = Symptom::from(SymptomKind::CommandFailed);
     if procedure.upgrade.is_none() {
         symptom = symptom.with(Subject::Mention(procedure.command.clone()));
@@ -196,10 +196,10 @@ fn judge(procedure: &Procedure, ended: Result<(), ProcessError>) -> Result<()> {
         Err(error) => error,
     };
     if !matches!(error, ProcessError::Status { .. }) {
-        return Err(broken(error));
+        return Err(run_error(error));
     }
     if let Some(fix) = could_not_run(&error) {
-        return Err(broken(Problem::new(error, fix)));
+        return Err(run_error(Problem::new(error, fix)));
     }
     match &procedure.fails_with {
         Some(text) if error.mentions(text) => Ok(()),
@@ -237,11 +237,11 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
         &config,
         format!("Include \"{}/*.conf\"\n", logins.display()),
     )
-    .map_err(broken)?;
+    .map_err(run_error)?;
     let kubeconfig = testbed
         .access
         .hand_out(Recipient::Command)
-        .map_err(broken)?;
+        .map_err(run_error)?;
     let mut variables = vec![
         ("KUBECONFIG".to_owned(), kubeconfig.display().to_string()),
         ("SSH_CONFIG".to_owned(), config.display().to_string()),
@@ -255,7 +255,7 @@ fn variables(testbed: &Testbed) -> Result<Vec<(String, String)>> {
 #[cfg(test)]
 mod tests {
     use quorate_model::event::Verdict;
-    use quorate_model::event::Verdict::{Broken, Failed, Passed};
+    use quorate_model::event::Verdict::{Error, Failed, Passed};
 
     use super::*;
 
@@ -271,7 +271,7 @@ mod tests {
         let script = on_machine(&procedure.command, Strictness::of(procedure), directory.path());
         let shell = bash(&script.unwrap(), Path::new(""), &[]).env("LC_ALL", "C");
         let ended = shell.on_line(|_| {}).run(&CancellationToken::new());
-        judge(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
+        evaluate(procedure, ended.map(drop)).map_or_else(|failure| failure.verdict(), |()| Passed)
     }
 
     fn procedure(command: &str) -> Procedure {
@@ -295,20 +295,20 @@ mod tests {
             ("! true\necho done", Passed),
             ("false && true\necho done", Passed),
             ("set +e\nfalse\n[ $? = 1 ]", Passed),
-            ("yes | head -n 1", Broken),
+            ("yes | head -n 1", Error),
             ("set +o pipefail\nyes | head -n 1", Passed),
             ("./script.sh 0", Passed),
             ("./script.sh 3; true", Failed),
             ("./strict.sh", Failed),
             ("timeout 60 ./script.sh 0", Passed),
             ("data=@./script.sh; test -e ${data#@}", Passed),
-            ("./missing.sh", Broken),
-            ("no-such-program list", Broken),
-            ("/dev/null", Broken),
-            ("if true", Broken),
-            ("exit 255", Broken),
-            ("echo $IP_MASTER9", Broken),
-            ("address=$(echo $IP_MASTER9)", Broken),
+            ("./missing.sh", Error),
+            ("no-such-program list", Error),
+            ("/dev/null", Error),
+            ("if true", Error),
+            ("exit 255", Error),
+            ("echo $IP_MASTER9", Error),
+            ("address=$(echo $IP_MASTER9)", Error),
             ("echo ${IP_MASTER9-}", Passed),
             ("grep -qs its-own-text /proc/$$/cmdline", Failed),
         ] {
@@ -346,7 +346,7 @@ mod tests {
             ("echo not found; false", Passed),
             ("echo other; false", Failed),
             ("echo not found", Failed),
-            ("no-such-program", Broken),
+            ("no-such-program", Error),
         ] {
             let procedure = Procedure {
                 fails_with: Some("not found".to_owned()),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, broken, end, stopped, within};
+use quorate_engine::failure::{Failure, Result, run_error, end, stopped, within};
 use quorate_model::event::{FileRole, Phase};
 use quorate_model::record::Span;
 use quorate_model::{
@@ -55,9 +55,9 @@ impl<'a> Installer<'a> {
         let find = async {
             loop {
                 for master in testbed.scenario.cluster.masters() {
-                    let client = testbed.access.directly(master.ip).await.map_err(broken)?;
+                    let client = testbed.access.directly(master.ip).await.map_err(run_error)?;
                     let ready = http::Request::get("/readyz").body(Vec::new());
-                    if client.request_text(ready.map_err(broken)?).await.is_ok() {
+                    if client.request_text(ready.map_err(run_error)?).await.is_ok() {
                         return Ok((master, client));
                     }
                 }
@@ -66,9 +66,9 @@ impl<'a> Installer<'a> {
         };
         let found = timeout(testbed.fleet.timeout(CHANGE_TIMEOUT), find);
         let found = testbed.cancel.run_until_cancelled(found).await;
-        let none = |_| broken("cannot install the workload: no API server is ready");
+        let none = |_| run_error("cannot install the workload: no API server is ready");
         let (master, client) = found.ok_or(Failure::Interrupted)?.map_err(none)??;
-        let kubeconfig = testbed.access.write_direct(master.ip).map_err(broken)?;
+        let kubeconfig = testbed.access.write_direct(master.ip).map_err(run_error)?;
         Ok(Self {
             testbed,
             client,
@@ -108,8 +108,8 @@ impl<'a> Installer<'a> {
         self.testbed
             .access
             .write_direct(self.master.ip)
-            .map_err(broken)?;
-        if let Err(Failure::Broken(reason)) = &installed {
+            .map_err(run_error)?;
+        if let Err(Failure::Error(reason)) = &installed {
             secrets::learn(self.testbed).await;
             let pods = Pods::of(self.testbed, rendered);
             let details = timeout(
@@ -120,7 +120,7 @@ impl<'a> Installer<'a> {
             let (details, symptom) = details.unwrap_or_default();
             let reason = format!("{reason}{details}");
             installed = Err(if symptom.subjects.is_empty() {
-                Failure::Broken(reason)
+                Failure::Error(reason)
             } else {
                 Failure::Unhealthy(Mismatch { reason, symptom }.with(SymptomKind::PodsNotReady))
             });
@@ -173,13 +173,13 @@ impl<'a> Installer<'a> {
             .deadline(Duration::MAX);
         let printed = self.run(dry_run).await?;
         let release: serde_json::Value =
-            serde_json::from_str(printed.lines().last().unwrap_or_default()).map_err(broken)?;
+            serde_json::from_str(printed.lines().last().unwrap_or_default()).map_err(run_error)?;
         let hooks = release["hooks"].as_array().into_iter().flatten();
         let texts = hooks
             .chain([&release])
             .filter_map(|it| it["manifest"].as_str());
         let text = texts.collect::<Vec<_>>().join("\n---\n");
-        manifest::rendered(&text, part.namespace.as_deref()).map_err(broken)
+        manifest::rendered(&text, part.namespace.as_deref()).map_err(run_error)
     }
 
     /// Runs a program, and returns what it prints.
@@ -272,7 +272,7 @@ impl<'a> Installer<'a> {
             format!("--kubeconfig={}", cluster.layout.kubeconfig),
             format!("--server=https://{}:{}", self.master.ip, cluster.api_port),
         ];
-        let ssh = fleet.ssh(&self.master.name).map_err(broken)?;
+        let ssh = fleet.ssh(&self.master.name).map_err(run_error)?;
         Ok(ssh.command(kubectl.into_iter().chain(arguments)))
     }
 
@@ -294,7 +294,7 @@ impl<'a> Installer<'a> {
     fn shell(&self, command: &str, directory: &Path) -> Result<Command> {
         let inherited = std::env::var_os("PATH").unwrap_or_default();
         let path = std::env::split_paths(&inherited).chain(self.testbed.workloads.binaries.clone());
-        let path = std::env::join_paths(path).map_err(broken)?;
+        let path = std::env::join_paths(path).map_err(run_error)?;
         let shell = procedure::strict_on_host(self.testbed, command, directory)?;
         Ok(self.on_host(shell).env("PATH", path))
     }
@@ -325,7 +325,7 @@ impl<'a> Installer<'a> {
                     return Ok(());
                 }
                 Ok(None) => {}
-                Ok(Some(lack)) if lack.is_final => return Err(broken(lack.mismatch.reason)),
+                Ok(Some(lack)) if lack.is_final => return Err(run_error(lack.mismatch.reason)),
                 Ok(Some(lack)) => {
                     ready_since = None;
                     span.progress(lack.mismatch.reason);

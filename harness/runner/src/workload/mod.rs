@@ -24,7 +24,7 @@ pub(crate) use inventory::Inventory;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client};
-use quorate_engine::failure::{Failure, Result, broken, failed, within};
+use quorate_engine::failure::{Failure, Result, run_error, failed, within};
 use quorate_model::event::{Phase, Verdict};
 use quorate_model::{Mismatch, NetworkPlugin, SymptomKind};
 use ready::Pods;
@@ -101,13 +101,13 @@ pub(crate) async fn remove_own(testbed: &Testbed) -> bool {
         .recorder
         .span(Phase::CleanUp, "remove the workload of the scenario");
     let work = async {
-        let client = testbed.access.through_balancer().await.map_err(broken)?;
+        let client = testbed.access.through_balancer().await.map_err(run_error)?;
         let kept = owned::remove(&client, &owned, None, |message| span.progress(message)).await;
         if kept.is_empty() || testbed.persistent.is_some() {
             kept.iter().for_each(|it| testbed.recorder.notice(it));
             return Ok(());
         }
-        Err(broken(
+        Err(run_error(
             "it now holds objects that Quorate did not create, so the next run gets a new cluster",
         ))
     };
@@ -188,7 +188,7 @@ async fn spread_dns(installer: &Installer<'_>) -> Result<()> {
         let pods: Api<Pod> = Api::namespaced(installer.client.clone(), "kube-system");
         let dns = ListParams::default().labels("k8s-app=kube-dns");
         let deleted = pods.delete_collection(&DeleteParams::default(), &dns).await;
-        deleted.map(drop).map_err(broken)
+        deleted.map(drop).map_err(run_error)
     };
     installer
         .step("spread the pods of the DNS", CHANGE_TIMEOUT, work)
@@ -211,5 +211,5 @@ async fn ask<T>(testbed: &Testbed, read: impl AsyncFn() -> kube::Result<T>) -> R
     let answer = testbed.cancel.run_until_cancelled(answer).await;
     answer
         .ok_or(Failure::Interrupted)?
-        .map_err(|_| broken(format!("cannot read the workload: {reason}")))
+        .map_err(|_| run_error(format!("cannot read the workload: {reason}")))
 }

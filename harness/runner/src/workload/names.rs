@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kube::Client;
-use quorate_engine::failure::{Failure, Result, broken};
+use quorate_engine::failure::{Failure, Result, run_error};
 use quorate_engine::scenario::{Step, StepSource};
 use quorate_model::event::{EventKind, NO_LINE};
 use quorate_model::problem::Problem;
@@ -86,7 +86,7 @@ pub(crate) async fn guard(
 ) -> Result<()> {
     let mut names = Names::default();
     let ended = observe_during(testbed, &mut names, steps).await;
-    if matches!(ended, Err(Failure::Broken(_) | Failure::Interrupted)) {
+    if matches!(ended, Err(Failure::Error(_) | Failure::Interrupted)) {
         return ended;
     }
     for step in late_steps.take() {
@@ -102,7 +102,7 @@ pub(crate) async fn guard(
                 NO_LINE => "a step".to_owned(),
                 line => format!("line {line}"),
             };
-            return Err(broken(Problem::new(
+            return Err(run_error(Problem::new(
                 format!("{step} needs {object}, which Quorate has never seen in the cluster"),
                 "correct the name; write `NAMESPACE/NAME` if it is not in `default`",
             )));

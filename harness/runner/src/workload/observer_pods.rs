@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use minijinja::context;
-use quorate_engine::failure::{Failure, Result, broken, end, within};
+use quorate_engine::failure::{Failure, Result, run_error, end, within};
 use quorate_engine::scenario::Scenario;
 use quorate_model::App;
 use quorate_model::MachineName;
@@ -52,9 +52,9 @@ pub(crate) async fn provide(testbed: &Testbed, client: &Client) -> Result<()> {
         repeat(testbed, "start the pods of the observers", attempt).await
     };
     match start.await {
-        Err(Failure::Broken(reason)) if !disposable && !are_needed(&testbed.scenario) => {
+        Err(Failure::Error(reason)) if !disposable && !are_needed(&testbed.scenario) => {
             testbed.recorder.notice(reason);
-            delete(client, namespace(testbed)).await.map_err(broken)
+            delete(client, namespace(testbed)).await.map_err(run_error)
         }
         started => started,
     }
@@ -75,10 +75,10 @@ async fn require_perl(testbed: &Testbed) -> Result<()> {
         let trial = testbed
             .fleet
             .ssh(node)
-            .map_err(broken)?
+            .map_err(run_error)?
             .command(["perl", "-MSocket", "-e1"]);
         trial.output().await.map_err(|error| {
-            broken(Problem::new(
+            run_error(Problem::new(
                 format!("cannot send requests from pods: {error}"),
                 format!("install Perl on {node}"),
             ))

@@ -7,7 +7,7 @@ use futures::{FutureExt, StreamExt, stream};
 use jiff::Timestamp;
 use kube::api::{DeleteParams, DynamicObject, ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, broken};
+use quorate_engine::failure::{Result, run_error};
 use quorate_model::problem::Problem;
 use quorate_model::{DEFAULT_NAMESPACE, Manifest, Object, WorkloadPart, WorkloadSource};
 use quorate_observers::probe::{ANSWER_TIMEOUT, within};
@@ -60,7 +60,7 @@ pub(crate) fn created_by(part: &WorkloadPart, manifest: &Manifest) -> Vec<Object
 
 async fn exists(installer: &Installer<'_>, object: &Object) -> Result<bool> {
     let found = objects::get(&installer.client, object).await;
-    Ok(found.map_err(broken)?.is_some())
+    Ok(found.map_err(run_error)?.is_some())
 }
 
 /// Records the objects that a part is about to create. Fails if one of them exists.
@@ -106,7 +106,7 @@ async fn refuse_existing(
 ) -> Result<()> {
     for object in objects {
         if exists(installer, object).await? {
-            return Err(broken(Problem::new(
+            return Err(run_error(Problem::new(
                 format!(
                     "{} would take over {object}, which exists already",
                     part.name
@@ -124,14 +124,14 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
         return Ok(());
     };
     let release = objects::get(&installer.client, &secret).await;
-    let Some(release) = release.map_err(broken)? else {
+    let Some(release) = release.map_err(run_error)? else {
         return Ok(());
     };
     let get = installer
         .helm(part)
         .args(["get", "manifest", &chart.release]);
     let text = installer.run(get).await?;
-    let installed = manifest::rendered(&text, part.namespace.as_deref()).map_err(broken)?;
+    let installed = manifest::rendered(&text, part.namespace.as_deref()).map_err(run_error)?;
     let mut new = Vec::new();
     for object in installed.objects {
         if installer.testbed.owned.borrow().objects.contains(&object) {
@@ -140,7 +140,7 @@ pub(super) async fn claim_release(installer: &Installer<'_>, part: &WorkloadPart
         // Helm adopts what an earlier release of the same name has left.
         let found = objects::get(&installer.client, &object).await;
         if found
-            .map_err(broken)?
+            .map_err(run_error)?
             .is_some_and(|it| it.creation_timestamp() >= release.creation_timestamp())
         {
             new.push(object);
@@ -174,7 +174,7 @@ pub(super) async fn record_uids(installer: &Installer<'_>) -> Result<()> {
     testbed.owned.replace(owned);
     testbed
         .ledger()
-        .map_or(Ok(()), |it| it.enter(&entry).map_err(broken))
+        .map_or(Ok(()), |it| it.enter(&entry).map_err(run_error))
 }
 
 /// The Secret in which Helm keeps a new release.
@@ -196,7 +196,7 @@ fn record(testbed: &Testbed, mut objects: Vec<Object>) -> Result<()> {
     let Some(ledger) = testbed.ledger() else {
         return Ok(());
     };
-    ledger.enter(&Entry::Objects { objects }).map_err(broken)
+    ledger.enter(&Entry::Objects { objects }).map_err(run_error)
 }
 
 /// Objects with a higher rank are removed first: an operator must outlive what it looks after, and a

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, broken, end, within};
+use quorate_engine::failure::{Result, run_error, end, within};
 use quorate_engine::scenario::StepSource;
 use quorate_model::event::Phase;
 use tokio_util::sync::CancellationToken;
@@ -132,7 +132,7 @@ pub(crate) async fn clean_up(testbed: &Testbed) -> Result<()> {
         .recorder
         .span(Phase::CleanUp, "delete the namespace of the test");
     let work = async {
-        let api = testbed.access.through_balancer().await.map_err(broken)?;
+        let api = testbed.access.through_balancer().await.map_err(run_error)?;
         loop {
             match delete(&api, &name).await {
                 Ok(false) => return Ok(()),

@@ -12,7 +12,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::ListParams;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, broken};
+use quorate_engine::failure::{Result, run_error};
 use quorate_model::event::EventKind;
 use quorate_observers::probe;
 use serde_json::{Value as Json, json};
@@ -85,7 +85,7 @@ pub(super) async fn compare(testbed: &Testbed, client: &Client) -> Result<()> {
         .differences(&installed)
         .first()
     {
-        Some(difference) => Err(broken(difference)),
+        Some(difference) => Err(run_error(difference)),
         None => Ok(()),
     }
 }
@@ -101,12 +101,12 @@ struct Versions(BTreeMap<String, Vec<String>>);
 
 impl Versions {
     fn load(path: &Path) -> Result<Self> {
-        let json = std::fs::read(path).map_err(broken)?;
-        serde_json::from_slice(&json).map(Self).map_err(broken)
+        let json = std::fs::read(path).map_err(run_error)?;
+        serde_json::from_slice(&json).map(Self).map_err(run_error)
     }
 
     fn save(&self, path: &Path) -> Result<()> {
-        std::fs::write(path, json!(self.0).to_string()).map_err(broken)
+        std::fs::write(path, json!(self.0).to_string()).map_err(run_error)
     }
 
     async fn current(testbed: &Testbed, client: &Client) -> Result<Self> {
@@ -116,12 +116,12 @@ impl Versions {
             .machines()
             .filter(|_| testbed.persistent.is_some());
         let each = machines.map(async |machine| {
-            let ssh = testbed.fleet.ssh(&machine.name).map_err(broken)?;
+            let ssh = testbed.fleet.ssh(&machine.name).map_err(run_error)?;
             let sums = ssh
                 .script(include_str!("configuration.sh"), &[])
                 .output()
                 .await;
-            Result::<_>::Ok((&machine.name, sums.map_err(broken)?.stdout))
+            Result::<_>::Ok((&machine.name, sums.map_err(run_error)?.stdout))
         });
         for (machine, sums) in try_join_all(each).await? {
             for (sum, file) in sums.lines().filter_map(|it| it.split_once("  ")) {

@@ -2,7 +2,7 @@
 
 use quorate_model::history::{History, Request};
 use quorate_model::{
-    App, Cluster, Doubt, Except, Judgement, Moment, Obstacle, Probe, SymptomKind, Target,
+    App, Cluster, Unknown, Except, Evaluation, Moment, Obstacle, Probe, SymptomKind, Target,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::Field;
@@ -107,12 +107,12 @@ impl Definition for Answers {
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         cluster: &Cluster,
         history: &History,
         since: Moment,
-    ) -> Result<Judgement, Doubt> {
+    ) -> Result<Evaluation, Unknown> {
         let nodes = targeted(self.from.as_ref(), cluster, history);
         let is_meant = |client: &&App| {
             client
@@ -122,27 +122,27 @@ impl Definition for Answers {
         let each = self.clients.iter().filter(is_meant).filter_map(|client| {
             let since = observations::running_since(client, history, since)?;
             Some(
-                self.judge_one(client, history, since)
-                    .unwrap_or_else(Judgement::Unknown)
+                self.evaluate_one(client, history, since)
+                    .unwrap_or_else(Evaluation::Unknown)
                     .with(app::symptom_of(client)),
             )
         });
-        let each: Vec<Judgement> = each.collect();
+        let each: Vec<Evaluation> = each.collect();
         if each.is_empty() {
             let reason = format!("{} is down, so its pods send no requests", nodes.join(", "));
-            return Err(Doubt::new(Obstacle::Quorate, reason));
+            return Err(Unknown::new(Obstacle::Quorate, reason));
         }
-        Ok(Judgement::all(each))
+        Ok(Evaluation::all(each))
     }
 }
 
 impl Answers {
-    fn judge_one(&self, app: &App, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+    fn evaluate_one(&self, app: &App, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
         let what = format!("attempt to use {app}");
         let (last, sent) = observations::requests(&what, history.app(app), history, since)
-            .map_err(|doubt| explain(app, doubt, history, since))?;
+            .map_err(|unknown| explain(app, unknown, history, since))?;
         Ok(match self.is_reachable {
-            true => Judgement::unless(
+            true => Evaluation::unless(
                 (!last.ok).then(|| format!("{app} does not work: {}", last.why())),
             ),
             false => unreachable(&app.to_string(), "", sent),
@@ -155,29 +155,29 @@ pub(super) fn unreachable<'a>(
     server: &str,
     way: &str,
     sent: impl DoubleEndedIterator<Item = &'a Request>,
-) -> Judgement {
+) -> Evaluation {
     let latest: Vec<_> = sent.rev().take(UNREACHABLE).collect();
     let failed = latest.iter().take_while(|request| !request.ok).count();
     let too_few = format!(
         "only the last {failed} requests to {server} failed; unreachable means {UNREACHABLE} in a row"
     );
     match failed {
-        UNREACHABLE => Judgement::True,
-        0 => Judgement::fails(format!("{server} answers{way}: the last request succeeded")),
-        _ if failed == latest.len() => Judgement::unknown(Obstacle::TooEarly, too_few),
-        _ => Judgement::fails(too_few),
+        UNREACHABLE => Evaluation::True,
+        0 => Evaluation::fails(format!("{server} answers{way}: the last request succeeded")),
+        _ if failed == latest.len() => Evaluation::unknown(Obstacle::TooEarly, too_few),
+        _ => Evaluation::fails(too_few),
     }
 }
 
 /// Why a client has sent no requests, if it has said so.
-fn explain(app: &App, doubt: Doubt, history: &History, since: Moment) -> Doubt {
+fn explain(app: &App, unknown: Unknown, history: &History, since: Moment) -> Unknown {
     let unsent = history.unsent.get(app);
     let latest = unsent.and_then(|all| all.last());
-    match latest.filter(|it| it.at >= doubt.since.unwrap_or(since)) {
-        Some(latest) => Doubt {
-            since: doubt.since,
-            ..Doubt::clone(latest)
+    match latest.filter(|it| it.at >= unknown.since.unwrap_or(since)) {
+        Some(latest) => Unknown {
+            since: unknown.since,
+            ..Unknown::clone(latest)
         },
-        None => doubt,
+        None => unknown,
     }
 }

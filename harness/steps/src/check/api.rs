@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::history::{History, Request, between};
 use quorate_model::{
-    App, Cluster, Destination, Doubt, Judgement, Moment, Obstacle, Probe, Role, Subject,
+    App, Cluster, Destination, Unknown, Evaluation, Moment, Obstacle, Probe, Role, Subject,
     SymptomKind, Target,
 };
 use quorate_syntax::table::{Field, Keywords};
@@ -139,16 +139,16 @@ impl Definition for ApiIs {
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         cluster: &Cluster,
         history: &History,
         since: Moment,
-    ) -> Result<Judgement, Doubt> {
+    ) -> Result<Evaluation, Unknown> {
         match self {
             Self::Reachable if cluster.has_local_balancers() => {
                 let workers = from_workers(cluster, history, since, reachable);
-                Ok(Judgement::all(workers.chain([reachable(
+                Ok(Evaluation::all(workers.chain([reachable(
                     BALANCER,
                     &history.requests,
                     history,
@@ -160,7 +160,7 @@ impl Definition for ApiIs {
                 if workers.is_empty() {
                     return unreachable(BALANCER, &history.requests, history, since);
                 }
-                Ok(Judgement::all(workers))
+                Ok(Evaluation::all(workers))
             }
             Self::Reachable => reachable(BALANCER, &history.requests, history, since),
             Self::Unreachable => unreachable(BALANCER, &history.requests, history, since),
@@ -174,8 +174,8 @@ impl Definition for ApiIs {
                 let each = targeted(Some(on), cluster, history)
                     .into_iter()
                     .map(|name| server(name, *ready, history, since));
-                Ok(Judgement::all(
-                    each.map(|judged| judged.unwrap_or_else(Judgement::Unknown)),
+                Ok(Evaluation::all(
+                    each.map(|evaluated| evaluated.unwrap_or_else(Evaluation::Unknown)),
                 ))
             }
         }
@@ -183,26 +183,26 @@ impl Definition for ApiIs {
 }
 
 /// Judges the requests of a client. Its first argument is the balancer that they go through.
-type Judge = fn(&str, &[Request], &History, Moment) -> Result<Judgement, Doubt>;
+type Evaluator = fn(&str, &[Request], &History, Moment) -> Result<Evaluation, Unknown>;
 
 /// Judges the requests through the balancer of each worker that runs.
 fn from_workers(
     cluster: &Cluster,
     history: &History,
     since: Moment,
-    judge: Judge,
-) -> impl Iterator<Item = Judgement> {
+    evaluate: Evaluator,
+) -> impl Iterator<Item = Evaluation> {
     let workers = cluster.balancers().map(|worker| &worker.name);
     workers.filter_map(move |name| {
         let client = App::ApiFromWorker(name.clone());
         let since = observations::running_since(&client, history, since)?;
-        let judged = judge(
+        let evaluated = evaluate(
             &format!("{BALANCER} on {name}"),
             history.app(&client),
             history,
             since,
         );
-        Some(judged.unwrap_or_else(Judgement::Unknown))
+        Some(evaluated.unwrap_or_else(Evaluation::Unknown))
     })
 }
 
@@ -212,9 +212,9 @@ fn reachable(
     requests: &[Request],
     history: &History,
     since: Moment,
-) -> Result<Judgement, Doubt> {
+) -> Result<Evaluation, Unknown> {
     let (last, _) = observations::requests(REQUEST, requests, history, since)?;
-    Ok(Judgement::unless((!last.ok).then(|| {
+    Ok(Evaluation::unless((!last.ok).then(|| {
         format!("the API does not answer through {balancer}: {}", last.why())
     })))
 }
@@ -225,7 +225,7 @@ fn unreachable(
     requests: &[Request],
     history: &History,
     since: Moment,
-) -> Result<Judgement, Doubt> {
+) -> Result<Evaluation, Unknown> {
     let (_, sent) = observations::requests(REQUEST, requests, history, since)?;
     Ok(answers::unreachable(
         "the API",
@@ -263,7 +263,7 @@ fn balanced(
     cluster: &Cluster,
     history: &History,
     since: Moment,
-) -> Result<Judgement, Doubt> {
+) -> Result<Evaluation, Unknown> {
     let (_, mut sent) = observations::requests(REQUEST, &history.requests, history, since)?;
     let answers = by_server(sent_since(history, since), true);
     let silent = names
@@ -273,12 +273,12 @@ fn balanced(
         .map(|name| format!("{name} has answered no request through the balancer"))
         .collect();
     if silent.is_empty() {
-        return Ok(Judgement::True);
+        return Ok(Evaluation::True);
     }
     let silent = silent.join("; ");
     // An answer may have come from a master whose certificate is unknown.
     if answers.contains_key(&None) && !names.iter().all(|name| is_recognizable(name, history)) {
-        return Err(Doubt::new(
+        return Err(Unknown::new(
             Obstacle::Quorate,
             "it is unknown which API server answered since the step began",
         ));
@@ -290,12 +290,12 @@ fn balanced(
         } else {
             Obstacle::Cluster
         };
-        return Err(Doubt::new(
+        return Err(Unknown::new(
             obstacle,
             format!("{silent} of {all} since the step began"),
         ));
     }
-    Ok(Judgement::fails(silent))
+    Ok(Evaluation::fails(silent))
 }
 
 /// Whether Quorate has ever seen that a request reached the API server of this master.
@@ -307,7 +307,7 @@ fn is_recognizable(name: &str, history: &History) -> bool {
 }
 
 /// Whether the API server of a master reports that it is ready, or that it is not.
-fn server(name: &str, ready: bool, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+fn server(name: &str, ready: bool, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
     let what = format!("the API server on {name}");
     let server = observations::latest(
         &what,
@@ -324,9 +324,9 @@ fn server(name: &str, ready: bool, history: &History, since: Moment) -> Result<J
         .filter(|fault| history.now < fault.confirmed + REPEATED);
     if let Some(fault) = recent.filter(|_| server.ready) {
         let reason = format!("{what} may repeat what it knew before the last fault");
-        return Err(Doubt::new(Obstacle::TooEarly, reason).since(fault.confirmed));
+        return Err(Unknown::new(Obstacle::TooEarly, reason).since(fault.confirmed));
     }
-    Ok(Judgement::unless(if ready {
+    Ok(Evaluation::unless(if ready {
         unready(name, history)
     } else {
         server.ready.then(|| format!("{what} is ready"))

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use quorate_model::history::History;
-use quorate_model::{Doubt, Effect, Judgement, Moment, Obstacle};
+use quorate_model::{Unknown, Effect, Evaluation, Moment, Obstacle};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -16,7 +16,7 @@ pub(super) struct Attempt {
     pub(super) machines: Vec<String>,
     /// The pods that must not be paused.
     pub(super) pods: Vec<String>,
-    pub(super) judgement: Judgement,
+    pub(super) evaluation: Evaluation,
 }
 
 impl Attempt {
@@ -36,20 +36,20 @@ impl Attempt {
 
 /// What a test on these machines records. Attempts that have succeeded are left out.
 pub(super) fn record(machines: &[&str], mut attempts: Vec<Attempt>) -> TestOutcome {
-    attempts.retain(|it| it.judgement != Judgement::True);
-    let judgement = Judgement::all(attempts.iter().map(|it| it.judgement.clone()));
+    attempts.retain(|it| it.evaluation != Evaluation::True);
+    let evaluation = Evaluation::all(attempts.iter().map(|it| it.evaluation.clone()));
     (
-        judgement,
+        evaluation,
         json!({ "machines": machines, "failed": attempts }),
     )
 }
 
 /// Judges the latest test by the attempts whose machines and pods have kept running.
-pub(super) fn judge(
+pub(super) fn evaluate(
     check: &CheckSpec<'_>,
     history: &History,
     since: Moment,
-) -> Result<Judgement, Doubt> {
+) -> Result<Evaluation, Unknown> {
     let tested = latest_test(check, history, since)?;
     let Some(test) = check.last_test(history) else {
         return Ok(tested);
@@ -59,9 +59,9 @@ pub(super) fn judge(
     failed.retain(|it| !it.was_stopped(&(test.began..test.at), history));
     Ok(match failed.len() {
         counted if counted == all => tested,
-        _ => match Judgement::all(failed.into_iter().map(|it| it.judgement)) {
+        _ => match Evaluation::all(failed.into_iter().map(|it| it.evaluation)) {
             // The other attempts may have been too few to show anything.
-            Judgement::True => Judgement::unknown(
+            Evaluation::True => Evaluation::unknown(
                 Obstacle::TooEarly,
                 "a machine or a pod was stopped during the test",
             ),
@@ -83,14 +83,14 @@ mod tests {
         let attempt = Attempt {
             machines: vec!["master1".to_owned(), "master2".to_owned()],
             pods: Vec::new(),
-            judgement: Judgement::fails("no answer"),
+            evaluation: Evaluation::fails("no answer"),
         };
-        let (judgement, found) = record(&[], vec![attempt]);
+        let (evaluation, found) = record(&[], vec![attempt]);
         let test = Test {
             id: "pods".to_owned(),
             check: "connected".to_owned(),
             began: Moment::from_secs(20.0),
-            judgement,
+            evaluation,
             found,
         };
         let history = story.add(24.0, EventKind::Test(test)).0;
@@ -99,8 +99,8 @@ mod tests {
             ..CheckSpec::default()
         };
         matches!(
-            judge(&spec, &history, Moment::START),
-            Ok(Judgement::False(_))
+            evaluate(&spec, &history, Moment::START),
+            Ok(Evaluation::False(_))
         )
     }
 

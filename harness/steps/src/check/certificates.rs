@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use quorate_model::event::Silence;
-use quorate_model::{Doubt, Judgement, Machine, Obstacle, Service, SymptomKind};
+use quorate_model::{Unknown, Evaluation, Machine, Obstacle, Service, SymptomKind};
 use quorate_observers::probe::{Route, chain};
 use quorate_syntax::duration;
 use quorate_syntax::table::{Field, Keywords};
@@ -102,20 +102,20 @@ impl Definition for CertificatesValid {
 }
 
 /// Whether these servers' certificates stay valid for this many days.
-fn valid(days: u32, now: Timestamp, servers: &[(String, Result<Timestamp, Doubt>)]) -> Judgement {
+fn valid(days: u32, now: Timestamp, servers: &[(String, Result<Timestamp, Unknown>)]) -> Evaluation {
     let needed = SignedDuration::from_hours(24 * i64::from(days));
-    Judgement::all(servers.iter().map(|(server, expiry)| match expiry {
+    Evaluation::all(servers.iter().map(|(server, expiry)| match expiry {
         Ok(expires) if expires.duration_since(now) < needed => {
             let verb = if *expires < now { "expired" } else { "expires" };
             let date = expires.strftime("%Y-%m-%d %H:%M UTC");
-            Judgement::fails(format!(
+            Evaluation::fails(format!(
                 "the {server} serves a certificate that {verb} on {date}"
             ))
         }
-        Ok(_) => Judgement::True,
-        Err(Doubt {
+        Ok(_) => Evaluation::True,
+        Err(Unknown {
             obstacle, reason, ..
-        }) => Judgement::unknown(
+        }) => Evaluation::unknown(
             *obstacle,
             format!("the certificate of the {server} is unknown: {reason}"),
         ),
@@ -127,9 +127,9 @@ async fn expiry(
     service: Service,
     machine: &Machine,
     context: &TestContext<'_>,
-) -> Result<Timestamp, Doubt> {
+) -> Result<Timestamp, Unknown> {
     if let Some(state) = context.history.halted(machine.name.as_str()) {
-        return Err(Doubt::new(
+        return Err(Unknown::new(
             Obstacle::Cluster,
             format!("its machine is {state}"),
         ));
@@ -138,14 +138,14 @@ async fn expiry(
         Service::Etcd => context.access.etcd_connector(machine.ip).await,
         _ => context.access.api_server_connector(machine.ip).await,
     };
-    let connector = connector.map_err(|error| Doubt::new(Obstacle::Quorate, chain(&error)))?;
+    let connector = connector.map_err(|error| Unknown::new(Obstacle::Quorate, chain(&error)))?;
     let route = Route::new(connector, &machine.name, context.fleet);
     let expiry = route
         .ask(|connector| async move { connector.certificate_expiry().await })
         .await;
     expiry
         .map(timestamp)
-        .map_err(|(silence, reason)| Doubt::new(obstacle(silence), reason))
+        .map_err(|(silence, reason)| Unknown::new(obstacle(silence), reason))
 }
 
 /// What is to blame if a server shows no certificate.
@@ -195,10 +195,10 @@ mod tests {
         let now: Timestamp = "2026-11-23T06:00:00Z".parse().unwrap();
         let in_days = |days| now + SignedDuration::from_hours(24 * days);
         // Another server has a certificate for a year.
-        let judged = |days, master2: Result<i64, &str>| {
+        let evaluated = |days, master2: Result<i64, &str>| {
             let master2 = master2
                 .map(in_days)
-                .map_err(|error| Doubt::new(Obstacle::Cluster, error));
+                .map_err(|error| Unknown::new(Obstacle::Cluster, error));
             let servers = [
                 ("API server on master2", master2),
                 ("etcd member on master2", Ok(in_days(365))),
@@ -209,22 +209,22 @@ mod tests {
                 &servers.map(|(server, expiry)| (server.to_owned(), expiry)),
             )
         };
-        assert_eq!(judged(300, Ok(300)), Judgement::True);
+        assert_eq!(evaluated(300, Ok(300)), Evaluation::True);
         assert!(
-            matches!(judged(1, Ok(0)), Judgement::False(mismatch) if mismatch.reason.contains("that expires on"))
+            matches!(evaluated(1, Ok(0)), Evaluation::False(mismatch) if mismatch.reason.contains("that expires on"))
         );
-        assert_eq!(judged(0, Ok(299)), Judgement::True);
+        assert_eq!(evaluated(0, Ok(299)), Evaluation::True);
         let old =
             "the API server on master2 serves a certificate that expires on 2027-09-18 06:00 UTC";
-        assert_eq!(judged(300, Ok(299)), Judgement::fails(old));
+        assert_eq!(evaluated(300, Ok(299)), Evaluation::fails(old));
         let expired =
             "the API server on master2 serves a certificate that expired on 2026-11-22 06:00 UTC";
-        assert_eq!(judged(0, Ok(-1)), Judgement::fails(expired));
+        assert_eq!(evaluated(0, Ok(-1)), Evaluation::fails(expired));
         let unreached =
             "the certificate of the API server on master2 is unknown: connection refused";
         assert_eq!(
-            judged(0, Err("connection refused")),
-            Judgement::unknown(Obstacle::Cluster, unreached)
+            evaluated(0, Err("connection refused")),
+            Evaluation::unknown(Obstacle::Cluster, unreached)
         );
     }
 

@@ -14,7 +14,7 @@ use quorate_model::event::names::{
 };
 use quorate_model::history::{History, between, kubelet};
 use quorate_model::{
-    Cluster, Doubt, Judgement, Machine, Moment, Obstacle, Role, Subject, SymptomKind,
+    Cluster, Unknown, Evaluation, Machine, Moment, Obstacle, Role, Subject, SymptomKind,
 };
 use quorate_observers::probe::ANSWER_TIMEOUT;
 use quorate_syntax::table::{Field, Keywords};
@@ -70,21 +70,21 @@ impl Definition for ClusterWorking {
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         cluster: &Cluster,
         history: &History,
         since: Moment,
-    ) -> Result<Judgement, Doubt> {
+    ) -> Result<Evaluation, Unknown> {
         let spec = self.spec();
-        let tried = latest_test(&spec, history, since).unwrap_or_else(Judgement::Unknown);
+        let tried = latest_test(&spec, history, since).unwrap_or_else(Evaluation::Unknown);
         // A trial says nothing about a fault that came after it began.
         let began = spec
             .last_test(history)
             .map_or(since, |it| it.began.max(since));
         let tried = match tried {
-            Judgement::True | Judgement::False(_) if began < history.last_change() => {
-                Judgement::unknown(
+            Evaluation::True | Evaluation::False(_) if began < history.last_change() => {
+                Evaluation::unknown(
                     Obstacle::TooEarly,
                     "the cluster has not been tried since the last fault",
                 )
@@ -92,14 +92,14 @@ impl Definition for ClusterWorking {
             tried => tried,
         };
         let failed = between(&history.requests, began, Moment::NEVER).rfind(|it| !it.ok);
-        let api = Judgement::unless(
+        let api = Evaluation::unless(
             failed.map(|it| format!("a request to the API failed: {}", it.why())),
         )
         .with(SymptomKind::ApiUnavailable);
         let requests = first_false([api, tried]);
-        let pods = applications::judge(cluster, history);
+        let pods = applications::evaluate(cluster, history);
         // A trial may fail for a moment, and that must not hide a pod that has been failing all along.
-        let applications = Judgement::all([requests, pods]);
+        let applications = Evaluation::all([requests, pods]);
         Ok(first_false([machines_work(cluster, history), applications]))
     }
 
@@ -110,7 +110,7 @@ impl Definition for ClusterWorking {
         let survivors = survivors(cluster, history);
         // A trial would only add load to machines that are still starting.
         let machines = machines_work(cluster, history);
-        if survivors.is_empty() || matches!(machines, Judgement::False(_)) {
+        if survivors.is_empty() || matches!(machines, Evaluation::False(_)) {
             return (machines, json!({}));
         }
         let lost = cluster.nodes().filter(|it| is_lost(it, cluster, history));
@@ -119,9 +119,9 @@ impl Definition for ClusterWorking {
 }
 
 /// Joins parts that each need those before them, so only the first that does not work is named.
-fn first_false<const N: usize>(parts: [Judgement; N]) -> Judgement {
-    let first = parts.iter().find(|it| matches!(it, Judgement::False(_)));
-    first.cloned().unwrap_or_else(|| Judgement::all(parts))
+fn first_false<const N: usize>(parts: [Evaluation; N]) -> Evaluation {
+    let first = parts.iter().find(|it| matches!(it, Evaluation::False(_)));
+    first.cloned().unwrap_or_else(|| Evaluation::all(parts))
 }
 
 /// The nodes that have no fault.
@@ -172,7 +172,7 @@ fn is_lost(node: &Machine, cluster: &Cluster, history: &History) -> bool {
         || history.is_separated(node, rest, history.now) && !still_reports
 }
 
-fn machines_work(cluster: &Cluster, history: &History) -> Judgement {
+fn machines_work(cluster: &Cluster, history: &History) -> Evaluation {
     first_false([
         nodes_work(cluster, history),
         api_servers_work(cluster, history),
@@ -181,13 +181,13 @@ fn machines_work(cluster: &Cluster, history: &History) -> Judgement {
 
 /// The survivors are Ready and have reported since the last step, and the cluster has noticed each
 /// node that it has lost.
-fn nodes_work(cluster: &Cluster, history: &History) -> Judgement {
+fn nodes_work(cluster: &Cluster, history: &History) -> Evaluation {
     let survivors = survivors(cluster, history);
     if survivors.is_empty() {
         return match history.new_fault() {
             // It may be over as soon as it is verified.
-            Some(_) => Judgement::unknown(Obstacle::TooEarly, "every node is getting a fault"),
-            None => Judgement::fails("every node has a fault"),
+            Some(_) => Evaluation::unknown(Obstacle::TooEarly, "every node is getting a fault"),
+            None => Evaluation::fails("every node has a fault"),
         };
     }
     let ready = survivors.iter().map(|node| {
@@ -202,17 +202,17 @@ fn nodes_work(cluster: &Cluster, history: &History) -> Judgement {
                 .nodes
                 .get(name.as_str())
                 .is_some_and(|it| it.ready == Ready::True);
-            Judgement::unless(
+            Evaluation::unless(
                 is_ready.then(|| format!("the cluster has not noticed the loss of {name}")),
             )
             .with(SymptomKind::LossUnnoticed)
             .with(Subject::machine(name))
         });
-    Judgement::all(ready.chain(noticed))
+    Evaluation::all(ready.chain(noticed))
 }
 
 /// The API servers of the survivors are ready. A balancer hides it if one is not.
-fn api_servers_work(cluster: &Cluster, history: &History) -> Judgement {
+fn api_servers_work(cluster: &Cluster, history: &History) -> Evaluation {
     let names = survivors(cluster, history)
         .into_iter()
         .map(|it| it.name.as_str());
@@ -227,13 +227,13 @@ fn api_servers_work(cluster: &Cluster, history: &History) -> Judgement {
             // The question may have been asked before the fault was over.
             let asked = history.servers[name].at - ANSWER_TIMEOUT;
             Some(match restored.is_some_and(|it| asked < it) {
-                true => Judgement::unknown(Obstacle::TooEarly, reason),
-                false => Judgement::fails(reason)
+                true => Evaluation::unknown(Obstacle::TooEarly, reason),
+                false => Evaluation::fails(reason)
                     .with(SymptomKind::ApiUnavailable)
                     .with(Subject::machine(name)),
             })
         });
-    Judgement::all(each)
+    Evaluation::all(each)
 }
 
 impl constructors::Check {
@@ -263,15 +263,15 @@ mod tests {
         let story = story
             .lease(70.0, "master2", 70.0)
             .lease(70.0, "master3", 70.0);
-        tried(story, 70.0, Judgement::True)
+        tried(story, 70.0, Evaluation::True)
     }
 
-    fn tried(story: HistoryBuilder, began: f64, judgement: Judgement) -> HistoryBuilder {
+    fn tried(story: HistoryBuilder, began: f64, evaluation: Evaluation) -> HistoryBuilder {
         let test = Test {
             id: "cluster".to_owned(),
             check: String::new(),
             began: Moment::from_secs(began),
-            judgement,
+            evaluation,
             found: json!({}),
         };
         story.add(began + 2.0, EventKind::Test(test))
@@ -295,7 +295,7 @@ mod tests {
                 "a request to the API failed",
             ),
             (
-                tried(survived(), 73.0, Judgement::fails("not scheduled")),
+                tried(survived(), 73.0, Evaluation::fails("not scheduled")),
                 "not scheduled",
             ),
         ] {
@@ -331,8 +331,8 @@ mod tests {
                 };
                 story = story.add(73.0, EventKind::Readyz(report));
             }
-            let judgement = api_servers_work(&cluster(), &story.0);
-            assert_eq!(judgement == Judgement::True, holds, "{machine} {reports:?}");
+            let evaluation = api_servers_work(&cluster(), &story.0);
+            assert_eq!(evaluation == Evaluation::True, holds, "{machine} {reports:?}");
         }
     }
 
@@ -353,11 +353,11 @@ mod tests {
         let story = story.fault(30.0, 31.0, action("restore"), "master1");
         for (at, has_failed) in [(32.0, false), (40.0, true)] {
             let history = story.clone().add(at, report(false)).0;
-            let judgement = api_servers_work(&cluster(), &history);
+            let evaluation = api_servers_work(&cluster(), &history);
             assert_eq!(
-                matches!(judgement, Judgement::False(_)),
+                matches!(evaluation, Evaluation::False(_)),
                 has_failed,
-                "{judgement:?}"
+                "{evaluation:?}"
             );
         }
     }

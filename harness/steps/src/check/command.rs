@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::{
-    Judgement, MachineName, Obstacle, Role, Subject, Symptom, SymptomKind, Target,
+    Evaluation, MachineName, Obstacle, Role, Subject, Symptom, SymptomKind, Target,
 };
 use quorate_remote::process::ProcessError;
 use quorate_syntax::command::{CommandLocation, HOST};
@@ -38,7 +38,7 @@ pub(super) static KEY: Key = Key {
         The commands run like those of [`run`](steps.md#run), and should change nothing. \
         Messages show the last line of their output.\n\n\
         The result is unknown if the commands exit with a status other than 0 or 1, or use an \
-        unset variable. If that persists, the run is `broken`. The result is also unknown if \
+        unset variable. If that persists, the run is `error`. The result is also unknown if \
         they take more than 20 s or their machine is down, but then the run fails.\n\n\
         Check which exit statuses your programs use. `curl` reports a failure with 7 or 22, so \
         add `|| exit 1`. `kubectl` exits with 1 even if the API is down, so add `|| exit 2` \
@@ -87,61 +87,61 @@ impl Definition for Succeeds {
         };
         let names = targeted(Some(on), context.cluster, &context.history);
         if names.is_empty() {
-            let early = Judgement::unknown(Obstacle::TooEarly, "no machine had been chosen");
+            let early = Evaluation::unknown(Obstacle::TooEarly, "no machine had been chosen");
             return (early, Json::Null);
         }
         let machines = context.cluster.machines.keys();
         let meant = machines.filter(|machine| names.contains(&machine.as_str()));
         let each = join_all(meant.map(|machine| self.attempt(Some(machine), context))).await;
-        (Judgement::all(each), json!({ "machines": names }))
+        (Evaluation::all(each), json!({ "machines": names }))
     }
 }
 
 impl Succeeds {
-    async fn attempt(&self, on: Option<&MachineName>, context: &TestContext<'_>) -> Judgement {
+    async fn attempt(&self, on: Option<&MachineName>, context: &TestContext<'_>) -> Evaluation {
         let is_down =
             |name| context.history.halted(name).is_some() || context.history.is_halting(name);
         if let Some(machine) = on.filter(|it| is_down(it.as_str())) {
             let reason = format!("{machine} is down, so the command cannot run there");
-            return Judgement::unknown(Obstacle::Cluster, reason);
+            return Evaluation::unknown(Obstacle::Cluster, reason);
         }
         let command = match (context.shell)(&self.command, on) {
             Ok(command) => command.deadline(context.fleet.timeout(LIMIT)),
-            Err(reason) => return Judgement::unknown(Obstacle::Quorate, reason),
+            Err(reason) => return Evaluation::unknown(Obstacle::Quorate, reason),
         };
         let ended = command.on_line(|_| {}).run_async(context.cancel).await;
         let place = on.map_or(String::new(), |on| format!(" on {on}"));
         let machine = Symptom::from_iter(on.map(Subject::machine));
-        judge(&format!("the command{place}"), ended.map(drop)).with(machine)
+        evaluate(&format!("the command{place}"), ended.map(drop)).with(machine)
     }
 }
 
-fn judge(what: &str, ended: Result<(), ProcessError>) -> Judgement {
+fn evaluate(what: &str, ended: Result<(), ProcessError>) -> Evaluation {
     let Err(error) = ended else {
-        return Judgement::True;
+        return Evaluation::True;
     };
     let last = error
         .tail()
         .last()
         .map_or(String::new(), |line| format!(": {line}"));
     match &error {
-        ProcessError::Status { .. } if command::has_unset_variable(&error) => Judgement::unknown(
+        ProcessError::Status { .. } if command::has_unset_variable(&error) => Evaluation::unknown(
             Obstacle::Quorate,
             format!("{what} uses an unset variable{last}"),
         ),
         ProcessError::Status { status, .. } if status.code() == Some(1) => {
-            Judgement::fails(format!("{what} failed{last}"))
+            Evaluation::fails(format!("{what} failed{last}"))
         }
-        ProcessError::Status { status, .. } => Judgement::unknown(
+        ProcessError::Status { status, .. } => Evaluation::unknown(
             Obstacle::Quorate,
             format!("{what} could not look ({status}; only 1 means false){last}"),
         ),
         // As with `run`, a command that hangs is taken to wait for the cluster.
-        ProcessError::Deadline { deadline, .. } => Judgement::unknown(
+        ProcessError::Deadline { deadline, .. } => Evaluation::unknown(
             Obstacle::Cluster,
             format!("{what} did not finish within {deadline:?}{last}"),
         ),
-        _ => Judgement::unknown(Obstacle::Quorate, error.to_string()),
+        _ => Evaluation::unknown(Obstacle::Quorate, error.to_string()),
     }
 }
 
@@ -172,16 +172,16 @@ mod tests {
 
     #[test]
     fn only_the_exit_status_1_is_false() {
-        let judged = |text| {
+        let evaluated = |text| {
             let shell = Command::new("bash")
                 .args(["-c", &command::strict(text)])
                 .env("LC_ALL", "C")
                 .on_line(|_| {});
-            judge("it", shell.run(&CancellationToken::new()).map(drop))
+            evaluate("it", shell.run(&CancellationToken::new()).map(drop))
         };
-        assert_eq!(judged("true"), Judgement::True);
-        let failed = Judgement::fails("it failed: 2 replicas");
-        assert_eq!(judged("echo 2 replicas; false"), failed);
+        assert_eq!(evaluated("true"), Evaluation::True);
+        let failed = Evaluation::fails("it failed: 2 replicas");
+        assert_eq!(evaluated("echo 2 replicas; false"), failed);
         for text in [
             "exit 2",
             "no-such-program",
@@ -189,10 +189,10 @@ mod tests {
             "kill $$",
             "test -n \"$TYPO\"",
         ] {
-            let Judgement::Unknown(doubt) = judged(text) else {
+            let Evaluation::Unknown(unknown) = evaluated(text) else {
                 panic!("`{text}` could not look");
             };
-            assert_eq!(doubt.obstacle, Obstacle::Quorate);
+            assert_eq!(unknown.obstacle, Obstacle::Quorate);
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::event::{Window, names};
 use quorate_model::history::{ContainerExit, History, Periods, kubelet};
-use quorate_model::{Cluster, DEFAULT_NAMESPACE, Doubt, Moment, Obstacle, Subject, Symptom};
+use quorate_model::{Cluster, DEFAULT_NAMESPACE, Unknown, Moment, Obstacle, Subject, Symptom};
 
 use super::cluster::has_fault;
 use super::observations;
@@ -22,18 +22,18 @@ pub(super) fn are_reported(
     cluster: &Cluster,
     history: &History,
     ended: Moment,
-) -> Result<(), Doubt> {
+) -> Result<(), Unknown> {
     observations::watched(names::CONTAINERS, history, ended)?;
     for node in cluster.nodes().map(|it| it.name.as_str()) {
         if !excluded(node, except, cluster, history).is_ongoing() {
             kubelet::confirms_node(node, cluster, history).map_err(|silence| {
                 let since = history.clock.show(silence.since);
-                silence.doubt(format!("nobody has heard from {node} since {since}"))
+                silence.unknown(format!("nobody has heard from {node} since {since}"))
             })?;
         }
     }
     if !history.is_older(ended, REPORT_DELAY) {
-        return Err(Doubt::new(
+        return Err(Unknown::new(
             Obstacle::TooEarly,
             "kubelets report a crash after a moment",
         ));
@@ -50,10 +50,10 @@ fn is_in(namespace: Option<&str>, pod: &str) -> bool {
 }
 
 /// Fails if no pod was seen in the namespace. A misspelled namespace must not pass.
-pub(super) fn has_pods(namespace: Option<&str>, history: &History) -> Result<(), Doubt> {
+pub(super) fn has_pods(namespace: Option<&str>, history: &History) -> Result<(), Unknown> {
     let mut pods = history.pods.values().chain(history.deleted_pods());
     match namespace {
-        Some(name) if !pods.any(|pod| is_in(namespace, &pod.pod)) => Err(Doubt::new(
+        Some(name) if !pods.any(|pod| is_in(namespace, &pod.pod)) => Err(Unknown::new(
             Obstacle::Quorate,
             format!("no pod was seen in the namespace {name}"),
         )),
@@ -69,13 +69,13 @@ pub(super) fn require_visible_crashes(
     cluster: &Cluster,
     history: &History,
     window: Window,
-) -> Result<(), Doubt> {
+) -> Result<(), Unknown> {
     let counts = |node: &str, at: Moment| {
         at >= window.from && !excluded(node, except, cluster, history).overlaps(at, at)
     };
     let inconclusive = |cause: String| {
         let reason = format!("{cause}, which can hide a crash; exclude that time with `except`");
-        Err(Doubt::new(Obstacle::Quorate, reason))
+        Err(Unknown::new(Obstacle::Quorate, reason))
     };
     for deletion in &history.forced_deletions {
         if is_in(namespace, &deletion.pod) && counts(&deletion.node, deletion.at) {

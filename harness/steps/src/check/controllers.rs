@@ -8,7 +8,7 @@ use kube::api::{DeleteParams, PostParams};
 use kube::{Api, ResourceExt};
 use quorate_model::history::History;
 use quorate_model::slowness::slowness;
-use quorate_model::{Judgement, Service, SymptomKind};
+use quorate_model::{Evaluation, Service, SymptomKind};
 use quorate_observers::probe::{NAMESPACE, NoAnswer, within};
 use quorate_syntax::table::{Field, Keywords};
 use serde_json::{Value as Json, json};
@@ -62,12 +62,12 @@ impl Definition for ControllersWorking {
 
     async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         match react(context).await {
-            Ok(true) => (Judgement::True, Json::Null),
-            Ok(false) => (Judgement::fails(ignored(&context.history)), Json::Null),
+            Ok(true) => (Evaluation::True, Json::Null),
+            Ok(false) => (Evaluation::fails(ignored(&context.history)), Json::Null),
             Err(error) => {
                 let what = "the API could not be asked whether controllers react to a new Service";
                 (
-                    Judgement::unknown(error.obstacle(), format!("{what}: {error}")),
+                    Evaluation::unknown(error.obstacle(), format!("{what}: {error}")),
                     Json::Null,
                 )
             }

@@ -5,7 +5,7 @@ use quorate_model::event::Pod;
 use quorate_model::event::names::{DAEMON_SETS, LEASES, NODES, PODS};
 use quorate_model::history::History;
 use quorate_model::{
-    Cluster, DEFAULT_WORKLOAD, Doubt, Judgement, Moment, Placement, Role, SymptomKind, Workload,
+    Cluster, DEFAULT_WORKLOAD, Unknown, Evaluation, Moment, Placement, Role, SymptomKind, Workload,
 };
 use quorate_syntax::name;
 use quorate_syntax::table::{Field, Keywords};
@@ -85,10 +85,10 @@ impl Definition for DaemonSet {
         }
     }
 
-    fn judge(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn evaluate(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
         let Self { name, pods } = self;
         if !history.daemon_sets.contains(name) {
-            return Ok(Judgement::fails(format!("there is no DaemonSet `{name}`")));
+            return Ok(Evaluation::fails(format!("there is no DaemonSet `{name}`")));
         }
         let machines: Vec<&str> = cluster
             .placed(*pods)

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use quorate_model::event::Test;
 use quorate_model::history::{History, LastSeen};
 use quorate_model::{
-    App, Cluster, Doubt, Judgement, MachineName, Moment, Obstacle, Role, Symptom, Target,
+    App, Cluster, Unknown, Evaluation, MachineName, Moment, Obstacle, Role, Symptom, Target,
 };
 use quorate_observers::client::Application;
 use quorate_observers::probe::Observers;
@@ -32,22 +32,22 @@ pub trait Definition: Any + Debug + Send + Sync {
     /// spec are current, and `on` selects a machine.
     ///
     /// Get all observations through [`observations`]. It fails with a doubt if they do not count.
-    fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
+    fn evaluate(&self, _: &Cluster, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
         latest_test(&self.spec(), history, since)
     }
 
     /// Tests the cluster, if its spec has a `test`. This is repeated as long as a step or an
-    /// invariant needs it. An error of the test itself is never [`Judgement::False`].
+    /// invariant needs it. An error of the test itself is never [`Evaluation::False`].
     async fn test(&self, _: &TestContext<'_>) -> TestOutcome {
         (
-            Judgement::unknown(Obstacle::Quorate, "this check has no test"),
+            Evaluation::unknown(Obstacle::Quorate, "this check has no test"),
             Json::Null,
         )
     }
 }
 
 /// The result of a test, and what it found, for the event log.
-pub type TestOutcome = (Judgement, Json);
+pub type TestOutcome = (Evaluation, Json);
 
 /// What is known about a check without a cluster.
 #[derive(Default)]
@@ -144,7 +144,7 @@ pub(super) fn latest_test(
     check: &CheckSpec<'_>,
     history: &History,
     since: Moment,
-) -> Result<Judgement, Doubt> {
+) -> Result<Evaluation, Unknown> {
     let test = check.last_test(history).filter(|test| test.began >= since);
     observations::latest(
         &format!("`{}`", check.description),
@@ -153,9 +153,9 @@ pub(super) fn latest_test(
         history,
         since,
     )
-    .map(|test| match test.judgement.clone() {
-        Judgement::Unknown(doubt) if doubt.since.is_none() => {
-            doubt.since(test.last_evidence).into()
+    .map(|test| match test.evaluation.clone() {
+        Evaluation::Unknown(unknown) if unknown.since.is_none() => {
+            unknown.since(test.last_evidence).into()
         }
         answer => answer,
     })

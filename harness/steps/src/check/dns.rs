@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use quorate_model::history::History;
 use quorate_model::{
-    App, Cluster, Destination, Doubt, Judgement, MachineName, Moment, Obstacle, Probe, Subject,
+    App, Cluster, Destination, Unknown, Evaluation, MachineName, Moment, Obstacle, Probe, Subject,
     Symptom, SymptomKind,
 };
 use quorate_observers::Relay;
@@ -58,8 +58,8 @@ impl Definition for DnsResolves {
         }
     }
 
-    fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
-        attempts::judge(&self.spec(), history, since)
+    fn evaluate(&self, _: &Cluster, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+        attempts::evaluate(&self.spec(), history, since)
     }
 
     async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
@@ -70,7 +70,7 @@ impl Definition for DnsResolves {
             .collect();
         if running.is_empty() {
             return (
-                Judgement::unknown(Obstacle::Cluster, "no node is running"),
+                Evaluation::unknown(Obstacle::Cluster, "no node is running"),
                 json!({ "machines": [] }),
             );
         }
@@ -83,7 +83,7 @@ impl Definition for DnsResolves {
 /// Looks up a Service in Quorate's pod on this machine.
 async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Attempt {
     let pod = Relay::in_observer_pod(context.fleet, machine);
-    let judgement = match failures(
+    let evaluation = match failures(
         &pod,
         Destination::Lookup(SERVICE.to_owned()),
         LOOKUPS,
@@ -91,18 +91,18 @@ async fn look_up(machine: &MachineName, context: &TestContext<'_>) -> Attempt {
     )
     .await
     {
-        Ok(errors) => Judgement::unless(
+        Ok(errors) => Evaluation::unless(
             errors
                 .first()
                 .map(|error| format!("a pod on {machine} cannot look up {SERVICE}: {error}")),
         )
         .with(Subject::machine(machine)),
-        Err(doubt) => doubt.into(),
+        Err(unknown) => unknown.into(),
     };
     Attempt {
         machines: vec![machine.to_string()],
         pods: Vec::new(),
-        judgement,
+        evaluation,
     }
 }
 

@@ -6,7 +6,7 @@ use quorate_model::event::{Etcd, Silence};
 use quorate_model::history::History;
 use quorate_model::text::member::named;
 use quorate_model::{
-    Cluster, Doubt, Judgement, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
+    Cluster, Unknown, Evaluation, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Keywords, number, number_schema};
@@ -109,19 +109,19 @@ impl Definition for EtcdIs {
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         cluster: &Cluster,
         history: &History,
         since: Moment,
-    ) -> Result<Judgement, Doubt> {
+    ) -> Result<Evaluation, Unknown> {
         let names = cluster.members().map(|machine| machine.name.as_str());
         let all: Vec<_> = names
             .map(|name| (name, member(name, history, since)))
             .collect();
         match self {
             Self::Healthy { members } => healthy(*members, &all, history, since),
-            Self::Leaderless => Ok(Judgement::all(
+            Self::Leaderless => Ok(Evaluation::all(
                 all.iter().map(|(name, it)| leaderless(name, it, history)),
             )),
             Self::Alarmed => alarmed(&all),
@@ -137,7 +137,7 @@ enum MemberState<'a> {
     Mute(&'a str),
     /// Its process or its machine does not run, which this shows.
     Down(String),
-    Unknown(Doubt),
+    Unknown(Unknown),
 }
 
 fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a> {
@@ -150,7 +150,7 @@ fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a
         since,
     ) {
         Ok(status) => status,
-        Err(doubt) => return MemberState::Unknown(doubt),
+        Err(unknown) => return MemberState::Unknown(unknown),
     };
     let error = status.error.as_deref().unwrap_or("no reason given");
     match (status.silence, history.halted(name)) {
@@ -159,7 +159,7 @@ fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a
         (Some(Silence::Down), None) => MemberState::Down(error.to_owned()),
         (Some(Silence::Mute), None) => MemberState::Mute(error),
         (Some(Silence::Unreached), None) => MemberState::Unknown(
-            Doubt::new(Obstacle::Quorate, format!("cannot reach {what}: {error}"))
+            Unknown::new(Obstacle::Quorate, format!("cannot reach {what}: {error}"))
                 .since(status.last_evidence),
         ),
     }
@@ -172,7 +172,7 @@ fn healthy(
     all: &[(&str, MemberState<'_>)],
     history: &History,
     since: Moment,
-) -> Result<Judgement, Doubt> {
+) -> Result<Evaluation, Unknown> {
     let mut serving = Vec::new();
     let mut leaders = BTreeSet::new();
     // What is wrong with the other machines, and what is wrong in any case.
@@ -180,11 +180,11 @@ fn healthy(
     let mut wrong = Vec::new();
     for (name, member) in all {
         let unhealthy = |error: &str| {
-            Judgement::fails(format!("the etcd member on {name} is unhealthy: {error}"))
+            Evaluation::fails(format!("the etcd member on {name} is unhealthy: {error}"))
                 .with(Subject::machine(name))
         };
         match member {
-            MemberState::Unknown(doubt) => others.push(doubt.clone().into()),
+            MemberState::Unknown(unknown) => others.push(unknown.clone().into()),
             MemberState::Mute(error) => others.push(unhealthy(error)),
             MemberState::Down(proof) => others.push(unhealthy(proof)),
             MemberState::Answers(status) if !status.healthy => {
@@ -196,7 +196,7 @@ fn healthy(
             MemberState::Answers(status) if status.members != Some(members) => {
                 let knows = status.members.unwrap_or_default();
                 wrong.push(
-                    Judgement::fails(format!(
+                    Evaluation::fails(format!(
                         "the etcd member on {name} knows {knows} members, not {members}"
                     ))
                     .with(Subject::machine(name)),
@@ -215,42 +215,42 @@ fn healthy(
     }
     if serving.len() == members {
         others.clear();
-    } else if let Some(doubt) = undecided(members - serving.len().min(members), &others) {
-        others = vec![doubt.into()];
+    } else if let Some(unknown) = undecided(members - serving.len().min(members), &others) {
+        others = vec![unknown.into()];
     }
     if leaders.len() > 1 {
         let leaders = Vec::from_iter(leaders);
-        wrong.push(Judgement::fails(format!(
+        wrong.push(Evaluation::fails(format!(
             "the etcd members follow {} leaders: {}",
             leaders.len(),
             leaders.join(", ")
         )));
     }
-    match Judgement::all(others.into_iter().chain(wrong)) {
-        Judgement::True => agreed(&serving, history, since),
+    match Evaluation::all(others.into_iter().chain(wrong)) {
+        Evaluation::True => agreed(&serving, history, since),
         other => Ok(other),
     }
 }
 
 /// The doubts about the other machines, if they could be all the members that are `missing`.
-fn undecided(missing: usize, others: &[Judgement]) -> Option<Doubt> {
-    let doubts = others.iter().filter_map(|other| {
-        if let Judgement::Unknown(doubt) = other {
-            Some(doubt)
+fn undecided(missing: usize, others: &[Evaluation]) -> Option<Unknown> {
+    let unknowns = others.iter().filter_map(|other| {
+        if let Evaluation::Unknown(unknown) = other {
+            Some(unknown)
         } else {
             None
         }
     });
-    let doubts: Vec<Doubt> = doubts.cloned().collect();
-    let is_possible = doubts.len() >= missing;
-    doubts
+    let unknowns: Vec<Unknown> = unknowns.cloned().collect();
+    let is_possible = unknowns.len() >= missing;
+    unknowns
         .into_iter()
-        .reduce(Doubt::and)
+        .reduce(Unknown::and)
         .filter(|_| is_possible)
 }
 
 /// Whether these members have the same data.
-fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Judgement, Doubt> {
+fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Evaluation, Unknown> {
     let hash = observations::latest(
         "the data of the etcd members",
         history.hash.as_ref(),
@@ -266,23 +266,23 @@ fn agreed(names: &[&str], history: &History, since: Moment) -> Result<Judgement,
             .map(|(name, hash)| format!("{name} {hash:08x}"))
             .collect();
         let each = each.join(", ");
-        return Ok(Judgement::fails(format!(
+        return Ok(Evaluation::fails(format!(
             "the data of the etcd members differs at revision {revision}: hashes {each}"
         )));
     }
     let without_hash = names
         .iter()
         .filter(|name| !hash.hashes.contains_key(**name));
-    Ok(Judgement::all(without_hash.map(|name| {
+    Ok(Evaluation::all(without_hash.map(|name| {
         if hash.behind.contains(*name) {
-            Judgement::fails(format!(
+            Evaluation::fails(format!(
                 "the etcd member on {name} lags behind: it has not reached revision {revision}"
             ))
             .with(Subject::machine(name))
         } else {
             let reason =
                 format!("the etcd member on {name} has not sent its hash for revision {revision}");
-            Judgement::unknown(Obstacle::Cluster, reason)
+            Evaluation::unknown(Obstacle::Cluster, reason)
         }
     })))
 }
@@ -295,17 +295,17 @@ fn called(history: &History, id: &str) -> String {
 }
 
 /// Whether a member follows no leader.
-fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Judgement {
+fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Evaluation {
     match member {
-        MemberState::Answers(Etcd { leader: None, .. }) | MemberState::Down(_) => Judgement::True,
+        MemberState::Answers(Etcd { leader: None, .. }) | MemberState::Down(_) => Evaluation::True,
         MemberState::Answers(Etcd { leader, member, .. }) if leader == member => {
-            Judgement::fails(format!("the etcd member on {name} leads"))
+            Evaluation::fails(format!("the etcd member on {name} leads"))
                 .with(Subject::machine(name))
         }
         MemberState::Answers(Etcd {
             leader: Some(leader),
             ..
-        }) => Judgement::fails(format!(
+        }) => Evaluation::fails(format!(
             "the etcd member on {name} follows {}",
             called(history, leader)
         ))
@@ -313,36 +313,36 @@ fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Judgem
         MemberState::Mute(error) => {
             let reason =
                 format!("the etcd member on {name} does not say whether it has a leader: {error}");
-            Judgement::unknown(Obstacle::Cluster, reason)
+            Evaluation::unknown(Obstacle::Cluster, reason)
         }
-        MemberState::Unknown(doubt) => doubt.clone().into(),
+        MemberState::Unknown(unknown) => unknown.clone().into(),
     }
 }
 
 /// Whether a member has raised an alarm. Each member that has a leader knows the alarms of all.
-fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Judgement, Doubt> {
+fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
     let mut is_known = false;
-    let mut doubts = Vec::new();
+    let mut unknowns = Vec::new();
     for (_, member) in all {
         match member {
             MemberState::Answers(status) if !status.alarms.is_empty() => {
-                return Ok(Judgement::True);
+                return Ok(Evaluation::True);
             }
             MemberState::Answers(status) => is_known |= status.leader.is_some(),
-            MemberState::Unknown(doubt) => doubts.push(doubt.clone()),
+            MemberState::Unknown(unknown) => unknowns.push(unknown.clone()),
             MemberState::Mute(_) | MemberState::Down(_) => {}
         }
     }
     if is_known {
-        return Ok(Judgement::fails("no etcd member has raised an alarm"));
+        return Ok(Evaluation::fails("no etcd member has raised an alarm"));
     }
     let silent = || {
-        Doubt::new(
+        Unknown::new(
             Obstacle::Cluster,
             "no etcd member with a leader answers, so the alarms are unknown",
         )
     };
-    Err(doubts.into_iter().reduce(Doubt::and).unwrap_or_else(silent))
+    Err(unknowns.into_iter().reduce(Unknown::and).unwrap_or_else(silent))
 }
 
 impl constructors::Check {

@@ -6,7 +6,7 @@ use quorate_model::event::names::{COMPONENT_LEASES, OTHER_LEASES};
 use quorate_model::history::{History, LastFault, LeaseHolder};
 use quorate_model::text::quoted;
 use quorate_model::{
-    Cluster, Doubt, Judgement, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
+    Cluster, Unknown, Evaluation, Moment, Obstacle, Service, Subject, Symptom, SymptomKind,
 };
 use quorate_syntax::diagnostic::nearest;
 use quorate_syntax::table::{Field, Keywords};
@@ -45,7 +45,7 @@ pub(super) static KEY: Key = Key {
     ],
     doc: "\
         The check refers to the latest step that injected a fault, including transient faults \
-        such as `reboot`. If nobody held the Lease before that fault, the run is `broken`.\n\n\
+        such as `reboot`. If nobody held the Lease before that fault, the run is `error`.\n\n\
         The leases of the scheduler and the controller manager must move to another machine. Any \
         other Lease must get another holder. A process that restarts in its pod is the same \
         holder if its identity begins with the name of the pod, or has the form `HOST_UUID`. A \
@@ -92,11 +92,11 @@ fn decode_lease(node: &Node, problems: &mut Problems) -> Option<Check> {
 }
 
 /// The fault since which a lease must have moved.
-fn last_fault<'a>(name: &str, history: &'a History) -> Result<&'a LastFault, Doubt> {
+fn last_fault<'a>(name: &str, history: &'a History) -> Result<&'a LastFault, Unknown> {
     history.last_fault.as_ref().ok_or_else(|| {
         let reason =
             format!("no fault has been injected yet, so the lease of {name} had no reason to move");
-        Doubt::new(Obstacle::Quorate, reason)
+        Unknown::new(Obstacle::Quorate, reason)
     })
 }
 
@@ -119,22 +119,22 @@ impl Definition for HolderChanged {
         }
     }
 
-    fn judge(&self, _: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn evaluate(&self, _: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
         let Self { lease } = self;
         let fault = last_fault(lease, history)?;
         let verb = &fault.verb.name;
         let Some(before) = history.holder(lease, fault.begun) else {
             let reason =
                 format!("the Lease {lease} did not exist before `{verb}`, or nobody held it");
-            return Err(Doubt::new(Obstacle::Quorate, reason));
+            return Err(Unknown::new(Obstacle::Quorate, reason));
         };
         Ok(match history.holder(lease, Timestamp::MAX) {
-            None => Judgement::fails(format!("nobody holds the Lease {lease}")),
-            Some(now) if is_same_holder(lease, before, now, history) => Judgement::fails(format!(
+            None => Evaluation::fails(format!("nobody holds the Lease {lease}")),
+            Some(now) if is_same_holder(lease, before, now, history) => Evaluation::fails(format!(
                 "{} still holds the Lease {lease}, as before `{verb}`",
                 without_uuid(&now.identity)
             )),
-            Some(_) => Judgement::True,
+            Some(_) => Evaluation::True,
         })
     }
 }
@@ -197,21 +197,21 @@ impl Definition for LeaseMoved {
         }
     }
 
-    fn judge(&self, _: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn evaluate(&self, _: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
         let name = self.component.as_str();
         let fault = last_fault(name, history)?;
         let verb = &fault.verb.name;
         let Some(before) = fault.leaders.get(name) else {
             let reason = format!("the holder of the lease of {name} before `{verb}` is unknown");
-            return Err(Doubt::new(Obstacle::Quorate, reason));
+            return Err(Unknown::new(Obstacle::Quorate, reason));
         };
         Ok(match history.leaders.get(name) {
-            None => Judgement::fails(format!("nobody holds the lease of {name}")),
-            Some(now) if now == before => Judgement::fails(format!(
+            None => Evaluation::fails(format!("nobody holds the lease of {name}")),
+            Some(now) if now == before => Evaluation::fails(format!(
                 "{now} still holds the lease of {name}, as before `{verb}`"
             ))
             .with(Subject::machine(now)),
-            Some(_) => Judgement::True,
+            Some(_) => Evaluation::True,
         })
     }
 }

@@ -50,7 +50,7 @@ pub use lease::{HolderChanged, LeaseMoved};
 pub use threshold::Threshold;
 pub use nodes::NodesAre;
 pub use reach::{PodsConnected, network_checks};
-pub use statement::{Check, judge};
+pub use statement::{Check, evaluate};
 pub use virtual_ip::VirtualIpHeld;
 
 /// The registry: all checks, in the order of the reference. `not` must be the last.

@@ -4,7 +4,7 @@ use quorate_model::event::Ready;
 use quorate_model::event::names::{LEASES, NODES};
 use quorate_model::history::{History, kubelet};
 use quorate_model::named::named;
-use quorate_model::{Cluster, Doubt, Judgement, Moment, Subject, SymptomKind, Target};
+use quorate_model::{Cluster, Unknown, Evaluation, Moment, Subject, SymptomKind, Target};
 use quorate_syntax::table::{Field, Keywords};
 use quorate_syntax::target;
 use serde_json::json;
@@ -103,9 +103,9 @@ impl Definition for NodesAre {
         }
     }
 
-    fn judge(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn evaluate(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
         let names = targeted(self.node.as_ref(), cluster, history);
-        Ok(Judgement::all(
+        Ok(Evaluation::all(
             names
                 .into_iter()
                 .map(|name| has_state(name, self.is, cluster, history)),
@@ -118,8 +118,8 @@ pub(super) fn has_state(
     state: NodeState,
     cluster: &Cluster,
     history: &History,
-) -> Judgement {
-    let fails_if = |problem| Judgement::unless(problem).with(Subject::machine(name));
+) -> Evaluation {
+    let fails_if = |problem| Evaluation::unless(problem).with(Subject::machine(name));
     let Some(node) = history
         .nodes
         .get(name)
@@ -142,7 +142,7 @@ pub(super) fn has_state(
         Ok(()) => {
             fails_if((state == NodeState::NotReady).then(|| format!("{name} is still Ready")))
         }
-        Err(unconfirmed) => unconfirmed.judgement(format!(
+        Err(unconfirmed) => unconfirmed.evaluation(format!(
             "nobody has heard from {name} since {}, but the API still reports it as Ready",
             history.clock.show(unconfirmed.since)
         )),

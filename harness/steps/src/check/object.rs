@@ -9,7 +9,7 @@ use kube::core::DynamicObject;
 use kube::{Client, ResourceExt};
 use quorate_model::history::{History, Liveness, kubelet};
 use quorate_model::{
-    Cluster, DEFAULT_NAMESPACE, Doubt, Judgement, Obstacle, Subject, Symptom, SymptomKind,
+    Cluster, DEFAULT_NAMESPACE, Unknown, Evaluation, Obstacle, Subject, Symptom, SymptomKind,
 };
 use quorate_observers::probe;
 use quorate_observers::probe::object::{Kind, ObjectSelector};
@@ -47,7 +47,7 @@ pub(super) static KEY: Key = Key {
         reads it through the load balancer once a second. The result is unknown while the API \
         does not answer, or while the `observedGeneration` of the status is out of date.\n\n\
         Name the kind as you would for kubectl, and add the group if it is ambiguous: \
-        `cluster.postgresql.cnpg.io/db`. An unknown kind or namespace makes the run `broken`, \
+        `cluster.postgresql.cnpg.io/db`. An unknown kind or namespace makes the run `error`, \
         even with `delete`. With labels, at least one object must match, and all matching \
         objects must meet the condition. With `delete`, none may match.\n\n\
         Quote a JSONPath condition, as in `has: \"jsonpath={.status.readyInstances}=2\"`. If the \
@@ -138,7 +138,7 @@ impl Definition for ObjectHas {
                 context.cluster,
                 &context.history,
             ),
-            Err(doubt) => (doubt.into(), Json::Null),
+            Err(unknown) => (unknown.into(), Json::Null),
         }
     }
 }
@@ -163,7 +163,7 @@ impl ObjectHas {
     }
 
     /// Reads the matching objects from the API.
-    async fn fetch(&self, client: &Client) -> Result<(Kind, Vec<DynamicObject>), Doubt> {
+    async fn fetch(&self, client: &Client) -> Result<(Kind, Vec<DynamicObject>), Unknown> {
         let known = self.discovered().clone();
         let mut kind = match known {
             Some(kind) => kind,
@@ -180,7 +180,7 @@ impl ObjectHas {
             if objects.is_none() {
                 let name = &self.kind;
                 let reason = format!("the API lists the kind `{name}`, but does not serve it");
-                return Err(Doubt::new(Obstacle::Cluster, reason));
+                return Err(Unknown::new(Obstacle::Cluster, reason));
             }
         }
         *self.discovered() = Some(kind.clone());
@@ -204,12 +204,12 @@ impl ObjectHas {
         let mut found = Vec::new();
         if objects.is_empty() && self.wanted != WaitCondition::Delete {
             let reason = format!("the API has no {}", self.subject());
-            results.push(Judgement::fails(reason));
+            results.push(Evaluation::fails(reason));
         }
         for object in objects {
             let name = format!("{}/{}", self.kind, object.name_any());
             let json = json!(object);
-            let reported = self.wanted.judge(&name, &json, kind == "Secret");
+            let reported = self.wanted.evaluate(&name, &json, kind == "Secret");
             let pod = Pod::deserialize(&json).ok().filter(|_| kind == "Pod");
             let machine = pod.as_ref().and_then(machine_of);
             found.push(json!({ "name": name, "machine": machine, "has": reported }));
@@ -221,7 +221,7 @@ impl ObjectHas {
                 None => reported,
             });
         }
-        (Judgement::all(results), json!({ "objects": found }))
+        (Evaluation::all(results), json!({ "objects": found }))
     }
 
     /// Corrects the result that the API has `reported` for a pod, whose status may be out of date.
@@ -229,10 +229,10 @@ impl ObjectHas {
         &self,
         name: &str,
         pod: &Pod,
-        reported: Judgement,
+        reported: Evaluation,
         cluster: &Cluster,
         history: &History,
-    ) -> Judgement {
+    ) -> Evaluation {
         let Some(machine) = machine_of(pod) else {
             return reported;
         };
@@ -241,17 +241,17 @@ impl ObjectHas {
         // Only a report that the pod is alive, or about its containers, can outlive the truth.
         let needs_confirmation = match (self.wanted.implies_liveness(), liveness) {
             (Some(true), Liveness::Dead) => {
-                return Judgement::fails(format!("{name} has died on {machine}"));
+                return Evaluation::fails(format!("{name} has died on {machine}"));
             }
             (Some(true), Liveness::Frozen) => {
-                return Judgement::fails(format!("{name} is frozen on {machine}"));
+                return Evaluation::fails(format!("{name} is frozen on {machine}"));
             }
-            (Some(false), Liveness::Dead | Liveness::Frozen) => return Judgement::True,
-            (Some(wants_alive), _) => wants_alive == (reported == Judgement::True),
+            (Some(false), Liveness::Dead | Liveness::Frozen) => return Evaluation::True,
+            (Some(wants_alive), _) => wants_alive == (reported == Evaluation::True),
             (None, _) => self.wanted.is_about_containers(),
         };
         match kubelet::confirms_pod(last_status_update(pod), &machine, cluster, history) {
-            Err(silence) if needs_confirmation => silence.judgement(format!(
+            Err(silence) if needs_confirmation => silence.evaluation(format!(
                 "nobody has heard from {name} on {machine} since {}",
                 history.clock.show(silence.since)
             )),
@@ -309,7 +309,7 @@ pub(super) mod tests {
     const RUNNING: &str = "jsonpath={.status.phase}=Running";
     const NO_RESTARTS: &str = "jsonpath={.status.containerStatuses[0].restartCount}=0";
 
-    fn evaluate(wanted: &str, pods: &[DynamicObject], story: &HistoryBuilder) -> Judgement {
+    fn evaluate(wanted: &str, pods: &[DynamicObject], story: &HistoryBuilder) -> Evaluation {
         let (kind, which) = parse("pods app=db").unwrap();
         let check = ObjectHas {
             kind,
@@ -323,7 +323,7 @@ pub(super) mod tests {
 
     /// Evaluates the ready pod that [`HistoryBuilder::healthy`] has on master1. Its kubelet last changed its
     /// status at `updated`.
-    pub(in crate::check) fn evaluate_pod(wanted: &str, updated: f64, story: &HistoryBuilder) -> Judgement {
+    pub(in crate::check) fn evaluate_pod(wanted: &str, updated: f64, story: &HistoryBuilder) -> Evaluation {
         let container =
             json!({ "restartCount": 0, "state": { "running": { "startedAt": wall(8.0) } } });
         let pod = serde_json::from_value(json!({
@@ -343,9 +343,9 @@ pub(super) mod tests {
 
     #[test]
     fn only_delete_is_true_without_matching_objects() {
-        let none = Judgement::fails("the API has no pods app=db in shop");
+        let none = Evaluation::fails("the API has no pods app=db in shop");
         for (wanted, expected) in [
-            ("delete", &Judgement::True),
+            ("delete", &Evaluation::True),
             ("create", &none),
             ("condition=Ready", &none),
         ] {
@@ -359,10 +359,10 @@ pub(super) mod tests {
             let story = HistoryBuilder::healthy().machine(11.0, "master1", state);
             for wanted in [RUNNING, "condition=Ready"] {
                 let result = evaluate_pod(wanted, 8.0, &story);
-                assert!(matches!(result, Judgement::False(_)), "{wanted}");
+                assert!(matches!(result, Evaluation::False(_)), "{wanted}");
             }
             for wanted in ["create", "condition=Ready=False"] {
-                assert_eq!(evaluate_pod(wanted, 8.0, &story), Judgement::True);
+                assert_eq!(evaluate_pod(wanted, 8.0, &story), Evaluation::True);
             }
         }
     }
@@ -373,20 +373,20 @@ pub(super) mod tests {
         let confirmed = story.clone().leases(14.0).leases(24.0);
         for wanted in [RUNNING, "condition=Ready=False", NO_RESTARTS] {
             let is_unknown = |updated, story| {
-                matches!(evaluate_pod(wanted, updated, story), Judgement::Unknown(_))
+                matches!(evaluate_pod(wanted, updated, story), Evaluation::Unknown(_))
             };
             assert!(is_unknown(12.0, &story), "{wanted}");
             assert!(!is_unknown(13.0, &story), "{wanted}");
             assert!(!is_unknown(12.0, &confirmed), "{wanted}");
         }
-        assert_eq!(evaluate_pod("create", 8.0, &story), Judgement::True);
+        assert_eq!(evaluate_pod("create", 8.0, &story), Evaluation::True);
     }
 
     #[test]
     fn a_pod_status_is_unknown_while_its_node_is_not_ready() {
         let story = HistoryBuilder::healthy().node(11.0, "master1", Ready::Unknown);
         let result = evaluate_pod(NO_RESTARTS, 8.0, &story);
-        assert!(matches!(result, Judgement::Unknown(_)), "{result:?}");
+        assert!(matches!(result, Evaluation::Unknown(_)), "{result:?}");
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorate_model::history::{History, LastSeen, Request, between};
-use quorate_model::{App, Doubt, Moment, Obstacle};
+use quorate_model::{App, Unknown, Moment, Obstacle};
 
 /// For how long `hold` and `always` go on without evidence. After a fault, a kubelet may take 21 s
 /// to confirm its pods.
@@ -23,9 +23,9 @@ pub(super) fn latest<'a, T>(
     lifetime: Duration,
     history: &History,
     since: Moment,
-) -> Result<&'a LastSeen<T>, Doubt> {
+) -> Result<&'a LastSeen<T>, Unknown> {
     match seen.filter(|seen| seen.at >= since) {
-        None => Err(Doubt::new(
+        None => Err(Unknown::new(
             Obstacle::TooEarly,
             format!("{what} has not been checked since the step began"),
         )),
@@ -34,7 +34,7 @@ pub(super) fn latest<'a, T>(
                 "{what} has not been checked since {}",
                 history.clock.show(seen.at)
             );
-            Err(Doubt::new(Obstacle::Quorate, reason).since(seen.last_evidence))
+            Err(Unknown::new(Obstacle::Quorate, reason).since(seen.last_evidence))
         }
         Some(seen) => Ok(seen),
     }
@@ -66,7 +66,7 @@ pub(super) fn requests<'a>(
         &'a Request,
         impl DoubleEndedIterator<Item = &'a Request> + Clone + use<'a>,
     ),
-    Doubt,
+    Unknown,
 > {
     let last = last_request(what, all, ANSWER, history, since)?;
     Ok((last, between(all, since, Moment::NEVER)))
@@ -79,9 +79,9 @@ pub(super) fn last_request<'a>(
     lifetime: Duration,
     history: &History,
     since: Moment,
-) -> Result<&'a Request, Doubt> {
+) -> Result<&'a Request, Unknown> {
     match between(all, since, Moment::NEVER).next_back() {
-        None => Err(Doubt::new(
+        None => Err(Unknown::new(
             Obstacle::TooEarly,
             format!("no {what} has finished since the step began"),
         )),
@@ -90,7 +90,7 @@ pub(super) fn last_request<'a>(
                 "no {what} has finished since {}",
                 history.clock.show(last.done)
             );
-            Err(Doubt::new(Obstacle::Quorate, reason).since(last.done))
+            Err(Unknown::new(Obstacle::Quorate, reason).since(last.done))
         }
         Some(last) => Ok(last),
     }
@@ -98,7 +98,7 @@ pub(super) fn last_request<'a>(
 
 /// Fails unless the watch of `of` has listed all objects since `since`, and still follows their
 /// changes.
-pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), Doubt> {
+pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), Unknown> {
     let listing = history.listed.get(of).cloned().unwrap_or_default();
     let why = listing
         .error
@@ -114,7 +114,7 @@ pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), 
         } else {
             Obstacle::TooEarly
         };
-        return Err(Doubt::new(
+        return Err(Unknown::new(
             obstacle,
             format!("the API has not listed {of} since the step began: {why}"),
         ));
@@ -129,7 +129,7 @@ pub(super) fn watched(of: &str, history: &History, since: Moment) -> Result<(), 
     } else {
         Obstacle::Quorate
     };
-    Err(Doubt::new(
+    Err(Unknown::new(
         obstacle,
         format!(
             "the API has not reported {of} since {}: {why}",

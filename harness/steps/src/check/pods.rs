@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_model::event::Pod;
 use quorate_model::history::kubelet::KubeletSilence;
 use quorate_model::history::{History, Liveness, kubelet};
-use quorate_model::{Cluster, Judgement, Subject, Symptom, SymptomKind};
+use quorate_model::{Cluster, Evaluation, Subject, Symptom, SymptomKind};
 
 /// Judges pods that should run on some machines. `missing` is what is wrong besides.
 pub(super) fn run_on(
@@ -14,11 +14,11 @@ pub(super) fn run_on(
     missing: Vec<String>,
     cluster: &Cluster,
     history: &History,
-) -> Judgement {
+) -> Evaluation {
     let mut silent: BTreeMap<&str, (KubeletSilence, Vec<&str>)> = BTreeMap::new();
-    let mut wrong = Vec::from_iter(missing.into_iter().map(Judgement::fails));
+    let mut wrong = Vec::from_iter(missing.into_iter().map(Evaluation::fails));
     for (name, pod) in pods {
-        let mut add = |reason: String| wrong.push(Judgement::fails(reason).with(symptom_of(pod)));
+        let mut add = |reason: String| wrong.push(Evaluation::fails(reason).with(symptom_of(pod)));
         let Some(machine) = pod.node.as_deref() else {
             add(format!("{name} is not scheduled to a node"));
             continue;
@@ -45,11 +45,11 @@ pub(super) fn run_on(
             "nobody has heard from {pods} on {machine} since {since}, but the API still reports {them} as running"
         );
         match history.liveness(machine, None) {
-            Liveness::Dead | Liveness::Frozen => Judgement::fails(reason).with(SymptomKind::LossUnnoticed).with(Subject::machine(machine)),
-            Liveness::Running | Liveness::Unconfirmed => unconfirmed.judgement(reason),
+            Liveness::Dead | Liveness::Frozen => Evaluation::fails(reason).with(SymptomKind::LossUnnoticed).with(Subject::machine(machine)),
+            Liveness::Running | Liveness::Unconfirmed => unconfirmed.evaluation(reason),
         }
     });
-    Judgement::all(wrong.into_iter().chain(silent))
+    Evaluation::all(wrong.into_iter().chain(silent))
 }
 
 /// The subjects of a problem with this pod: the pod and its machine.

@@ -5,7 +5,7 @@ use futures::future::join_all;
 use quorate_model::event::names::PODS;
 use quorate_model::history::{History, Liveness};
 use quorate_model::{
-    Cluster, Destination, Doubt, Judgement, MachineName, Moment, NetworkPlugin, Obstacle,
+    Cluster, Destination, Unknown, Evaluation, MachineName, Moment, NetworkPlugin, Obstacle,
     Placement, Subject, SymptomKind,
 };
 use quorate_observers::Relay;
@@ -120,14 +120,14 @@ impl Definition for PodsConnected {
         }
     }
 
-    fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
-        attempts::judge(&self.spec(), history, since)
+    fn evaluate(&self, _: &Cluster, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+        attempts::evaluate(&self.spec(), history, since)
     }
 
     async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let pods = match self.pods(context.cluster, &context.history) {
             Ok(pods) => pods,
-            Err(judgement) => return (judgement, json!({ "machines": [] })),
+            Err(evaluation) => return (evaluation, json!({ "machines": [] })),
         };
         let each = join_all(
             pods.iter()
@@ -146,13 +146,13 @@ impl PodsConnected {
         &self,
         cluster: &Cluster,
         history: &History,
-    ) -> Result<Vec<PodAddress>, Judgement> {
+    ) -> Result<Vec<PodAddress>, Evaluation> {
         if history
             .listed
             .get(PODS)
             .is_none_or(|listing| listing.at.is_none())
         {
-            return Err(Judgement::unknown(
+            return Err(Evaluation::unknown(
                 Obstacle::TooEarly,
                 "the API has not listed the pods yet",
             ));
@@ -175,7 +175,7 @@ impl PodsConnected {
                 continue;
             }
             let Some(address) = pod.address.clone() else {
-                return Err(Judgement::fails(format!(
+                return Err(Evaluation::fails(format!(
                     "the pod on {machine} has no address yet"
                 )));
             };
@@ -187,7 +187,7 @@ impl PodsConnected {
         }
         if pods.iter().all(|pod| pod.machine == pods[0].machine) {
             let reason = format!("{} does not have running pods on two machines", self.of);
-            return Err(Judgement::unknown(Obstacle::Cluster, reason));
+            return Err(Evaluation::unknown(Obstacle::Cluster, reason));
         }
         Ok(pods)
     }
@@ -205,22 +205,22 @@ async fn reach_from(
     let each = others.map(async |to| Attempt {
         machines: vec![from.machine.to_string(), to.machine.to_string()],
         pods: vec![from.name.clone(), to.name.clone()],
-        judgement: match request(&relay, &to.address, port).await {
-            Ok(None) => Judgement::True,
-            Ok(Some(error)) => Judgement::fails(format!(
+        evaluation: match request(&relay, &to.address, port).await {
+            Ok(None) => Evaluation::True,
+            Ok(Some(error)) => Evaluation::fails(format!(
                 "the pod on {} does not reach the pod on {} ({}): {error}",
                 from.machine, to.machine, to.address
             ))
             .with(Subject::machine(&from.machine))
             .with(Subject::machine(&to.machine)),
-            Err(doubt) => doubt.into(),
+            Err(unknown) => unknown.into(),
         },
     });
     join_all(each).await
 }
 
 /// Sends an HTTP request from one pod to another, and returns its error if it fails.
-pub async fn request(from: &Relay, address: &str, port: u16) -> Result<Option<NoAnswer>, Doubt> {
+pub async fn request(from: &Relay, address: &str, port: u16) -> Result<Option<NoAnswer>, Unknown> {
     let to = Destination::Http(format!("http://{address}:{port}/"));
     Ok(failures(from, to, 1, ANSWER_TIMEOUT).await?.pop())
 }
@@ -259,7 +259,7 @@ mod tests {
             .pods(&cluster(), &story.0)
         };
         let wrong = |story| match pods(story) {
-            Err(Judgement::False(mismatch)) => mismatch.reason,
+            Err(Evaluation::False(mismatch)) => mismatch.reason,
             other => panic!("{other:?}"),
         };
         let addressed = |mut story: HistoryBuilder| {
@@ -270,7 +270,7 @@ mod tests {
                 .for_each(|pod| pod.address = Some("10.244.0.5".into()));
             story
         };
-        assert!(matches!(pods(HistoryBuilder::default()), Err(Judgement::Unknown(_))));
+        assert!(matches!(pods(HistoryBuilder::default()), Err(Evaluation::Unknown(_))));
         assert_eq!(
             wrong(HistoryBuilder::healthy()),
             "the pod on master1 has no address yet"
@@ -301,14 +301,14 @@ mod tests {
         let two_off = addressed(HistoryBuilder::healthy())
             .machine(11.0, "master2", State::Stopped)
             .machine(11.0, "master3", State::Stopped);
-        assert!(matches!(pods(two_off), Err(Judgement::Unknown(_))));
+        assert!(matches!(pods(two_off), Err(Evaluation::Unknown(_))));
         let alone = addressed(HistoryBuilder::default().listed(10.0).pod(
             10.0,
             "sh-cgi-a",
             Some("master1"),
             8.0,
         ));
-        let untested = Judgement::unknown(
+        let untested = Evaluation::unknown(
             Obstacle::Cluster,
             "sh-cgi does not have running pods on two machines",
         );

@@ -4,7 +4,7 @@
 use quorate_model::event::Pod;
 use quorate_model::event::names::{LEASES, NODES, PODS};
 use quorate_model::history::History;
-use quorate_model::{Cluster, Doubt, Judgement, Moment, Replicated, SymptomKind, Target};
+use quorate_model::{Cluster, Unknown, Evaluation, Moment, Replicated, SymptomKind, Target};
 use quorate_syntax::table::{Field, number_schema};
 use quorate_syntax::{Node, Problems, name, target};
 use serde_json::json;
@@ -118,7 +118,7 @@ impl Definition for Replicas {
 
     /// Terminating pods do not count: a machine that is off cannot confirm that they are gone. Nor
     /// do pods that have ended.
-    fn judge(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Judgement, Doubt> {
+    fn evaluate(&self, cluster: &Cluster, history: &History, _: Moment) -> Result<Evaluation, Unknown> {
         let Self {
             kind,
             name,
@@ -140,13 +140,13 @@ impl Definition for Replicas {
         };
         let is_ready = |pod| pods::run_on(&nodes, &[pod], Vec::new(), cluster, history);
         let mut ready = mine.clone();
-        ready.retain(|pod| !matches!(is_ready(*pod), Judgement::False(_)));
+        ready.retain(|pod| !matches!(is_ready(*pod), Evaluation::False(_)));
         let certain = ready
             .iter()
-            .filter(|pod| is_ready(**pod) == Judgement::True)
+            .filter(|pod| is_ready(**pod) == Evaluation::True)
             .count();
         if *is_minimum && certain >= *pods {
-            return Ok(Judgement::True);
+            return Ok(Evaluation::True);
         }
         if (certain..=ready.len()).contains(pods) {
             return Ok(pods::run_on(

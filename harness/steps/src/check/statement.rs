@@ -6,12 +6,12 @@ use std::ops::Not;
 use std::sync::Arc;
 
 use quorate_model::history::History;
-use quorate_model::{Cluster, Judgement, Moment, Obstacle, Subject, Symptom, SymptomKind};
+use quorate_model::{Cluster, Evaluation, Moment, Obstacle, Subject, Symptom, SymptomKind};
 
 use super::definition::{CheckSpec, Definition, TestContext, TestOutcome, targeted};
 use super::observations;
 
-/// A statement about the cluster. It is true or false, or nobody could look: see [`Judgement`].
+/// A statement about the cluster. It is true or false, or nobody could look: see [`Evaluation`].
 #[derive(Debug, Clone)]
 pub struct Check {
     definition: Arc<dyn Definition>,
@@ -112,25 +112,25 @@ impl fmt::Display for Check {
 }
 
 /// Judges a check. Only what was seen since `since` counts as current.
-pub fn judge(check: &Check, cluster: &Cluster, history: &History, since: Moment) -> Judgement {
+pub fn evaluate(check: &Check, cluster: &Cluster, history: &History, since: Moment) -> Evaluation {
     let spec = check.spec();
-    if let Err(doubt) = spec
+    if let Err(unknown) = spec
         .watches
         .iter()
         .try_for_each(|of| observations::watched(of, history, since))
     {
-        return doubt.into();
+        return unknown.into();
     }
     if check.awaits_selection(cluster, history) {
-        return Judgement::unknown(Obstacle::Quorate, "no machine has been chosen");
+        return Evaluation::unknown(Obstacle::Quorate, "no machine has been chosen");
     }
-    let judged = check
+    let evaluated = check
         .definition
-        .judge(cluster, history, since)
-        .unwrap_or_else(Judgement::Unknown);
+        .evaluate(cluster, history, since)
+        .unwrap_or_else(Evaluation::Unknown);
     if check.is_negated {
-        judged.negated(|| spec.description)
+        evaluated.negated(|| spec.description)
     } else {
-        judged
+        evaluated
     }
 }

@@ -7,18 +7,18 @@ use quorate_builder::topology::LoadOptions;
 use quorate_engine::scenario::load_topology;
 use quorate_model::event::{EventKind, Pod, Ready, names};
 use quorate_model::{
-    SelectorRule, Judgement, MachineName, Moment, Obstacle, Replicated, State, Target,
+    SelectorRule, Evaluation, MachineName, Moment, Obstacle, Replicated, State, Target,
 };
 
 use super::invariant::Traffic;
 use super::nodes::NodeState;
 use super::replicas::Replicas;
 use super::writes::WritesAre;
-use super::{ApiIs, EtcdIs, LeaseMoved, NodesAre, judge};
+use super::{ApiIs, EtcdIs, LeaseMoved, NodesAre, evaluate};
 use crate::check::{Check, Invariant, VirtualIpHeld};
 use crate::fault::testing::action;
 
-mod doubts;
+mod unknowns;
 mod thresholds;
 mod liveness;
 mod observed;
@@ -142,14 +142,14 @@ fn a_fault_that_leaves_kubelet_running_violates_no_invariant_before_the_next_lea
         "it is not known yet whether master1 is Ready"
     );
     assert_eq!(
-        judge(
+        evaluate(
             &!all_ready(),
             &cluster(),
             &blocked.0,
             Moment::from_secs(20.5)
         ),
         {
-            judge(
+            evaluate(
                 &all_ready(),
                 &cluster(),
                 &blocked.0,
@@ -441,8 +441,8 @@ fn an_outage_is_a_violation_as_soon_as_it_reaches_the_limit() {
 fn the_negation_of_an_unknown_check_is_unknown() {
     let contrary = |check: Check| !check;
     let story = HistoryBuilder::healthy();
-    let judged = |check, since| {
-        judge(
+    let evaluated = |check, since| {
+        evaluate(
             &contrary(check),
             &cluster(),
             &story.0,
@@ -450,20 +450,20 @@ fn the_negation_of_an_unknown_check_is_unknown() {
         )
     };
     assert!(
-        matches!(judged(all_ready(), 10.0), Judgement::False(mismatch) if mismatch.reason.contains("all nodes Ready"))
+        matches!(evaluated(all_ready(), 10.0), Evaluation::False(mismatch) if mismatch.reason.contains("all nodes Ready"))
     );
-    assert!(matches!(judged(all_ready(), 10.5), Judgement::Unknown(_)));
+    assert!(matches!(evaluated(all_ready(), 10.5), Evaluation::Unknown(_)));
     assert!(matches!(
-        judged(Check::new(EtcdIs::Healthy { members: 3 }), 10.5),
-        Judgement::Unknown(_)
+        evaluated(Check::new(EtcdIs::Healthy { members: 3 }), 10.5),
+        Evaluation::Unknown(_)
     ));
     assert!(matches!(
-        judged(Check::new(ApiIs::Reachable), 0.0),
-        Judgement::Unknown(_)
+        evaluated(Check::new(ApiIs::Reachable), 0.0),
+        Evaluation::Unknown(_)
     ));
     assert_eq!(
-        judged(Check::new(EtcdIs::Healthy { members: 2 }), 10.0),
-        Judgement::True
+        evaluated(Check::new(EtcdIs::Healthy { members: 2 }), 10.0),
+        Evaluation::True
     );
 }
 
@@ -566,8 +566,8 @@ fn exactly_one_running_machine_must_have_the_virtual_ip() {
         &LoadOptions::default(),
     )
     .unwrap();
-    let judged = |story: HistoryBuilder| {
-        judge(
+    let evaluated = |story: HistoryBuilder| {
+        evaluate(
             &Check::new(VirtualIpHeld),
             &cluster,
             &story.0,
@@ -584,24 +584,24 @@ fn exactly_one_running_machine_must_have_the_virtual_ip() {
         )
     };
     let one = |held| said(HistoryBuilder::default(), "balancer1", held);
-    assert_eq!(judged(said(one(true), "balancer2", false)), Judgement::True);
+    assert_eq!(evaluated(said(one(true), "balancer2", false)), Evaluation::True);
     assert_eq!(
-        judged(one(true).machine(12.0, "balancer2", State::Stopped)),
-        Judgement::True
+        evaluated(one(true).machine(12.0, "balancer2", State::Stopped)),
+        Evaluation::True
     );
     let silent = "the virtual address on balancer2 has not been checked since the step began";
     assert_eq!(
-        judged(one(true)),
-        Judgement::unknown(Obstacle::TooEarly, silent)
+        evaluated(one(true)),
+        Evaluation::unknown(Obstacle::TooEarly, silent)
     );
     let both = "balancer1 and balancer2 have the virtual address at the same time";
     assert_eq!(
-        judged(said(one(true), "balancer2", true)),
-        Judgement::fails(both)
+        evaluated(said(one(true), "balancer2", true)),
+        Evaluation::fails(both)
     );
     assert_eq!(
-        judged(said(one(false), "balancer2", false)),
-        Judgement::fails("no machine has the virtual address")
+        evaluated(said(one(false), "balancer2", false)),
+        Evaluation::fails("no machine has the virtual address")
     );
 }
 
@@ -850,7 +850,7 @@ fn in_a_recorded_run_pods_count_only_while_all_kubelets_report() {
             story.listed(event.at.since_start())
         };
         story.0.apply(&event);
-        let holds = judge(&PODS(), &cluster, &story.0, Moment::START) == Judgement::True;
+        let holds = evaluate(&PODS(), &cluster, &story.0, Moment::START) == Evaluation::True;
         // At first, they do not count.
         if holds == (turns.len() % 2 == 0) {
             turns.push(event.at.since_start().round());

@@ -1,7 +1,7 @@
 //! Whether exactly one machine has the virtual address of the API.
 
 use quorate_model::history::History;
-use quorate_model::{Cluster, Doubt, Judgement, Moment, SymptomKind};
+use quorate_model::{Cluster, Unknown, Evaluation, Moment, SymptomKind};
 use quorate_syntax::table::{Field, Keywords};
 use serde_json::json;
 
@@ -48,14 +48,14 @@ impl Definition for VirtualIpHeld {
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         cluster: &Cluster,
         history: &History,
         since: Moment,
-    ) -> Result<Judgement, Doubt> {
+    ) -> Result<Evaluation, Unknown> {
         let mut holders = Vec::new();
-        let mut doubts = Vec::new();
+        let mut unknowns = Vec::new();
         let names = cluster
             .address_candidates()
             .map(|machine| machine.name.as_str());
@@ -70,18 +70,18 @@ impl Definition for VirtualIpHeld {
             ) {
                 Ok(held) if **held => holders.push(name),
                 Ok(_) => {}
-                Err(doubt) => doubts.push(doubt),
+                Err(unknown) => unknowns.push(unknown),
             }
         }
         if holders.len() > 1 {
-            return Ok(Judgement::fails(format!(
+            return Ok(Evaluation::fails(format!(
                 "{} have the virtual address at the same time",
                 holders.join(" and ")
             )));
         }
-        match doubts.into_iter().reduce(Doubt::and) {
-            Some(doubt) => Err(doubt),
-            None => Ok(Judgement::unless(
+        match unknowns.into_iter().reduce(Unknown::and) {
+            Some(unknown) => Err(unknown),
+            None => Ok(Evaluation::unless(
                 holders
                     .is_empty()
                     .then(|| "no machine has the virtual address".to_owned()),

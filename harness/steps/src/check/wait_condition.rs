@@ -4,7 +4,7 @@ use std::fmt;
 
 use jsonpath_rust::JsonPath;
 use jsonpath_rust::parser::parse_json_path;
-use quorate_model::{Judgement, Obstacle};
+use quorate_model::{Evaluation, Obstacle};
 use serde_json::Value as Json;
 
 /// The parser of paths is recursive, so their depth is limited.
@@ -99,11 +99,11 @@ impl WaitCondition {
     }
 
     /// Judges an object that exists. The values of a secret one stay out of the reason.
-    pub(super) fn judge(&self, name: &str, object: &Json, is_secret: bool) -> Judgement {
+    pub(super) fn evaluate(&self, name: &str, object: &Json, is_secret: bool) -> Evaluation {
         let observed = &object["status"]["observedGeneration"];
         let (observed, problem) = match self {
-            Self::Create => return Judgement::True,
-            Self::Delete => return Judgement::fails(format!("{name} {}", remains(object))),
+            Self::Create => return Evaluation::True,
+            Self::Delete => return Evaluation::fails(format!("{name} {}", remains(object))),
             Self::Condition { name, status } => {
                 let mut all = object["status"]["conditions"]
                     .as_array()
@@ -126,13 +126,13 @@ impl WaitCondition {
         // Some controllers write it as a string.
         let observed = text(observed).parse::<i64>().ok();
         match (observed, object["metadata"]["generation"].as_i64()) {
-            (Some(observed), Some(latest)) if observed < latest => Judgement::unknown(
+            (Some(observed), Some(latest)) if observed < latest => Evaluation::unknown(
                 Obstacle::Cluster,
                 format!(
                     "the status of {name} is out of date: its controller has seen generation {observed}, not {latest}"
                 ),
             ),
-            _ => Judgement::unless(problem.map(|problem| format!("{name} {problem}"))),
+            _ => Evaluation::unless(problem.map(|problem| format!("{name} {problem}"))),
         }
     }
 }
@@ -232,7 +232,7 @@ mod tests {
 
     use super::*;
 
-    fn judged(wanted: &str, generation: u32) -> Judgement {
+    fn evaluated(wanted: &str, generation: u32) -> Evaluation {
         let object = json!({
             "metadata": { "generation": generation, "labels": { "cnpg.io/instance-role": "primary" } },
             "spec": { "instances": 2 },
@@ -247,7 +247,7 @@ mod tests {
         });
         WaitCondition::parse(wanted)
             .unwrap()
-            .judge("db", &object, false)
+            .evaluate("db", &object, false)
     }
 
     #[test]
@@ -283,8 +283,8 @@ mod tests {
                 Some("db has .status.conditions[*].status=False"),
             ),
         ] {
-            let expected = Judgement::unless(problem.map(str::to_owned));
-            assert_eq!(judged(wanted, 1), expected, "{wanted}");
+            let expected = Evaluation::unless(problem.map(str::to_owned));
+            assert_eq!(evaluated(wanted, 1), expected, "{wanted}");
         }
     }
 
@@ -293,8 +293,8 @@ mod tests {
         let status = json!({ "observedGeneration": "1", "phase": "Healthy" });
         let object = json!({ "metadata": { "generation": 2 }, "status": status });
         let wanted = WaitCondition::parse("jsonpath={.status.phase}").unwrap();
-        let judgement = wanted.judge("web", &object, false);
-        assert!(matches!(judgement, Judgement::Unknown(_)), "{judgement:?}");
+        let evaluation = wanted.evaluate("web", &object, false);
+        assert!(matches!(evaluation, Evaluation::Unknown(_)), "{evaluation:?}");
     }
 
     #[test]
@@ -307,9 +307,9 @@ mod tests {
             ("condition=Archiving", true),
             ("jsonpath={.spec.instances}=2", true),
         ] {
-            let judgement = judged(wanted, 2);
+            let evaluation = evaluated(wanted, 2);
             assert_eq!(
-                !matches!(judgement, Judgement::Unknown(_)),
+                !matches!(evaluation, Evaluation::Unknown(_)),
                 is_known,
                 "{wanted}"
             );
@@ -320,8 +320,8 @@ mod tests {
     fn the_value_of_a_secret_is_not_shown() {
         let wanted = WaitCondition::parse("jsonpath={.data.key}=a").unwrap();
         assert_eq!(
-            wanted.judge("tls", &json!({ "data": { "key": "b" } }), true),
-            Judgement::fails("tls has another value in .data.key")
+            wanted.evaluate("tls", &json!({ "data": { "key": "b" } }), true),
+            Evaluation::fails("tls has another value in .data.key")
         );
     }
 

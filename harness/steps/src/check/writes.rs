@@ -8,7 +8,7 @@ use quorate_model::event::WritesAudit;
 use quorate_model::history::{History, Request, between};
 use quorate_model::text::{time, whole_seconds};
 use quorate_model::{
-    App, Cluster, Doubt, Judgement, Moment, Obstacle, Subject, SymptomKind, Target,
+    App, Cluster, Unknown, Evaluation, Moment, Obstacle, Subject, SymptomKind, Target,
 };
 use quorate_syntax::Problems;
 use quorate_syntax::table::{Field, Keywords};
@@ -121,14 +121,14 @@ impl Definition for WritesAre {
         }
     }
 
-    fn judge(&self, _: &Cluster, history: &History, since: Moment) -> Result<Judgement, Doubt> {
-        let judge: Judge = match self {
+    fn evaluate(&self, _: &Cluster, history: &History, since: Moment) -> Result<Evaluation, Unknown> {
+        let evaluate: Evaluator = match self {
             Self::Acknowledged => acknowledged,
             Self::Stopped => stopped,
             Self::Present => return latest_test(&self.spec(), history, since),
         };
         let (last, _) = observations::requests(WRITE, &history.writes, history, since)?;
-        Ok(judge(WRITE, &history.writes, last, since))
+        Ok(evaluate(WRITE, &history.writes, last, since))
     }
 
     async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
@@ -137,7 +137,7 @@ impl Definition for WritesAre {
                 .observers
                 .audit()
                 .await
-                .map_or_else(Judgement::Unknown, |audit| present(&audit)),
+                .map_or_else(Evaluation::Unknown, |audit| present(&audit)),
             Json::Null,
         )
     }
@@ -188,13 +188,13 @@ impl Definition for WritesTo {
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         cluster: &Cluster,
         history: &History,
         since: Moment,
-    ) -> Result<Judgement, Doubt> {
-        let judge: Judge = match self.state {
+    ) -> Result<Evaluation, Unknown> {
+        let evaluate: Evaluator = match self.state {
             WritesAre::Acknowledged => acknowledged,
             WritesAre::Stopped => stopped,
             WritesAre::Present => return latest_test(&self.spec(), history, since),
@@ -209,28 +209,28 @@ impl Definition for WritesTo {
             let all = history.app(client);
             let from = observations::running_since(client, history, since)?;
             let last = self.state.last_write(&what, all, history, from);
-            Some(last.map_or_else(Judgement::Unknown, |last| judge(&what, all, last, since)))
+            Some(last.map_or_else(Evaluation::Unknown, |last| evaluate(&what, all, last, since)))
         });
-        let each: Vec<Judgement> = each.collect();
+        let each: Vec<Evaluation> = each.collect();
         if each.is_empty() {
             let reason = format!("none of these nodes runs a client of {}", self.of);
-            return Err(Doubt::new(Obstacle::Quorate, reason));
+            return Err(Unknown::new(Obstacle::Quorate, reason));
         }
-        Ok(Judgement::all(each))
+        Ok(Evaluation::all(each))
     }
 
     async fn test(&self, context: &TestContext<'_>) -> TestOutcome {
         let history = &context.history;
-        let judgement = match context.applications.iter().find(|it| it.name == self.of) {
+        let evaluation = match context.applications.iter().find(|it| it.name == self.of) {
             Some(application) => {
                 let audit = application
                     .audit(|node| history.cut_off(node.as_str(), context.cluster).is_ongoing());
                 let audit = audit.await;
-                audit.map_or_else(Judgement::Unknown, |audit| present(&audit))
+                audit.map_or_else(Evaluation::Unknown, |audit| present(&audit))
             }
-            None => Judgement::unknown(Obstacle::Quorate, "its clients have not started"),
+            None => Evaluation::unknown(Obstacle::Quorate, "its clients have not started"),
         };
-        (judgement, Json::Null)
+        (evaluation, Json::Null)
     }
 }
 
@@ -242,7 +242,7 @@ impl WritesAre {
         all: &'a [Request],
         history: &History,
         since: Moment,
-    ) -> Result<&'a Request, Doubt> {
+    ) -> Result<&'a Request, Unknown> {
         // A client sends no other write while an earlier one keeps it waiting, so that one counts.
         // But only a new write can show that writes are acknowledged now.
         let first = all.get(all.partition_point(|it| it.done < since));
@@ -260,28 +260,28 @@ impl WritesAre {
 }
 
 /// Whether an audit has found all acknowledged writes.
-fn present(audit: &WritesAudit) -> Judgement {
+fn present(audit: &WritesAudit) -> Evaluation {
     if audit.acknowledged == 0 {
-        return Judgement::unknown(
+        return Evaluation::unknown(
             Obstacle::TooEarly,
             format!("no write to {} has been acknowledged yet", audit.subject()),
         );
     }
-    Judgement::unless(wrong(audit))
+    Evaluation::unless(wrong(audit))
 }
 
 /// Judges the writes of one client since the step began: from what to call one of them, all that it
 /// has sent, the last of them, and the time at which the step began.
-type Judge = fn(&str, &[Request], &Request, Moment) -> Judgement;
+type Evaluator = fn(&str, &[Request], &Request, Moment) -> Evaluation;
 
 /// Whether the latest write was acknowledged.
-fn acknowledged(what: &str, _: &[Request], last: &Request, _: Moment) -> Judgement {
+fn acknowledged(what: &str, _: &[Request], last: &Request, _: Moment) -> Evaluation {
     let failure = || format!("the last {what} was not acknowledged: {}", last.why());
-    Judgement::unless((!last.ok).then(failure))
+    Evaluation::unless((!last.ok).then(failure))
 }
 
 /// Whether the latest writes since the step began have all failed, for long enough.
-fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Judgement {
+fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Evaluation {
     let mut writes = between(all, since, Moment::NEVER);
     // The answer to an earlier write may be on its way when the step begins, but not for long.
     let is_of_step = |it: &Request| it.sent >= since || it.done - since >= STOPPED;
@@ -289,23 +289,23 @@ fn stopped(what: &str, all: &[Request], last: &Request, since: Moment) -> Judgem
     if let Some(write) = ended.find(|it| it.ok && is_of_step(it)) {
         let first_failure = writes.find(|it| it.sent > write.sent);
         if first_failure.is_some_and(|it| last.done - it.sent.max(write.done) >= STOPPED) {
-            return Judgement::True;
+            return Evaluation::True;
         }
-        return Judgement::fails(format!(
+        return Evaluation::fails(format!(
             "a {what} was acknowledged {} into the step",
             time(write.done - since)
         ));
     }
     let tried = last.done - writes.next().unwrap_or(last).sent;
     if tried >= STOPPED {
-        return Judgement::True;
+        return Evaluation::True;
     }
     let reason = format!(
         "writes have been tried for only {} since the step began; it takes {} to tell",
         time(tried),
         whole_seconds(STOPPED)
     );
-    Judgement::unknown(Obstacle::TooEarly, reason)
+    Evaluation::unknown(Obstacle::TooEarly, reason)
 }
 
 /// What is wrong with the acknowledged writes, if anything.
@@ -351,7 +351,7 @@ mod tests {
             let last = WritesAre::Stopped
                 .last_write(WRITE, all, &history, since)
                 .unwrap();
-            assert_eq!(stopped(WRITE, all, last, since) == Judgement::True, !ok);
+            assert_eq!(stopped(WRITE, all, last, since) == Evaluation::True, !ok);
         }
     }
 
@@ -371,7 +371,7 @@ mod tests {
 
     #[test]
     fn writes_are_present_if_some_were_acknowledged_and_none_is_lost() {
-        let judged = |acknowledged, lost| {
+        let evaluated = |acknowledged, lost| {
             let server = "master1".to_owned();
             present(&WritesAudit {
                 server,
@@ -380,8 +380,8 @@ mod tests {
                 ..WritesAudit::default()
             })
         };
-        assert!(matches!(judged(0, 0), Judgement::Unknown(_)));
-        assert_eq!(judged(2, 0), Judgement::True);
-        assert!(matches!(judged(2, 1), Judgement::False(_)));
+        assert!(matches!(evaluated(0, 0), Evaluation::Unknown(_)));
+        assert_eq!(evaluated(2, 0), Evaluation::True);
+        assert!(matches!(evaluated(2, 1), Evaluation::False(_)));
     }
 }

@@ -6,7 +6,7 @@ use futures::future::select_ok;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
-use quorate_model::{Doubt, Obstacle, Role};
+use quorate_model::{Unknown, Obstacle, Role};
 use quorate_observers::probe::{NoAnswer, within};
 use tokio::time::Instant;
 
@@ -55,11 +55,11 @@ impl FaultTools<'_> {
     /// The same for a function of `locate` that lists pods.
     pub(super) async fn list_pods<T>(
         &self,
-        list: impl AsyncFn(&Client) -> Result<T, Doubt>,
+        list: impl AsyncFn(&Client) -> Result<T, Unknown>,
     ) -> Result<T> {
         let request = async |client| match list(&client).await {
-            Err(doubt) if doubt.obstacle == Obstacle::Cluster => {
-                Err(kube::Error::Service(doubt.reason.into()))
+            Err(unknown) if unknown.obstacle == Obstacle::Cluster => {
+                Err(kube::Error::Service(unknown.reason.into()))
             }
             answer => Ok(answer),
         };
@@ -67,7 +67,7 @@ impl FaultTools<'_> {
             .ask("list the pods", request)
             .await
             .map_err(FaultError::refused)?;
-        answer.map_err(|doubt| FaultError::Refused(doubt.reason))
+        answer.map_err(|unknown| FaultError::Refused(unknown.reason))
     }
 
     async fn unless_cancelled<T>(&self, work: impl Future<Output = T>) -> Result<T> {

@@ -32,7 +32,7 @@ pub(super) static KEY: Key = Key {
         See [Write a custom fault](../how-to/write-a-custom-fault.md). Custom faults with \
         different names can be active on the same machine.\n\n\
         `verify` must exit with 1 before `inject`, with 0 within 30 s after `inject`, with 0 \
-        before `revert`, and with 1 within 30 s after `revert`. Otherwise the run is `broken`. \
+        before `revert`, and with 1 within 30 s after `revert`. Otherwise the run is `error`. \
         Any other exit status, or a `kubectl` error about an unreachable API, means that the \
         state is unknown. Once `inject` has started, Quorate always runs `revert`, and repeats \
         it at the end of the run if the fault is still active.\n\n\

@@ -65,7 +65,7 @@ pub(super) static SLOW: Key = Key {
         "Limit how fast etcd can write to its disk",
         || SLOW.schema(),
     ),
-    doc: "If etcd's pod is replaced while the fault is active, the run is `broken`.",
+    doc: "If etcd's pod is replaced while the fault is active, the run is `error`.",
     what: "`slow-disk`",
     fields: &[
         key::ON,

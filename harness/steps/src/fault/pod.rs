@@ -51,7 +51,7 @@ pub(super) static DELETE: Key = Key {
     ),
     doc: "\
         Deletes the running pods as `kubectl delete` does. The run fails if a pod is still \
-        terminating after five minutes, or is `broken` if the pod's grace period is longer than \
+        terminating after five minutes, or is `error` if the pod's grace period is longer than \
         that. Static pods are refused, because they would keep running.\n\n\
         The step does not wait for replacements. Without `on`, it chooses machines as \
         [`node-of`](targets.md#targets) does, so `chosen` then refers to the nodes of the pods.",

@@ -16,7 +16,7 @@ pub(super) static KEY: Key = Key {
     ),
     doc: "\
         At least one of the machines must have a fault. If a fault has disappeared in the \
-        meantime, the run is `broken`. If one of your commands ends a fault, declare that with \
+        meantime, the run is `error`. If one of your commands ends a fault, declare that with \
         [`repairs`](#run).\n\n\
         Two choices, such as `first` and `second`, may share a node. In that case, `restore: \
         first` leaves the pod faults of `second` active. If `first` has only pod faults itself, \

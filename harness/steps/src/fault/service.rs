@@ -51,7 +51,7 @@ pub(super) static KILL_PROCESS: Key = Key {
     doc: "\
         Use it for a program that is not a service, such as your own agent. Processes are \
         matched by name, in containers too, so any other program with that name is also killed. \
-        The run is `broken` if no such process is running.",
+        The run is `error` if no such process is running.",
     what: "`kill-process`",
     fields: &[
         ON,

@@ -21,7 +21,7 @@ pub(super) static KEY: Key = Key::machines(
     many members that etcd loses its quorum.\n\n\
     etcd accepts a new member only if all others are running, so Quorate checks every member \
     before it deletes anything. If a member is unhealthy for a reason other than an active \
-    fault, the fault is refused and the run is `broken`. If another fault has taken a member \
+    fault, the fault is refused and the run is `error`. If another fault has taken a member \
     down, revert that fault first.",
     |_| Some(spec()),
 );

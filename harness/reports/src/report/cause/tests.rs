@@ -70,14 +70,14 @@ fn failed_with(faults: &[(f64, FaultAction, &str)], crash: Crash, symptom: Sympt
 }
 
 /// The workload does not start.
-fn broken(mut log: LogBuilder) -> Failure {
+fn run_error(mut log: LogBuilder) -> Failure {
     let message = Some("shop-5d8f-x2x on master2 is Pending and not ready");
     log.work(&Work {
-        verdict: Verdict::Broken,
+        verdict: Verdict::Error,
         message,
         ..work(Phase::BringUp, "check the workload", 60.0, 100.0)
     });
-    log.end_with(110.0, Verdict::Broken, "", Some(pods_missing("shop")));
+    log.end_with(110.0, Verdict::Error, "", Some(pods_missing("shop")));
     Summary::of(&log.finish()).failure.unwrap()
 }
 
@@ -86,7 +86,7 @@ fn cause(failure: &Failure) -> Option<&str> {
     failure
         .after
         .as_ref()
-        .or(failure.diagnosis.findings.first().map(|it| &it.because))?
+        .or(failure.diagnosis.findings.first().map(|it| &it.cause))?
         .split(" (")
         .next()
 }
@@ -241,7 +241,7 @@ fn a_workload_that_crashes_before_the_first_step_is_the_cause() {
     for (name, expected) in [("shop", Some("master2: shop panics")), ("other", None)] {
         let mut log = log(&[]);
         log.add(101.0, EventKind::Crash(pod_crash(name)));
-        assert_eq!(cause(&broken(log)), expected);
+        assert_eq!(cause(&run_error(log)), expected);
     }
 }
 
@@ -271,7 +271,7 @@ fn the_events_of_a_pending_pod_are_shown_however_old_they_are() {
     };
     let shop = "Pod shop-5d8f-x2x: Failed: failed";
     let db = "Pod db-5d8f-x2x: NoNode: nonode";
-    assert_eq!(broken(log()).warnings, [shop]);
+    assert_eq!(run_error(log()).warnings, [shop]);
     assert_eq!(failed(log(), pods_missing("db")).warnings, [db, shop]);
 }
 

@@ -25,8 +25,8 @@ fn every_verdict_is_at_the_top_with_its_reason() {
             "etcd healthy with 3 members within 20s (step 5, line 11)",
         ),
         (
-            testing::broken(),
-            "BROKEN",
+            testing::run_error(),
+            "ERROR",
             "master1 is stopped, but not by this scenario",
         ),
         (
@@ -59,7 +59,7 @@ fn each_result_is_next_to_its_line() {
     };
     for (line, result) in [
         ("5", "violated"),
-        ("6", "not judged"),
+        ("6", "inconclusive"),
         ("8", "passed"),
         ("10", "failed"),
         ("11", "not reached"),

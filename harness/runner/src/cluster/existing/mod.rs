@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use lock::Lock;
-use quorate_engine::failure::{Result, broken, end, stopped, within};
+use quorate_engine::failure::{Result, run_error, end, stopped, within};
 use quorate_engine::scenario::Scenario;
 use quorate_model::event::Phase;
 use quorate_model::problem::{Error, Problem};
@@ -56,7 +56,7 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
         ended.and(reverted).and(finished)
     };
     Ok(Outcome {
-        result: lock.keep_during(work.boxed_local()).await.map_err(broken)?,
+        result: lock.keep_during(work.boxed_local()).await.map_err(run_error)?,
         is_intact: false,
     })
 }
@@ -65,8 +65,8 @@ pub(super) async fn run(context: &mut Context, attachment: &Attachment) -> Resul
 async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(Fleet, Lock)> {
     let directory = &context.own.directory;
     let attached =
-        ExistingMachines::new(attachment, context.scenario.cluster.network).map_err(broken)?;
-    directory.create_sockets().map_err(broken)?;
+        ExistingMachines::new(attachment, context.scenario.cluster.network).map_err(run_error)?;
+    directory.create_sockets().map_err(run_error)?;
     let fleet = Fleet::new(
         attached,
         &context.scenario.cluster,
@@ -80,7 +80,7 @@ async fn check_and_lock(context: &Context, attachment: &Attachment) -> Result<(F
             .await
             .look()
             .await
-            .map_err(broken)?;
+            .map_err(run_error)?;
         require_support(&context.scenario, None, &context.recorder, &context.cancel).await?;
         require_running(&fleet, &context.cancel).await?;
         take_lock(directory, &fleet, attachment, &context.cancel).await
@@ -99,7 +99,7 @@ async fn require_running(fleet: &Fleet, cancel: &CancellationToken) -> Result<()
         let state = report.map_err(|error| stopped(&error, cancel))?.state;
         if state != State::Running {
             let fix = "start it, or remove it from the cluster file";
-            return Err(broken(Problem::new(format!("{name} is {state}"), fix)));
+            return Err(run_error(Problem::new(format!("{name} is {state}"), fix)));
         }
     }
     Ok(())
@@ -120,15 +120,15 @@ async fn take_lock(
     let copy = directory.cluster_file();
     std::fs::write(&copy, &attachment.text)
         .and_then(|()| File::open(&copy)?.sync_all())
-        .map_err(broken)?;
+        .map_err(run_error)?;
     let created = vagrant::created(&attachment.vagrant).into_values();
     directory
         .enter(&Entry::Locked {
             vagrant_ids: created.map(|(_, id)| id).collect(),
             file: attachment.file.clone(),
         })
-        .map_err(broken)?;
-    lock.take().await.map_err(broken)?;
+        .map_err(run_error)?;
+    lock.take().await.map_err(run_error)?;
     Ok(lock)
 }
 
@@ -151,21 +151,21 @@ async fn connect(testbed: &Testbed, attachment: &Attachment) -> Result<()> {
         }
         credentials(&testbed.fleet, &testbed.access, cluster, attachment)
             .await
-            .map_err(broken)?;
-        let client = testbed.access.through_balancer().await.map_err(broken)?;
+            .map_err(run_error)?;
+        let client = testbed.access.through_balancer().await.map_err(run_error)?;
         // A killed run may have left its objects.
         clear_until_done(client, ClearScope::Namespace, |error| {
             span.progress(error);
         })
         .await
-        .map_err(broken)?;
+        .map_err(run_error)?;
         // From here on, there can be something to remove from the cluster.
         testbed
             .directory
             .enter(&Entry::Existing {
                 file: attachment.file.clone(),
             })
-            .map_err(broken)
+            .map_err(run_error)
     };
     end(&span, within(LIMIT, &span, &testbed.cancel, work).await)
 }

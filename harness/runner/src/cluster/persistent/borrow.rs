@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-use quorate_engine::failure::{Failure, Result, broken, end};
+use quorate_engine::failure::{Failure, Result, run_error, end};
 use quorate_model::event::{EventKind, Phase};
 use quorate_model::problem::Problem;
 use quorate_providers::artifact::NodeImage;
@@ -21,7 +21,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
 /// The cluster of `quorate up`, if the run may use it and has the same topology.
 pub(in crate::cluster) fn find(context: &Context) -> Result<Option<PersistentCluster>> {
     let found = PersistentCluster::find()
-        .map_err(broken)?
+        .map_err(run_error)?
         .filter(|_| context.options.uses_persistent);
     let Some(record) = found.as_ref().and_then(PersistentCluster::record) else {
         return Ok(None);
@@ -68,7 +68,7 @@ pub(in crate::cluster) async fn run(
             .boxed_local()
             .await?;
         if context.options.ending == Ending::Persist {
-            record.clone().save(testbed, &owner).map_err(broken)?;
+            record.clone().save(testbed, &owner).map_err(run_error)?;
         }
         Ok(())
     };
@@ -93,7 +93,7 @@ async fn take(
         .cancel
         .run_until_cancelled(persistent.hold(|note| context.recorder.notice(note)))
         .await;
-    let held = held.ok_or(Failure::Interrupted)?.map_err(broken)?;
+    let held = held.ok_or(Failure::Interrupted)?.map_err(run_error)?;
     let mismatch = match held.record() {
         Some(record) => record
             .other_software(image)
@@ -108,7 +108,7 @@ async fn take(
         .cancel
         .run_until_cancelled(held.take().boxed_local())
         .await;
-    let (taken, notes) = end(&span, taken.ok_or(Failure::Interrupted)?.map_err(broken))?;
+    let (taken, notes) = end(&span, taken.ok_or(Failure::Interrupted)?.map_err(run_error))?;
     notes.iter().for_each(|note| context.recorder.notice(note));
     context.recorder.notice("using the cluster of `quorate up`");
     Ok(Some(taken))
@@ -121,7 +121,7 @@ fn fits(context: &Context, mismatch: Option<String>) -> Result<bool> {
     };
     let problem = format!("the cluster that is up {mismatch}");
     if context.options.ending == Ending::Persist {
-        return Err(broken(Problem::new(problem, "run `quorate down` first")));
+        return Err(run_error(Problem::new(problem, "run `quorate down` first")));
     }
     context
         .recorder

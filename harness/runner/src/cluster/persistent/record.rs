@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use ipnet::Ipv4Net;
 use quorate_builder::recipe::Recipe;
 use quorate_builder::topology::LoadOptions;
-use quorate_engine::failure::{Failure, broken};
+use quorate_engine::failure::{Failure, run_error};
 use quorate_engine::scenario::{Scenario, load_topology};
 use quorate_model::event::EventKind;
 use quorate_model::problem::Error;
@@ -85,7 +85,7 @@ impl ClusterRecord {
         mut self,
         testbed: &Testbed,
     ) -> Result<(), Failure> {
-        self.save(testbed, &testbed.directory).map_err(broken)?;
+        self.save(testbed, &testbed.directory).map_err(run_error)?;
         workload::install_shared(testbed).await?;
         for rendered in &testbed.workloads.shared {
             self.objects
@@ -93,7 +93,7 @@ impl ClusterRecord {
             self.parts
                 .insert(rendered.digest(), rendered.part.name.clone());
         }
-        self.save(testbed, &testbed.directory).map_err(broken)
+        self.save(testbed, &testbed.directory).map_err(run_error)
     }
 
     /// It is among the credentials, because the command may contain passwords.

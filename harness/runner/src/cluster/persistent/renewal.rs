@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::Preconditions;
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_engine::failure::{Result, broken, end, within};
+use quorate_engine::failure::{Result, run_error, end, within};
 use quorate_model::ImageName;
 use quorate_model::event::Phase;
 use quorate_model::problem::Error;
@@ -22,19 +22,19 @@ pub(super) async fn renew_images(
     images: &Images,
     directory: &RunDirectory,
 ) -> Result<()> {
-    let used = images::used(directory).map_err(broken)?;
+    let used = images::used(directory).map_err(run_error)?;
     let mut changed = images.digests();
     changed.retain(|name, digest| used.get(name).is_some_and(|it| it != digest));
     images.adopt(used.clone());
     for name in changed.keys() {
         let title = format!("replace the pods of {name}");
         let span = testbed.recorder.span(Phase::BringUp, title);
-        let work = Box::pin(async { renew(testbed, name).await.map_err(broken) });
+        let work = Box::pin(async { renew(testbed, name).await.map_err(run_error) });
         let limit = testbed.fleet.timeout(owned::LIMIT);
         end(&span, within(limit, &span, &testbed.cancel, work).await)?;
         images.discard(&used[name]);
     }
-    images::save(images, directory).map_err(broken)
+    images::save(images, directory).map_err(run_error)
 }
 
 async fn running_pods(client: &Client) -> kube::Result<Vec<Pod>> {

@@ -7,7 +7,7 @@ mod tests;
 use quorate_model::event::Pod;
 use quorate_model::event::names::IGNORE_REPLICAS;
 use quorate_model::history::{FaultRecord, History, Liveness};
-use quorate_model::{Cluster, Judgement, Machine, Mismatch, Subject, SymptomKind};
+use quorate_model::{Cluster, Evaluation, Machine, Mismatch, Subject, SymptomKind};
 
 use super::survivors;
 use crate::check::pods;
@@ -16,21 +16,21 @@ use crate::check::pods;
 const MAX_CONTROLLERS: usize = 3;
 
 /// True if no controller lacks ready pods.
-pub(super) fn judge(cluster: &Cluster, history: &History) -> Judgement {
+pub(super) fn evaluate(cluster: &Cluster, history: &History) -> Evaluation {
     let damage = FaultImpact::new(cluster, history);
     let shortfalls = history
         .replicas
         .iter()
         .filter_map(|(controller, declared)| shortfall(controller, *declared, &damage, history))
         .take(MAX_CONTROLLERS);
-    let mut judgement = Judgement::all(shortfalls.map(Judgement::False));
+    let mut evaluation = Evaluation::all(shortfalls.map(Evaluation::False));
     // Before the first step, the likely cause is an application with standbys or an unrelated problem.
-    if let Judgement::False(Mismatch { reason, .. }) = &mut judgement
+    if let Evaluation::False(Mismatch { reason, .. }) = &mut evaluation
         && history.clock.first_step().is_none()
     {
         *reason += &format!("; to exclude a controller, annotate it with `{IGNORE_REPLICAS}=true`");
     }
-    judgement
+    evaluation
 }
 
 /// Describes what a controller lacks, or returns `None` if it has enough ready pods.

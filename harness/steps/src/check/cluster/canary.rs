@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Endpoints, Node, Pod, Service};
 use kube::api::{Api, DeleteParams, ListParams, PostParams};
 use kube::{Client, ResourceExt};
 use quorate_model::slowness::slowness;
-use quorate_model::{Judgement, Machine, Obstacle, Subject, SymptomKind};
+use quorate_model::{Evaluation, Machine, Obstacle, Subject, SymptomKind};
 use quorate_observers::probe::{self, ANSWER_TIMEOUT, CANARY, NAMESPACE, within};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -34,7 +34,7 @@ impl Canary {
         client: &Client,
         observers: &DaemonSet,
         machines: &[&Machine],
-    ) -> Result<Self, Judgement> {
+    ) -> Result<Self, Evaluation> {
         let all = ListParams::default();
         let mut nodes = ask(Api::<Node>::all(client.clone()).list(&all))
             .await?
@@ -86,7 +86,7 @@ impl Canary {
     }
 
     /// Fails until the pod runs, and its Service has it as an endpoint.
-    pub(super) async fn is_ready(&self) -> Result<(), Judgement> {
+    pub(super) async fn is_ready(&self) -> Result<(), Evaluation> {
         let pod = json!(ask(self.pods().get(&self.name)).await?);
         let why = |reason: &Value| {
             reason
@@ -96,7 +96,7 @@ impl Canary {
         };
         let status = &pod["status"];
         let Some(node) = pod["spec"]["nodeName"].as_str() else {
-            return Err(Judgement::fails(format!(
+            return Err(Evaluation::fails(format!(
                 "a new pod is not scheduled{}",
                 why(&status["conditions"][0]["message"])
             ))
@@ -105,7 +105,7 @@ impl Canary {
         if status["phase"] != "Running" {
             let why = why(&status["containerStatuses"][0]["state"]["waiting"]["reason"]);
             return Err(
-                Judgement::fails(format!("a new pod does not start on {node}{why}"))
+                Evaluation::fails(format!("a new pod does not start on {node}{why}"))
                     .with(SymptomKind::PodsNotReady)
                     .with(Subject::machine(node)),
             );
@@ -114,7 +114,7 @@ impl Canary {
         let endpoints = json!(ask(endpoints.get_opt(&self.name)).await?);
         if endpoints["subsets"][0]["addresses"][0].is_null() {
             return Err(
-                Judgement::fails("the controllers do not add a new pod to its Service")
+                Evaluation::fails("the controllers do not add a new pod to its Service")
                     .with(SymptomKind::ControllersStalled),
             );
         }
@@ -188,13 +188,13 @@ fn pod(name: &str, observers: &DaemonSet, nodes: &[Node]) -> Value {
     })
 }
 
-fn typed<K: DeserializeOwned>(manifest: Value) -> Result<K, Judgement> {
+fn typed<K: DeserializeOwned>(manifest: Value) -> Result<K, Evaluation> {
     serde_json::from_value(manifest)
-        .map_err(|error| Judgement::unknown(Obstacle::Quorate, error.to_string()))
+        .map_err(|error| Evaluation::unknown(Obstacle::Quorate, error.to_string()))
 }
 
 /// Sends a request that a working cluster answers.
-pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Judgement> {
+pub(super) async fn ask<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Evaluation> {
     ask_within(
         ANSWER_TIMEOUT,
         SymptomKind::ApiUnavailable,
@@ -209,10 +209,10 @@ async fn ask_within<T>(
     symptom: SymptomKind,
     problem: &str,
     request: impl Future<Output = kube::Result<T>>,
-) -> Result<T, Judgement> {
+) -> Result<T, Evaluation> {
     let answer = within(limit * slowness(), "answer", async {
         match request.await {
-            Err(kube::Error::Api(status)) => Ok(Err(Judgement::fails(format!(
+            Err(kube::Error::Api(status)) => Ok(Err(Evaluation::fails(format!(
                 "{problem}: {}",
                 status.message
             ))
@@ -222,7 +222,7 @@ async fn ask_within<T>(
         }
     });
     answer.await.map_err(|error| match error.obstacle() {
-        Obstacle::Cluster => Judgement::fails(format!("{problem}: {error}")).with(symptom),
-        obstacle => Judgement::unknown(obstacle, error.to_string()),
+        Obstacle::Cluster => Evaluation::fails(format!("{problem}: {error}")).with(symptom),
+        obstacle => Evaluation::unknown(obstacle, error.to_string()),
     })?
 }

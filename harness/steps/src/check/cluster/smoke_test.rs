@@ -11,7 +11,7 @@ use kube::api::{Api, ListParams};
 use quorate_model::problem::Error;
 use quorate_model::slowness::slowness;
 use quorate_model::{
-    Destination, Doubt, Judgement, Machine, MachineName, Obstacle, Probe, Subject, SymptomKind,
+    Destination, Unknown, Evaluation, Machine, MachineName, Obstacle, Probe, Subject, SymptomKind,
 };
 use quorate_observers::Relay;
 use quorate_observers::probe::{ANSWER_TIMEOUT, NAMESPACE, failures};
@@ -33,7 +33,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const REQUESTS_PER_MASTER: usize = 3;
 
 /// Fails with the judgement of a part that does not work, or could not be tried.
-type PartResult<T = ()> = Result<T, Judgement>;
+type PartResult<T = ()> = Result<T, Evaluation>;
 
 pub(super) struct SmokeTest<'a> {
     context: &'a TestContext<'a>,
@@ -42,7 +42,7 @@ pub(super) struct SmokeTest<'a> {
     /// Quorate's own pod on each survivor.
     pods: BTreeMap<&'a MachineName, Relay>,
     /// The judgement if the time is up now.
-    pending: RefCell<Judgement>,
+    pending: RefCell<Evaluation>,
     /// The parts that this cluster gives no way to try.
     untried: RefCell<BTreeSet<&'static str>>,
 }
@@ -61,7 +61,7 @@ impl<'a> SmokeTest<'a> {
             context,
             survivors,
             lost,
-            pending: RefCell::new(Judgement::unknown(
+            pending: RefCell::new(Evaluation::unknown(
                 Obstacle::Quorate,
                 "a machine did not answer in time",
             )),
@@ -70,11 +70,11 @@ impl<'a> SmokeTest<'a> {
     }
 
     pub(super) async fn run(self) -> TestOutcome {
-        let judgement = match timeout(LIMIT * slowness(), Box::pin(self.all_parts())).await {
-            Ok(result) => result.err().unwrap_or(Judgement::True),
+        let evaluation = match timeout(LIMIT * slowness(), Box::pin(self.all_parts())).await {
+            Ok(result) => result.err().unwrap_or(Evaluation::True),
             Err(_) => self.pending.into_inner(),
         };
-        (judgement, json!({ "untried": self.untried }))
+        (evaluation, json!({ "untried": self.untried }))
     }
 
     async fn all_parts(&self) -> PartResult {
@@ -97,13 +97,13 @@ impl<'a> SmokeTest<'a> {
 
         let client = self.context.observers.balancer();
         self.pending.replace(
-            Judgement::fails("a new pod is not admitted in time").with(SymptomKind::NotAdmitted),
+            Evaluation::fails("a new pod is not admitted in time").with(SymptomKind::NotAdmitted),
         );
         let canary = Canary::create(client, &observers, &self.survivors).await?;
         self.repeat(async || canary.is_ready().await).await;
         let service = Destination::Tcp(format!("{}:80", self.host_of(&canary).await?));
         self.pending.replace(
-            Judgement::fails("the Service of a new pod is not reached in time")
+            Evaluation::fails("the Service of a new pod is not reached in time")
                 .with(SymptomKind::RequestsFailed),
         );
         self.repeat(async || {
@@ -119,16 +119,16 @@ impl<'a> SmokeTest<'a> {
 
     /// Repeats a part until it works. Only the time limit of the trial ends this otherwise.
     async fn repeat(&self, part: impl AsyncFn() -> PartResult) {
-        while let Err(judgement) = part().await {
-            self.pending.replace(judgement);
+        while let Err(evaluation) = part().await {
+            self.pending.replace(evaluation);
             sleep(PAUSE).await;
         }
     }
 
     async fn on_each_node(&self, part: impl AsyncFn(&Machine) -> PartResult) -> PartResult {
         let results = join_all(self.survivors.iter().map(|it| part(it))).await;
-        match Judgement::all(results.into_iter().filter_map(Result::err)) {
-            Judgement::True => Ok(()),
+        match Evaluation::all(results.into_iter().filter_map(Result::err)) {
+            Evaluation::True => Ok(()),
             other => Err(other),
         }
     }
@@ -142,7 +142,7 @@ impl<'a> SmokeTest<'a> {
         let each = (0..self.requests()).map(async |_| {
             let client = self.context.access.through_balancer().await;
             let client =
-                client.map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
+                client.map_err(|error| Unknown::new(Obstacle::Quorate, error.to_string()))?;
             ask(Api::<Service>::namespaced(client, "default").get("kubernetes")).await
         });
         join_all(each)
@@ -158,7 +158,7 @@ impl<'a> SmokeTest<'a> {
         let targets = self
             .service_targets(node)
             .await
-            .map_err(|error| Doubt::new(Obstacle::Quorate, error.to_string()))?;
+            .map_err(|error| Unknown::new(Obstacle::Quorate, error.to_string()))?;
         if targets.trim().is_empty() {
             self.untried
                 .borrow_mut()
@@ -175,7 +175,7 @@ impl<'a> SmokeTest<'a> {
                     "{} still sends the traffic of {name} to {}",
                     node.name, lost.name
                 );
-                return Err(Judgement::fails(reason)
+                return Err(Evaluation::fails(reason)
                     .with(SymptomKind::StaleEndpoints)
                     .with(Subject::Service(service.to_owned()))
                     .with(Subject::machine(&node.name))
@@ -206,7 +206,7 @@ impl<'a> SmokeTest<'a> {
         let namespace = if disposable { "kube-system" } else { NAMESPACE };
         let api = Api::namespaced(self.context.observers.balancer().clone(), namespace);
         match ask(api.get_opt("quorate-observer")).await? {
-            None if disposable => Err(Judgement::unknown(
+            None if disposable => Err(Evaluation::unknown(
                 Obstacle::Quorate,
                 "the DaemonSet quorate-observer was deleted",
             )),
@@ -240,7 +240,7 @@ impl<'a> SmokeTest<'a> {
         // On somebody else's cluster, the new pod has no server. Its refusal shows that it was reached.
         let may_refuse = *to != Destination::Api && !self.context.cluster.disposable;
         match errors.iter().find(|it| !(may_refuse && it.is_refusal())) {
-            Some(error) => Err(Judgement::fails(format!(
+            Some(error) => Err(Evaluation::fails(format!(
                 "a pod on {node} does not reach {what}: {error}"
             ))
             .with(SymptomKind::RequestsFailed)

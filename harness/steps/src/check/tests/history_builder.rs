@@ -8,10 +8,10 @@ use quorate_engine::scenario::load_topology;
 use quorate_model::event::{Etcd, EtcdHash, Event, EventKind, Pod, Ready, Silence, Window, names};
 use quorate_model::history::History;
 use quorate_model::{
-    Cluster, Doubt, FaultAction, Judgement, MachineName, Moment, Placement, State,
+    Cluster, Unknown, FaultAction, Evaluation, MachineName, Moment, Placement, State,
 };
 
-use crate::check::{Always, Check, DaemonSet, Invariant, Threshold, judge};
+use crate::check::{Always, Check, DaemonSet, Invariant, Threshold, evaluate};
 
 pub(in crate::check) const MASTERS: [&str; 3] = ["master1", "master2", "master3"];
 
@@ -39,9 +39,9 @@ pub(super) fn violation(
 ) -> Option<String> {
     match invariant
         .check()
-        .map(|check| judge(check, cluster, history, Moment::from_secs(since)))
+        .map(|check| evaluate(check, cluster, history, Moment::from_secs(since)))
     {
-        Some(Judgement::False(mismatch)) => Some(mismatch.reason),
+        Some(Evaluation::False(mismatch)) => Some(mismatch.reason),
         _ => with_threshold(invariant, history, since, history.now, |it| {
             it.violation_since(Moment::from_secs(since))
         })
@@ -432,8 +432,8 @@ impl HistoryBuilder {
     }
 
     pub(in crate::check) fn unknown(&self, check: &Check, since: f64, words: &str) {
-        match judge(check, &cluster(), &self.0, Moment::from_secs(since)) {
-            Judgement::Unknown(Doubt { reason, .. }) => {
+        match evaluate(check, &cluster(), &self.0, Moment::from_secs(since)) {
+            Evaluation::Unknown(Unknown { reason, .. }) => {
                 assert!(reason.contains(words), "`{words}` is not in: {reason}");
             }
             other => panic!("{other:?}, but should not be known for {words}"),
@@ -442,17 +442,17 @@ impl HistoryBuilder {
 
     pub(in crate::check) fn holds(&self, check: &Check, since: f64) {
         assert_eq!(
-            judge(check, &cluster(), &self.0, Moment::from_secs(since)),
-            Judgement::True
+            evaluate(check, &cluster(), &self.0, Moment::from_secs(since)),
+            Evaluation::True
         );
     }
 
     /// The check does not hold, and all of these words are in the reason.
     pub(in crate::check) fn misses(&self, check: &Check, since: f64, words: &[&str]) {
-        match judge(check, &cluster(), &self.0, Moment::from_secs(since)) {
-            Judgement::True => panic!("it holds, but should not for {words:?}"),
-            Judgement::False(quorate_model::Mismatch { reason, .. })
-            | Judgement::Unknown(Doubt { reason, .. }) => {
+        match evaluate(check, &cluster(), &self.0, Moment::from_secs(since)) {
+            Evaluation::True => panic!("it holds, but should not for {words:?}"),
+            Evaluation::False(quorate_model::Mismatch { reason, .. })
+            | Evaluation::Unknown(Unknown { reason, .. }) => {
                 for word in words {
                     assert!(reason.contains(word), "`{word}` is not in: {reason}");
                 }

@@ -2,12 +2,12 @@
 
 use quorate_model::event::{EventKind, ForcedDeletion, Ready, Window, names};
 use quorate_model::history::Liveness::{Dead, Frozen, Running, Unconfirmed};
-use quorate_model::{Effect, FaultAction, Judgement, Moment, Replicated, State};
+use quorate_model::{Effect, FaultAction, Evaluation, Moment, Replicated, State};
 
 use super::history_builder::{PODS, HistoryBuilder, cluster, wall};
 use crate::check::object::tests::evaluate_pod;
 use crate::check::replicas::Replicas;
-use crate::check::{Check, PodsConnected, containers, judge};
+use crate::check::{Check, PodsConnected, containers, evaluate};
 use crate::fault::testing::action;
 
 const VICTIM: &str = "master1";
@@ -46,16 +46,16 @@ fn after(verb: &FaultAction) -> HistoryBuilder {
 }
 
 /// `y` for true, `n` for false, and `?` for unknown.
-fn letter(judgement: &Judgement) -> char {
-    match judgement {
-        Judgement::True => 'y',
-        Judgement::False(_) => 'n',
-        Judgement::Unknown(_) => '?',
+fn letter(evaluation: &Evaluation) -> char {
+    match evaluation {
+        Evaluation::True => 'y',
+        Evaluation::False(_) => 'n',
+        Evaluation::Unknown(_) => '?',
     }
 }
 
 fn answer(check: &Check, story: &HistoryBuilder) -> char {
-    letter(&judge(check, &cluster(), &story.0, Moment::from_secs(NOW)))
+    letter(&evaluate(check, &cluster(), &story.0, Moment::from_secs(NOW)))
 }
 
 #[test]

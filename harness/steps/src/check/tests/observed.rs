@@ -127,7 +127,7 @@ impl HistoryBuilder {
 }
 
 /// Whether a limit has enough requests.
-fn is_judged(invariant: &Invariant, history: &History, since: f64) -> bool {
+fn is_evaluated(invariant: &Invariant, history: &History, since: f64) -> bool {
     super::history_builder::with_threshold(invariant, history, since, Moment::from_secs(since), |it| {
         it.require_final_observation().is_ok()
     })
@@ -349,18 +349,18 @@ fn a_single_acknowledged_write_shows_that_writes_have_not_stopped() {
 #[test]
 fn no_write_is_lost_if_an_audit_of_all_found_them() {
     let none_lost = Invariant::WritesNoneLost(Traffic::Writes);
-    let judged = |story: &HistoryBuilder| none_lost.was_observed(story, 0.0).is_ok();
+    let evaluated = |story: &HistoryBuilder| none_lost.was_observed(story, 0.0).is_ok();
     let story = HistoryBuilder::default()
         .write(1, 9.0, 9.1, true)
         .write(2, 9.5, 9.6, true);
-    assert!(!judged(&story));
+    assert!(!evaluated(&story));
     let part = story.clone().audit(11.0, 1, [0; 3]);
     assert!(
-        !judged(&part),
+        !evaluated(&part),
         "the audit did not cover all acknowledged writes"
     );
     let all = part.audit(12.0, 2, [0; 3]);
-    assert!(judged(&all) && final_violation(&none_lost, &all.0, 0.0).is_none());
+    assert!(evaluated(&all) && final_violation(&none_lost, &all.0, 0.0).is_none());
     for (wrong, words) in [
         ([1, 0, 0], "1 lost of 2 acknowledged writes to the API"),
         (
@@ -441,7 +441,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
             port,
         })
     };
-    let test = |story: HistoryBuilder, began, judgement| {
+    let test = |story: HistoryBuilder, began, evaluation| {
         let check = connected(8080).to_string();
         let found = json!({ "machines": ["master1"] });
         story.add(
@@ -450,12 +450,12 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
                 id: connected(8080).spec().test.unwrap(),
                 check,
                 began: Moment::from_secs(began),
-                judgement,
+                evaluation,
                 found,
             }),
         )
     };
-    let story = test(HistoryBuilder::default(), 9.0, Judgement::True);
+    let story = test(HistoryBuilder::default(), 9.0, Evaluation::True);
     story.holds(&connected(8080), 9.0);
     story.unknown(
         &connected(8080),
@@ -467,7 +467,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
         9.0,
         "has not been checked since the step began",
     );
-    test(story.clone(), 11.0, Judgement::fails("timed out")).misses(
+    test(story.clone(), 11.0, Evaluation::fails("timed out")).misses(
         &connected(8080),
         10.0,
         &["timed out"],
@@ -475,7 +475,7 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
     let unknown = test(
         story,
         11.0,
-        Judgement::unknown(Obstacle::Cluster, "no answer"),
+        Evaluation::unknown(Obstacle::Cluster, "no answer"),
     );
     unknown.unknown(&!connected(8080), 10.0, "no answer");
 }
@@ -627,7 +627,7 @@ fn slow_writes_are_judged_at_the_end() {
         last(2)
     );
     assert_eq!(began(&limit, &story(2).0, 10.5), Some(11.0));
-    assert!(is_judged(&limit, &story(0).0, 20.0) && !is_judged(&limit, &story(0).0, 21.0));
+    assert!(is_evaluated(&limit, &story(0).0, 20.0) && !is_evaluated(&limit, &story(0).0, 21.0));
 }
 
 #[test]
@@ -689,14 +689,14 @@ fn error_rate_and_latency_are_judged_at_the_end_if_there_were_enough_requests() 
     };
     let last = |invariant: &Invariant, story: &HistoryBuilder| final_violation(invariant, &story.0, 10.0);
     for invariant in [&share, &latency] {
-        assert!(!is_judged(invariant, &story(39, 0, 0).0, 10.0));
-        assert!(is_judged(invariant, &story(40, 0, 0).0, 10.0));
-        assert!(!is_judged(invariant, &story(40, 0, 0).0, 10.1));
+        assert!(!is_evaluated(invariant, &story(39, 0, 0).0, 10.0));
+        assert!(is_evaluated(invariant, &story(40, 0, 0).0, 10.0));
+        assert!(!is_evaluated(invariant, &story(40, 0, 0).0, 10.1));
         // The error share and the latency are only judged at the end.
         assert_eq!(violated(invariant, &story(200, 200, 0), 10.0), None);
     }
     assert!(
-        !is_judged(&latency, &story(200, 200, 0).0, 10.0),
+        !is_evaluated(&latency, &story(200, 200, 0).0, 10.0),
         "a failed request has no latency"
     );
     assert_eq!(last(&share, &story(200, 9, 0)), None);
@@ -741,7 +741,7 @@ fn error_rate_counts_the_failed_attempts_of_an_application() {
             },
         );
     }
-    assert!(is_judged(&share, &story.0, 10.0) && !is_judged(&share, &story.0, 25.0));
+    assert!(is_evaluated(&share, &story.0, 10.0) && !is_evaluated(&share, &story.0, 25.0));
     let message = final_violation(&share, &story.0, 10.0).unwrap();
     let expected = "25.00 % of the attempts to use http://master1:30081/ failed (limit 1 %): 20 of 80; last error: no answer";
     assert_eq!(message, expected);

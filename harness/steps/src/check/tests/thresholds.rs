@@ -3,7 +3,7 @@
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::StreamState::{Cut, Delivers};
 use quorate_model::slowness::slowness;
-use quorate_model::{App, Destination, Doubt, Moment, Probe};
+use quorate_model::{App, Destination, Unknown, Moment, Probe};
 use quorate_syntax::percentage::Percentage;
 
 use super::history_builder::with_threshold;
@@ -16,22 +16,22 @@ fn outage_below(seconds: u64, on: Traffic) -> Invariant {
     Invariant::OutageBelow(on, Duration::from_secs(seconds))
 }
 
-fn obstacle(result: Result<(), Doubt>) -> Option<Obstacle> {
-    result.err().map(|doubt| doubt.obstacle)
+fn obstacle(result: Result<(), Unknown>) -> Option<Obstacle> {
+    result.err().map(|unknown| unknown.obstacle)
 }
 
 impl Invariant {
     fn all_clients_succeeded(&self, story: &HistoryBuilder) -> bool {
-        with_threshold(self, &story.0, 0.0, Moment::START, |it| it.all_clients_succeeded()) == Judgement::True
+        with_threshold(self, &story.0, 0.0, Moment::START, |it| it.all_clients_succeeded()) == Evaluation::True
     }
 
-    fn require_final_observation(&self, story: &HistoryBuilder, ended: f64) -> Result<(), Doubt> {
+    fn require_final_observation(&self, story: &HistoryBuilder, ended: f64) -> Result<(), Unknown> {
         with_threshold(self, &story.0, 0.0, Moment::from_secs(ended), |it| {
             it.require_final_observation()
         })
     }
 
-    pub(super) fn was_observed(&self, story: &HistoryBuilder, from: f64) -> Result<(), Doubt> {
+    pub(super) fn was_observed(&self, story: &HistoryBuilder, from: f64) -> Result<(), Unknown> {
         with_threshold(self, &story.0, from, story.0.now, |it| it.was_observed())
     }
 }
@@ -205,9 +205,9 @@ fn a_client_with_a_low_rate_cannot_rule_out_an_outage_between_its_requests() {
         .samples(0..5, true)
         .samples(5..6, false)
         .samples(6..10, true);
-    let doubt = |limit| outage_below(limit, Traffic::Api).was_observed(&story, 0.0);
-    assert!(doubt(2).unwrap_err().reason.contains("`rate`"));
-    assert_eq!(doubt(3), Ok(()));
+    let unknown = |limit| outage_below(limit, Traffic::Api).was_observed(&story, 0.0);
+    assert!(unknown(2).unwrap_err().reason.contains("`rate`"));
+    assert_eq!(unknown(3), Ok(()));
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
         limit
             .was_observed(&story, 10.0)
             .err()
-            .map(|doubt| doubt.reason)
+            .map(|unknown| unknown.reason)
     };
     for verb in [action("kill"), action("reboot"), action("crash")] {
         assert_eq!(

@@ -6,7 +6,7 @@ use quorate_model::event::{StaleRead, Unit};
 use quorate_model::history::{LastSeen, Request, SplitBrain, between};
 use quorate_model::seconds;
 use quorate_model::text::{format_duration, time};
-use quorate_model::{Doubt, Moment, Obstacle};
+use quorate_model::{Unknown, Moment, Obstacle};
 
 use super::metric::{Metric, measurement};
 use super::{Client, Threshold};
@@ -70,7 +70,7 @@ impl Threshold<'_> {
 
     /// Fails while the latest answer to a reader misses a write from the steps, and may yet reach
     /// the limit. If its `last` read has failed, a later one could still do so.
-    pub(super) fn has_caught_up(&self, reader: &Client<'_>, last: &Request) -> Result<(), Doubt> {
+    pub(super) fn has_caught_up(&self, reader: &Client<'_>, last: &Request) -> Result<(), Unknown> {
         let Invariant::StalenessBelow(_, bound) = self.always.invariant else {
             return Ok(());
         };
@@ -80,7 +80,7 @@ impl Threshold<'_> {
             .stale_reads(reader, answered.sent)
             .filter(|it| it.acknowledged <= self.window.steps_ended);
         match missed.find(|it| last.ok || last.sent < it.acknowledged + bound) {
-            Some(read) => Err(Doubt::new(
+            Some(read) => Err(Unknown::new(
                 Obstacle::TooEarly,
                 format!("{} still misses write {}", read.reader, read.write),
             )),
@@ -93,7 +93,7 @@ impl Threshold<'_> {
         &self,
         on: &Traffic,
         readers: &[Client<'_>],
-    ) -> Result<(), Doubt> {
+    ) -> Result<(), Unknown> {
         let writers = self.history.clients(on.application().unwrap_or_default());
         let writes = writers.filter_map(|it| {
             between(self.history.app(it), self.window.from, self.window.to).find(|it| it.ok)
@@ -101,14 +101,14 @@ impl Threshold<'_> {
         let written = writes.map(|it| it.done).fold(Moment::NEVER, Moment::min);
         let mut reads = readers.iter().flat_map(Client::counted).peekable();
         if reads.peek().is_none() {
-            return Err(Doubt::new(
+            return Err(Unknown::new(
                 Obstacle::Quorate,
                 "all of its requests are left out",
             ));
         }
         if !reads.any(|it| it.ok && it.sent >= written) {
             let has_failed = readers.iter().flat_map(Client::counted).any(|it| !it.ok);
-            return Err(Doubt::new(
+            return Err(Unknown::new(
                 if has_failed {
                     Obstacle::Cluster
                 } else {

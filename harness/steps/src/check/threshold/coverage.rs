@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_model::event::Window;
 use quorate_model::history::{Outage, Periods, MIN_OUTAGE, between, idle, longest_break};
 use quorate_model::slowness::slowness;
-use quorate_model::{Doubt, Judgement, Moment, Obstacle};
+use quorate_model::{Unknown, Evaluation, Moment, Obstacle};
 
 use super::{Client, MIN_REQUESTS, Threshold};
 use crate::check::containers;
@@ -16,31 +16,31 @@ use crate::check::invariant::{Invariant, Traffic};
 
 impl Threshold<'_> {
     /// Whether each client has had a success. False if one has only failed so far.
-    pub fn all_clients_succeeded(&self) -> Judgement {
+    pub fn all_clients_succeeded(&self) -> Evaluation {
         if self.is_about_watch() && !self.history.stream.begun {
-            return Judgement::unknown(Obstacle::TooEarly, "the watch never worked");
+            return Evaluation::unknown(Obstacle::TooEarly, "the watch never worked");
         }
         let clients = self.clients();
         let unanswered = clients
             .iter()
             .filter(|it| it.excluded != Periods::always() || self.always.starts_up())
             .filter(|it| !it.requests.iter().any(|request| request.ok));
-        Judgement::all(unanswered.map(|client| {
+        Evaluation::all(unanswered.map(|client| {
             let problem = format!("{} never worked", client.traffic);
             match client.requests.last() {
-                Some(last) => Judgement::fails(format!("{problem}: {}", last.why())),
+                Some(last) => Evaluation::fails(format!("{problem}: {}", last.why())),
                 None => {
                     let why = self
                         .explain_gap(client, &(Moment::START..self.window.to))
                         .reason;
-                    Judgement::unknown(Obstacle::TooEarly, format!("{problem}: {why}"))
+                    Evaluation::unknown(Obstacle::TooEarly, format!("{problem}: {why}"))
                 }
             }
         }))
     }
 
     /// Fails while evidence from after the steps is missing. An outage must end first.
-    pub fn require_final_observation(&self) -> Result<(), Doubt> {
+    pub fn require_final_observation(&self) -> Result<(), Unknown> {
         let ended = self.window.steps_ended;
         if matches!(self.always.invariant, Invariant::NoneCrashed(_)) {
             return containers::are_reported(
@@ -68,10 +68,10 @@ impl Threshold<'_> {
                         last.why()
                     ),
                 };
-                return Err(Doubt::new(Obstacle::TooEarly, reason));
+                return Err(Unknown::new(Obstacle::TooEarly, reason));
             }
             if lacks_requests {
-                return Err(Doubt::new(
+                return Err(Unknown::new(
                     Obstacle::TooEarly,
                     "all of its requests are left out",
                 ));
@@ -102,7 +102,7 @@ impl Threshold<'_> {
                 .any(|it| it.open)
     }
 
-    fn has_enough_requests(&self, client: &Client<'_>) -> Result<(), Doubt> {
+    fn has_enough_requests(&self, client: &Client<'_>) -> Result<(), Unknown> {
         let sent = client.counted().take(MIN_REQUESTS).count();
         let (count, what) = match self.always.invariant {
             Invariant::ErrorRateBelow(..) => (sent, "were sent"),
@@ -121,14 +121,14 @@ impl Threshold<'_> {
             _ if count < sent => Obstacle::Cluster,
             _ => Obstacle::TooEarly,
         };
-        Err(Doubt::new(
+        Err(Unknown::new(
             obstacle,
             format!("only {count} of the {MIN_REQUESTS} requests that it needs {what}"),
         ))
     }
 
     /// Fails if a violation could have gone unnoticed. The writes have been read back by now.
-    pub fn was_observed(&self) -> Result<(), Doubt> {
+    pub fn was_observed(&self) -> Result<(), Unknown> {
         let clients = self.clients();
         for client in &clients {
             self.require_coverage(client)?;
@@ -174,11 +174,11 @@ impl Threshold<'_> {
                     .then_some("all of its requests are left out")
             }
         };
-        lack.map_or(Ok(()), |lack| Err(Doubt::new(Obstacle::Quorate, lack)))
+        lack.map_or(Ok(()), |lack| Err(Unknown::new(Obstacle::Quorate, lack)))
     }
 
     /// Fails if a client was silent for too long.
-    fn require_coverage(&self, client: &Client<'_>) -> Result<(), Doubt> {
+    fn require_coverage(&self, client: &Client<'_>) -> Result<(), Unknown> {
         for silence in self.silences(client) {
             let is_too_long = client.counted_time(silence.clone()) >= TOLERANCE * slowness();
             if is_too_long
@@ -186,7 +186,7 @@ impl Threshold<'_> {
                     .longest_outage()
                     .is_some_and(|threshold| self.max_hidden_outage(client, &silence) >= threshold)
             {
-                let Doubt {
+                let Unknown {
                     obstacle, reason, ..
                 } = self.explain_gap(client, &silence);
                 let mut reason = format!(
@@ -200,7 +200,7 @@ impl Threshold<'_> {
                 {
                     reason += "; to give a client time after its machine was off, write `except: { during: cut-off, plus: 1m }`";
                 }
-                return Err(Doubt::new(obstacle, reason).since(silence.start));
+                return Err(Unknown::new(obstacle, reason).since(silence.start));
             }
         }
         Ok(())
@@ -246,7 +246,7 @@ impl Threshold<'_> {
         silences
     }
 
-    fn cause_of_silence(&self, client: &Client<'_>, time: &Range<Moment>) -> Option<Doubt> {
+    fn cause_of_silence(&self, client: &Client<'_>, time: &Range<Moment>) -> Option<Unknown> {
         let unsent = client
             .traffic
             .client()
@@ -257,15 +257,15 @@ impl Threshold<'_> {
             // After a stall of the relay, a new request may leave before the stalled ones have ended.
             .rfind(|it| (time.start..=time.end + MIN_OUTAGE).contains(&it.at))
         {
-            Some(doubt) => Some(Doubt::clone(doubt)),
+            Some(unknown) => Some(Unknown::clone(unknown)),
             None => self
                 .history
                 .has_stalled(time.start, time.end)
-                .then(|| Doubt::new(Obstacle::Quorate, "the host did not let Quorate run")),
+                .then(|| Unknown::new(Obstacle::Quorate, "the host did not let Quorate run")),
         }
     }
 
-    fn explain_gap(&self, client: &Client<'_>, time: &Range<Moment>) -> Doubt {
+    fn explain_gap(&self, client: &Client<'_>, time: &Range<Moment>) -> Unknown {
         self.cause_of_silence(client, time).unwrap_or_else(|| {
             let from = client
                 .traffic
@@ -276,7 +276,7 @@ impl Threshold<'_> {
                 true => "; if the client's `rate` is low, raise it",
                 false => "",
             };
-            Doubt::new(Obstacle::Quorate, format!("no request{from} was seen{fix}"))
+            Unknown::new(Obstacle::Quorate, format!("no request{from} was seen{fix}"))
         })
     }
 

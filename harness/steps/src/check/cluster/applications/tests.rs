@@ -89,9 +89,9 @@ fn assert_results(cases: &str) {
     for case in cases.trim().lines() {
         let (expected, events) = case.trim().split_once(": ").unwrap();
         let history = history(&format!("scale 2, a1 ready, b2 ready, {events}"));
-        let result = judge(&cluster, &history);
+        let result = evaluate(&cluster, &history);
         assert_eq!(
-            result == Judgement::True,
+            result == Evaluation::True,
             expected == "works",
             "{case}: {result:?}"
         );
@@ -156,7 +156,7 @@ fn a_pod_from_before_a_reboot_is_not_ready_whatever_the_api_says() {
         .clone()
         .pod(26.0, "sh-cgi-master1", Some("master1"), 25.0);
     for (HistoryBuilder(history), works) in [(rebooted, false), (restarted, true)] {
-        let judgement = judge(&cluster(), &history);
-        assert_eq!(judgement == Judgement::True, works);
+        let evaluation = evaluate(&cluster(), &history);
+        assert_eq!(evaluation == Evaluation::True, works);
     }
 }

@@ -105,8 +105,8 @@ fn finding(id: &str, entry: &BaselineEntry, earlier: usize, p: f64) -> MetricRes
         change,
         allowed,
         p: change.map(|_| p),
-        judgement: change.map_or(Conclusion::Absent, |change| {
-            judge(entry.worse, change, allowed, p <= ALPHA)
+        conclusion: change.map_or(Conclusion::Absent, |change| {
+            evaluate(entry.worse, change, allowed, p <= ALPHA)
         }),
     }
 }
@@ -123,7 +123,7 @@ pub fn differences(before: &[f64], after: &[f64]) -> Vec<f64> {
     after.iter().flat_map(each).collect()
 }
 
-fn judge(worse: WorseDirection, change: f64, allowed: f64, significant: bool) -> Conclusion {
+fn evaluate(worse: WorseDirection, change: f64, allowed: f64, significant: bool) -> Conclusion {
     let worse = match worse {
         WorseDirection::Higher => change,
         WorseDirection::Lower => -change,

@@ -19,9 +19,9 @@ crate::case::cases! {
     Quick, OwnSmall, Root: a_full_disk_ends_the_run_but_machines_are_still_removed;
 }
 
-fn assert_broken(bench: &Bench, reason: &[&str]) {
+fn assert_run_error(bench: &Bench, reason: &[&str]) {
     let run = bench.run(&fixture("hold-single.yaml"), &[]);
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(reason)
         .assert_clean(bench);
     assert!(
@@ -33,7 +33,7 @@ fn assert_broken(bench: &Bench, reason: &[&str]) {
 
 fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
     let missing_socket = format!("unix://{}", bench.directory().join("missing.sock").display());
-    assert_broken(
+    assert_run_error(
         &bench.env("DOCKER_HOST", missing_socket),
         &["the Docker daemon does not answer", "fix: start it"],
     );
@@ -41,7 +41,7 @@ fn without_a_docker_daemon_the_fix_is_to_start_it(bench: Bench) {
 
 fn without_vagrant_the_fix_is_to_install_it(bench: Bench) {
     let path = host::path_without(bench.directory(), "vagrant");
-    assert_broken(
+    assert_run_error(
         &bench.env("PATH", path),
         &["vagrant is not on the PATH", "fix: install it"],
     );
@@ -54,7 +54,7 @@ fn haproxy_errors_in_a_template_are_shown(bench: Bench) {
         "haproxy-refuses.cfg:6",
         "unknown keyword 'balanced'",
     ];
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&reason)
         .assert_clean(&bench);
 }
@@ -64,7 +64,7 @@ fn a_chosen_network_in_use_is_reported_and_not_removed(bench: Bench) {
     let network = network.to_string();
     let foreign = Foreign::network(&network);
     let bench = bench.env("QUORATE_NETWORK", &network);
-    assert_broken(&bench, &["is in use", "fix:", "--network"]);
+    assert_run_error(&bench, &["is in use", "fix:", "--network"]);
     assert!(
         foreign.exists(),
         "Quorate removed a network that is not its own"
@@ -109,7 +109,7 @@ fn if_etcd_crashes_the_report_shows_its_error_and_its_logs_are_kept(bench: Bench
         .run()
         .unwrap();
     let run = run.finish();
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&["initialize the cluster"])
         .assert_clean(&bench);
     let error = "flag provided but not defined: -no-such-flag";
@@ -146,7 +146,7 @@ fn if_vagrant_fails_halfway_the_created_machines_are_removed(bench: Bench) {
         (!host::containers(&run_label).is_empty()).then_some(())
     });
     let run = run.finish();
-    run.assert(Verdict::Broken)
+    run.assert(Verdict::Error)
         .assert_reason(&[
             "cannot create the machines",
             "already in use",
@@ -186,7 +186,7 @@ fn a_full_disk_ends_the_run_but_machines_are_still_removed(bench: Bench) {
     let run = run.finish();
     assert_eq!(run.exit_code(), Some(2), "{}", run.details());
     for text in [
-        "broken",
+        "error",
         "No space left on device",
         "fix: free some disk space",
     ] {

@@ -8,18 +8,18 @@ use serde::{Deserialize, Serialize};
 /// The answer to a check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "result", content = "reason", rename_all = "kebab-case")]
-pub enum Judgement {
+pub enum Evaluation {
     /// Quorate has seen that it is true.
     True,
     /// Quorate has seen that it is false, for this reason.
     False(Mismatch),
     /// Nobody could look.
-    Unknown(Doubt),
+    Unknown(Unknown),
 }
 
 /// Why nobody could look.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Doubt {
+pub struct Unknown {
     /// What keeps Quorate from looking.
     pub obstacle: Obstacle,
     /// The details, for the user.
@@ -43,7 +43,7 @@ pub enum Obstacle {
     Quorate,
 }
 
-impl Doubt {
+impl Unknown {
     /// A doubt without a time of the last evidence.
     pub fn new(obstacle: Obstacle, reason: impl Into<String>) -> Self {
         Self {
@@ -78,16 +78,16 @@ impl Doubt {
     }
 }
 
-impl From<Doubt> for Judgement {
-    fn from(doubt: Doubt) -> Self {
-        Self::Unknown(doubt)
+impl From<Unknown> for Evaluation {
+    fn from(unknown: Unknown) -> Self {
+        Self::Unknown(unknown)
     }
 }
 
-impl Judgement {
+impl Evaluation {
     /// Nobody could look.
     pub fn unknown(obstacle: Obstacle, reason: impl Into<String>) -> Self {
-        Doubt::new(obstacle, reason).into()
+        Unknown::new(obstacle, reason).into()
     }
 
     /// False for this reason.
@@ -108,7 +108,7 @@ impl Judgement {
     pub fn reason(&self) -> Option<&str> {
         match self {
             Self::True => None,
-            Self::False(Mismatch { reason, .. }) | Self::Unknown(Doubt { reason, .. }) => {
+            Self::False(Mismatch { reason, .. }) | Self::Unknown(Unknown { reason, .. }) => {
                 Some(reason)
             }
         }
@@ -139,7 +139,7 @@ impl Judgement {
         match self {
             Self::True => Self::fails(reason()),
             Self::False(_) => Self::True,
-            Self::Unknown(doubt) => Self::Unknown(doubt),
+            Self::Unknown(unknown) => Self::Unknown(unknown),
         }
     }
 }
@@ -150,32 +150,32 @@ mod tests {
 
     #[test]
     fn a_false_part_decides_and_otherwise_an_unknown_one() {
-        let wrong = |reason: &str| Judgement::fails(reason);
+        let wrong = |reason: &str| Evaluation::fails(reason);
         let early = || {
-            Doubt::new(Obstacle::TooEarly, "early")
+            Unknown::new(Obstacle::TooEarly, "early")
                 .since(Moment::from_secs(7.0))
                 .into()
         };
         let hidden = || {
-            Doubt::new(Obstacle::Cluster, "hidden")
+            Unknown::new(Obstacle::Cluster, "hidden")
                 .since(Moment::from_secs(3.0))
                 .into()
         };
-        let own = || Judgement::unknown(Obstacle::Quorate, "own");
-        assert_eq!(Judgement::all([]), Judgement::True);
+        let own = || Evaluation::unknown(Obstacle::Quorate, "own");
+        assert_eq!(Evaluation::all([]), Evaluation::True);
         assert_eq!(
-            Judgement::all([wrong("a"), own(), Judgement::True, wrong("b")]),
+            Evaluation::all([wrong("a"), own(), Evaluation::True, wrong("b")]),
             wrong("a; b")
         );
-        assert_eq!(Judgement::all([own(), wrong("a")]), wrong("a"));
-        let both = Doubt::new(Obstacle::Cluster, "early; hidden").since(Moment::from_secs(3.0));
+        assert_eq!(Evaluation::all([own(), wrong("a")]), wrong("a"));
+        let both = Unknown::new(Obstacle::Cluster, "early; hidden").since(Moment::from_secs(3.0));
         assert_eq!(
-            Judgement::all([early(), Judgement::True, hidden()]),
+            Evaluation::all([early(), Evaluation::True, hidden()]),
             both.into()
         );
         assert_eq!(
-            Judgement::all([own(), hidden()]),
-            Doubt::new(Obstacle::Quorate, "own; hidden")
+            Evaluation::all([own(), hidden()]),
+            Unknown::new(Obstacle::Quorate, "own; hidden")
                 .since(Moment::from_secs(3.0))
                 .into()
         );

@@ -2,15 +2,15 @@
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
 use quorate_model::event::Etcd;
-use quorate_model::{Doubt, Moment};
+use quorate_model::{Unknown, Moment};
 
 use super::*;
 
 impl HistoryBuilder {
     /// Why nobody could look, unless the check has an answer.
     fn obstacle(&self, check: &Check, since: f64) -> Option<Obstacle> {
-        match judge(check, &cluster(), &self.0, Moment::from_secs(since)) {
-            Judgement::Unknown(doubt) => Some(doubt.obstacle),
+        match evaluate(check, &cluster(), &self.0, Moment::from_secs(since)) {
+            Evaluation::Unknown(unknown) => Some(unknown.obstacle),
             _ => None,
         }
     }
@@ -165,8 +165,8 @@ fn an_old_answer_is_no_evidence_and_says_since_when_nobody_has_looked() {
     let story = HistoryBuilder::default().readyz(10.0, "master1", None).until(20.5);
     let reason = "the API server on master1 has not been checked since 10.0 s".to_owned();
     assert_eq!(
-        judge(&check, &cluster(), &story.0, Moment::START),
-        Doubt {
+        evaluate(&check, &cluster(), &story.0, Moment::START),
+        Unknown {
             obstacle: Quorate,
             reason,
             since: Some(Moment::from_secs(10.0))
@@ -188,22 +188,22 @@ fn with_local_balancers_the_api_is_reachable_only_if_every_worker_reaches_it() {
     let story = HistoryBuilder::default()
         .samples(10..12, true)
         .add(12.0, answer("worker1", true));
-    let judged = |story: HistoryBuilder| {
-        judge(
+    let evaluated = |story: HistoryBuilder| {
+        evaluate(
             &Check::new(ApiIs::Reachable),
             &local,
             &story.0,
             Moment::from_secs(10.0),
         )
     };
-    assert!(matches!(judged(story.clone()), Judgement::Unknown(_)));
+    assert!(matches!(evaluated(story.clone()), Evaluation::Unknown(_)));
     assert_eq!(
-        judged(story.clone().add(12.0, answer("worker2", true))),
-        Judgement::True
+        evaluated(story.clone().add(12.0, answer("worker2", true))),
+        Evaluation::True
     );
     let reason = "the API does not answer through the balancer on worker2: refused";
     assert_eq!(
-        judged(story.add(12.0, answer("worker2", false))),
-        Judgement::fails(reason)
+        evaluated(story.add(12.0, answer("worker2", false))),
+        Evaluation::fails(reason)
     );
 }

@@ -11,7 +11,7 @@ fn of(rows: &[Vec<f64>], batch: usize) -> Baseline {
     of_rows(&IDS, rows, batch)
 }
 
-fn judged(before: &[f64], after: &[f64]) -> MetricResult {
+fn evaluated(before: &[f64], after: &[f64]) -> MetricResult {
     compare(&baseline(before, 1), None, &baseline(after, 2))
         .unwrap()
         .findings
@@ -108,7 +108,7 @@ fn too_few_runs_prove_nothing() {
             expected.is_none(),
             "{before} and {after}"
         );
-        let judgement = if expected.is_none() {
+        let conclusion = if expected.is_none() {
             Conclusion::Regressed
         } else {
             Conclusion::Unclear
@@ -117,7 +117,7 @@ fn too_few_runs_prove_nothing() {
             found
                 .findings
                 .iter()
-                .all(|finding| finding.judgement == judgement),
+                .all(|finding| finding.conclusion == conclusion),
             "{before} and {after}"
         );
     }
@@ -150,7 +150,7 @@ fn direction_and_limit_decide_what_a_change_means() {
         (times(0.5), Conclusion::Improved),
         ([10.0, 10.1, 20.0, 20.2, 20.1], Conclusion::Unclear),
     ] {
-        assert_eq!(judged(&before, &after).judgement, expected, "{after:?}");
+        assert_eq!(evaluated(&before, &after).conclusion, expected, "{after:?}");
     }
     for (worse, change, expected) in [
         (WorseDirection::Higher, -5.0, Conclusion::Improved),
@@ -161,7 +161,7 @@ fn direction_and_limit_decide_what_a_change_means() {
         (WorseDirection::Higher, 0.0, Conclusion::Same),
     ] {
         assert_eq!(
-            judge(worse, change, 1.0, true),
+            evaluate(worse, change, 1.0, true),
             expected,
             "{worse:?} {change}"
         );
@@ -181,12 +181,12 @@ fn an_outlier_does_not_move_the_estimate() {
 
 #[test]
 fn a_finding_has_the_size_of_the_change() {
-    let found = judged(
+    let found = evaluated(
         &[10.0, 10.1, 9.9, 10.2, 9.8],
         &[15.0, 15.1, 14.9, 15.2, 14.8],
     );
     assert_eq!(
-        (found.unit, found.judgement),
+        (found.unit, found.conclusion),
         (Unit::Seconds, Conclusion::Regressed)
     );
     assert!((found.change.unwrap() - 5.0).abs() < 1e-9 && (found.allowed - 2.5).abs() < 1e-9);
@@ -198,12 +198,12 @@ fn a_figure_that_one_side_lacks_is_absent() {
     let gone = before.metrics[0].clone();
     before.metrics.insert("gone".to_owned(), gone);
     let found = compare(&before, None, &baseline(&[1.0, 2.0], 2)).unwrap();
-    let judgements: Vec<_> = found
+    let evaluations: Vec<_> = found
         .findings
         .iter()
-        .map(|finding| finding.judgement)
+        .map(|finding| finding.conclusion)
         .collect();
-    assert_eq!(judgements, [Conclusion::Same, Conclusion::Absent]);
+    assert_eq!(evaluations, [Conclusion::Same, Conclusion::Absent]);
 }
 
 #[test]
