@@ -4,6 +4,6 @@ def statements: .cause, .evidence[], .fix // empty;
 | if .failure == null then
     .weaknesses[]? | statements
   else
-    (select(.verdict != "failed") | .failure.instead),
+    (select(.verdict != "failed") | .failure.actual),
     (.failure | (.diagnosis | (.findings[] | statements), .clues[]?), .crashes[]?)
   end

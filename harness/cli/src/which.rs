@@ -50,7 +50,7 @@ pub(super) fn baseline<'a>(
     let mut summaries = Vec::new();
     for run in runs {
         let summary = Summary::of(&log::read(&find(run)?.join(EVENTS))?.events);
-        if summary.run.by_hand {
+        if summary.run.is_interactive {
             let _ = writeln!(
                 output::stderr(),
                 "ignoring run {}, whose steps were taken by hand",

@@ -47,7 +47,7 @@ pub struct Stop {
 #[serde(rename_all = "kebab-case")]
 pub enum Recovery {
     /// Without the end of a fault.
-    ByItself,
+    Automatic,
     /// Only after a fault had ended.
     AfterRevert,
     /// Not before the end of the steps.
@@ -62,7 +62,7 @@ impl fmt::Display for Stop {
         }
         write!(f, " for {}, and ", whole_seconds(self.duration))?;
         match (self.recovery, &self.machine) {
-            (Recovery::ByItself, _) => f.write_str("came back by itself"),
+            (Recovery::Automatic, _) => f.write_str("came back by itself"),
             (Recovery::AfterRevert, Some(machine)) => write!(f, "came back only with {machine}"),
             (Recovery::AfterRevert, None) => f.write_str("came back only after the fault"),
             (Recovery::Never, _) => f.write_str("was not back at the end"),
@@ -129,7 +129,7 @@ impl ObservedRun<'_> {
         {
             Recovery::AfterRevert
         } else {
-            Recovery::ByItself
+            Recovery::Automatic
         };
         Stop {
             name: name.to_owned(),

@@ -82,7 +82,7 @@ impl Failure {
 }
 
 /// The failure when nobody could look for too long. The run has failed only if the cluster is why.
-pub fn unseen(
+pub fn unobserved(
     problem: &str,
     Unknown {
         obstacle, reason, ..

@@ -61,10 +61,10 @@ impl<'a> WatchedInvariant<'a> {
                 ),
                 ..violation
             }),
-            Breach::Unseen(unknown) => {
+            Breach::Unobserved(unknown) => {
                 let time = format_duration(tolerance);
                 let reason = format!("nobody could tell for {time}: {}", unknown.reason);
-                Breach::Unseen(Unknown { reason, ..unknown })
+                Breach::Unobserved(Unknown { reason, ..unknown })
             }
         })
     }
@@ -96,7 +96,7 @@ impl<'a> WatchedInvariant<'a> {
                 format!("`{}` was violated", self.always),
                 violation.symptom.clone(),
             ),
-            Breach::Unseen(unknown) => self.inconclusive(unknown),
+            Breach::Unobserved(unknown) => self.inconclusive(unknown),
         })
     }
 }

@@ -38,7 +38,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 pub use selector::known as known_machines;
-use failure::{Failure, Result, run_error, end, failed, unseen};
+use failure::{Failure, Result, run_error, end, failed, unobserved};
 pub use interactive::{Console, Controls};
 use invariants::WatchedInvariant;
 pub use monitor::Monitor;
@@ -427,9 +427,9 @@ impl<'a> Engine<'a> {
             self.await_answer(check, &[&tracked, &confirmation]).await
         };
         let held = self.test_during(&[check], held).await;
-        let duration = tracked.borrow().unseen;
+        let duration = tracked.borrow().unobserved;
         if !duration.is_zero() {
-            self.recorder.record(EventKind::Unseen { step, duration });
+            self.recorder.record(EventKind::Unobserved { step, duration });
         }
         held
     }
@@ -571,7 +571,7 @@ impl<'a> Engine<'a> {
                     unknown.reason
                 ))
             }
-            Evaluation::Unknown(unknown) => unseen("nobody could tell", unknown.clone()),
+            Evaluation::Unknown(unknown) => unobserved("nobody could tell", unknown.clone()),
             Evaluation::False(mismatch) => failed(
                 mismatch.symptom.clone(),
                 format!("{} (since {since})", mismatch.reason),
@@ -589,7 +589,7 @@ impl<'a> Engine<'a> {
         let tracker = tracked.borrow();
         let failure = match tracker.breach.clone()? {
             Breach::False(violation) => failed(violation.symptom, violation.message),
-            Breach::Unseen(unknown) => unseen(
+            Breach::Unobserved(unknown) => unobserved(
                 &format!(
                     "nobody could tell for {}",
                     format_duration(tracker.tolerance)

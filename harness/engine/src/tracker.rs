@@ -28,7 +28,7 @@ pub(super) struct CheckTracker {
     /// When there was last evidence, or no need for any.
     last_evidence: Moment,
     /// The longest time without evidence since it was first true.
-    pub(super) unseen: Duration,
+    pub(super) unobserved: Duration,
     /// The first time that it did not hold.
     pub(super) breach: Option<Breach>,
 }
@@ -39,7 +39,7 @@ pub(super) enum Breach {
     /// It was seen to be false.
     False(Violation),
     /// Nobody could look for too long.
-    Unseen(Unknown),
+    Unobserved(Unknown),
 }
 
 impl CheckTracker {
@@ -63,7 +63,7 @@ impl CheckTracker {
             applies_since: since,
             tolerance,
             last_evidence: since,
-            unseen: Duration::ZERO,
+            unobserved: Duration::ZERO,
             breach: None,
         }
     }
@@ -95,12 +95,12 @@ impl CheckTracker {
                     .since
                     .unwrap_or(self.last_evidence)
                     .max(self.applies_since);
-                let unseen = now - self.last_evidence;
+                let unobserved = now - self.last_evidence;
                 if self.first_true.is_some() {
-                    self.unseen = self.unseen.max(unseen);
+                    self.unobserved = self.unobserved.max(unobserved);
                 }
-                if unseen >= self.tolerance {
-                    self.breach = Some(Breach::Unseen(unknown.clone().since(self.last_evidence)));
+                if unobserved >= self.tolerance {
+                    self.breach = Some(Breach::Unobserved(unknown.clone().since(self.last_evidence)));
                 }
             }
             _ => self.last_evidence = now,

@@ -323,7 +323,7 @@ impl Engine<'_> {
             Some(tracker) => coverage_of_check(watched, tracker, closing.window),
             None => InvariantResult {
                 excluded: limit.excluded(),
-                unseen: limit.longest_silence(),
+                unobserved: limit.longest_silence(),
                 ..InvariantResult::default()
             },
         };
@@ -342,7 +342,7 @@ impl Engine<'_> {
                 .or(unread.map(|(_, unknown)| unknown.clone()))
                 .or(closing.missing[index].clone())
                 .or(limit.was_observed().err())
-                .map(Breach::Unseen)
+                .map(Breach::Unobserved)
         });
         let failure = match breach {
             None => {
@@ -356,7 +356,7 @@ impl Engine<'_> {
                 result.since = violation.began;
                 Some(watched.violated(violation.message, violation.symptom))
             }
-            Some(Breach::Unseen(unknown)) => {
+            Some(Breach::Unobserved(unknown)) => {
                 result.reason = Some(unknown.reason.clone());
                 result.since = unknown.since;
                 Some(watched.inconclusive(&unknown))
@@ -389,7 +389,7 @@ fn coverage_of_check(
             why: it.why(),
             duration,
         })),
-        unseen: tracker.unseen,
+        unobserved: tracker.unobserved,
         ..InvariantResult::default()
     }
 }

@@ -372,11 +372,11 @@ impl Run<'_> {
             answers.skip_start_up();
         }
         let wait = Period::new(self.log.steps_ended(), self.log.measured().end);
-        let is_cut_short = self.first_violation() > wait.start && wait.contains(self.first_violation())
+        let is_truncated = self.first_violation() > wait.start && wait.contains(self.first_violation())
 // An answer at the very end of the short wait after a failure may come too late.
 || self.may_have_stopped_waiting() && (wait.seconds() - 5.0).abs() < ROUNDING;
         let may_lack_evidence =
-            answers.may_lack_evidence() || answers.first_certain(true).is_none() || is_cut_short;
+            answers.may_lack_evidence() || answers.first_certain(true).is_none() || is_truncated;
         let results = [
             ("held", answers.may_have_held(self.log.steps_ended())),
             (

@@ -322,7 +322,7 @@ impl Threshold<'_> {
         let events = self.log.all("stream");
         for (index, event) in events.iter().enumerate() {
             let end = match text(&event["state"]) {
-                "delivers" => at(event),
+                "delivering" => at(event),
                 _ => events.get(index + 1).map_or(FOREVER, at),
             };
             if !self.is_lenient || at(event) <= self.window().end {
@@ -338,8 +338,8 @@ impl Threshold<'_> {
         let events = self.log.all("stream");
         let before_end = events.iter().rfind(|it| at(it) < self.log.measured().end);
         let last = self.log.last("stream");
-        before_end.is_some_and(|it| it["state"] == "delivers")
-            && last["state"] == "delivers"
+        before_end.is_some_and(|it| it["state"] == "delivering")
+            && last["state"] == "delivering"
             && at(last) >= self.log.steps_ended()
     }
 
@@ -431,13 +431,13 @@ impl Threshold<'_> {
             // A write may be wrong in more than one way.
             "none-lost" if self.is_lenient && audit["lost"] != 0 => audit["lost"].as_f64(),
             "none-lost" if self.is_lenient => {
-                Some(float(&audit["disordered"]).max(float(&audit["leftover"])))
+                Some(float(&audit["out-of-order"]).max(float(&audit["leftover"])))
             }
             "none-lost" => Some(
-                float(&audit["lost"]) + float(&audit["disordered"]) + float(&audit["leftover"]),
+                float(&audit["lost"]) + float(&audit["out-of-order"]) + float(&audit["leftover"]),
             ),
             "none-repeated" => audit["repeated"].as_f64(),
-            _ => audit["refused-present"].as_f64(),
+            _ => audit["rejected-present"].as_f64(),
         }
     }
 
@@ -602,7 +602,7 @@ impl Threshold<'_> {
         let window = self.window();
         if self.is_about_outages_of("writes") {
             for all_off in self.all_off(all).0.iter().filter(|it| it.touches(window)) {
-                let unseen = if self.is_lenient {
+                let unobserved = if self.is_lenient {
                     // A client may still succeed while its machine is going down.
                     let requests = all.iter().flat_map(|it| self.log.requests(&it.name));
                     let successes = requests.filter(|it| it.ok && all_off.contains(it.time.end));
@@ -615,7 +615,7 @@ impl Threshold<'_> {
                 } else {
                     between_successes(traffic, *all_off)
                 };
-                if traffic.excepted.subtract_from(unseen.within(window))
+                if traffic.excepted.subtract_from(unobserved.within(window))
                     >= self.threshold().min(MAX_SILENCE) + self.favor()
                 {
                     return true;
@@ -650,9 +650,9 @@ impl Threshold<'_> {
             }
             let mut hidden = Periods::from_iter(hidden).0;
             hidden.retain(|it| it.touches(gap));
-            let unseen = self.longest(&hidden, &traffic.excluded);
+            let unobserved = self.longest(&hidden, &traffic.excluded);
             seconds >= MAX_SILENCE + self.favor()
-                || self.is_about_outages() && unseen >= self.threshold() + self.favor()
+                || self.is_about_outages() && unobserved >= self.threshold() + self.favor()
         })
     }
 }

@@ -46,7 +46,7 @@ impl Desk {
         registry.push_busybox("shop/later:1");
         let desk = Self(bench.env(MIRROR, registry.url()));
         for name in ["shop.yaml", "pods.yaml"] {
-            std::fs::copy(fixture("by-hand").join(name), desk.file(name)).unwrap();
+            std::fs::copy(fixture("is-interactive").join(name), desk.file(name)).unwrap();
         }
         // Only in a repository may a scenario name files outside of its directory.
         std::fs::create_dir(desk.file(".git")).unwrap();

@@ -579,12 +579,12 @@ impl<'a> FakeCluster<'a> {
         let delivers = self.is_api_up() && !self.has(Anomaly::WatchStalls);
         if delivers && (tick == 0 || gap.is_some() || self.has(Anomaly::WatchErrs)) {
             self.record_stream(
-                StreamState::Delivers,
+                StreamState::Delivering,
                 gap.take().map_or(Duration::ZERO, |since| now - since),
             );
         } else if !delivers && gap.is_none() {
             *gap = Some(now);
-            self.record_stream(StreamState::Stalls, Duration::ZERO);
+            self.record_stream(StreamState::Stalled, Duration::ZERO);
         }
     }
 
@@ -655,7 +655,7 @@ impl<'a> FakeCluster<'a> {
             };
             states.push(EventKind::Etcd(
                 if self.is_off(name) || self.has(Anomaly::EtcdUnreached) {
-                    silent(Silence::Unreached, "no answer within 2s")
+                    silent(Silence::Unreachable, "no answer within 2s")
                 } else if self.runs(Service::Etcd, name) {
                     hash.hashes.insert(machine.clone(), 7);
                     let leader = self.leader().map(ToString::to_string);
@@ -1162,9 +1162,9 @@ impl ClusterBackend for FakeCluster<'_> {
         self.is_writing.set(false);
         sleep(TICK).await;
         if !self.has(Anomaly::Silent) && self.is_api_up() && !self.has(Anomaly::WatchStalls) {
-            self.record_stream(StreamState::Delivers, Duration::ZERO);
+            self.record_stream(StreamState::Delivering, Duration::ZERO);
         } else if !self.has(Anomaly::Silent) {
-            self.record_stream(StreamState::Stalls, Duration::ZERO);
+            self.record_stream(StreamState::Stalled, Duration::ZERO);
         }
         Ok(())
     }
@@ -1184,7 +1184,7 @@ impl ClusterBackend for FakeCluster<'_> {
             of: of.map(str::to_owned),
             lost,
             repeated: usize::from(of.is_some() && self.has(Anomaly::WriteRepeated)),
-            refused_present: usize::from(of.is_some() && self.has(Anomaly::RefusedPresent)),
+            rejected_present: usize::from(of.is_some() && self.has(Anomaly::RefusedPresent)),
             ..WritesAudit::default()
         };
         if !self.has(Anomaly::Silent) {

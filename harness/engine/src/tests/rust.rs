@@ -283,7 +283,7 @@ fn a_failure_between_the_steps_gets_a_step_with_its_line() {
         Failed,
         "step 1 (line 9, the test's own code): panicked",
     );
-    assert_eq!(summary.failure.unwrap().instead, "panicked");
+    assert_eq!(summary.failure.unwrap().actual, "panicked");
 }
 
 #[test]

@@ -155,9 +155,9 @@ pub enum Ready {
 #[serde(rename_all = "kebab-case")]
 pub enum StreamState {
     /// It delivers every write.
-    Delivers,
+    Delivering,
     /// An acknowledged write is more than a second late.
-    Stalls,
+    Stalled,
     /// Its connection was cut.
     Cut,
 }
@@ -305,9 +305,9 @@ pub enum Silence {
     /// Its machine refused the connection, so it does not run.
     Down,
     /// It accepted a connection from its own machine, but did not serve it.
-    Mute,
+    Unresponsive,
     /// Quorate could not reach it. This says nothing about the server.
-    Unreached,
+    Unreachable,
 }
 
 named! {
@@ -351,7 +351,7 @@ pub struct WritesAudit {
     /// How many of them are missing.
     pub lost: usize,
     /// How many of them have a different revision than the acknowledged one, or are out of order.
-    pub disordered: usize,
+    pub out_of_order: usize,
     /// How many of them still exist, although they are newer than the snapshot of etcd that was
     /// restored.
     #[serde(default)]
@@ -363,10 +363,10 @@ pub struct WritesAudit {
     pub losses: Vec<Loss>,
     /// How many writes an application has stored although it has refused them.
     #[serde(default)]
-    pub refused_present: usize,
+    pub rejected_present: usize,
     /// Some of those.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub refused_examples: Vec<String>,
+    pub rejected_examples: Vec<String>,
     /// How many writes an application has stored more than once.
     #[serde(default)]
     pub repeated: usize,
@@ -998,7 +998,7 @@ pub enum EventKind {
         result: InvariantResult,
     },
     /// A `hold` had no evidence for a while.
-    Unseen {
+    Unobserved {
         /// The scenario's step.
         step: usize,
         /// The longest such time.

@@ -57,7 +57,7 @@ pub struct InvariantResult {
     /// The longest time without evidence, in seconds.
     #[serde(with = "crate::seconds")]
     #[schemars(with = "f64")]
-    pub unseen: Duration,
+    pub unobserved: Duration,
 }
 
 /// Time that an invariant has left out.
@@ -86,7 +86,7 @@ pub struct Measurement {
     /// The number must be below this. A count must be 0, so its limit is 1.
     pub threshold: f64,
     /// Whether the number was still growing when the run ended.
-    pub is_cut_short: bool,
+    pub is_truncated: bool,
 }
 
 /// The unit of a measurement.
@@ -115,7 +115,7 @@ impl Measurement {
 
     /// The number with its unit, such as `at least 6.9 s`.
     pub fn amount(&self) -> String {
-        let at_least = if self.is_cut_short { "at least " } else { "" };
+        let at_least = if self.is_truncated { "at least " } else { "" };
         let short = self.unit.short(self.value);
         // A number below its limit must not look the same as the limit.
         if !self.is_violation() && short == self.unit.short(self.threshold) {
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn the_printed_number_never_contradicts_the_result() {
-        for (value, is_cut_short, expected) in [
+        for (value, is_truncated, expected) in [
             (6.94, false, "longest pause 6.9 s (limit 8s)"),
             (7.9712, false, "longest pause 7.9712 s (limit 8s)"),
             (8.01, true, "longest pause at least 8.0 s (limit 8s)"),
@@ -168,7 +168,7 @@ mod tests {
                 unit: Unit::Seconds,
                 value,
                 threshold: 8.0,
-                is_cut_short,
+                is_truncated,
             };
             assert_eq!(measurement.to_string(), expected);
         }

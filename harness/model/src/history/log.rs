@@ -80,7 +80,7 @@ fn validate_event(event: Event) -> Result<Event, serde_json::Error> {
         EventKind::SpanStarted { step, .. } | EventKind::Fault { step, .. } => (None, *step),
         EventKind::Violation { since, .. } => (since.map(Moment::since_start), None),
         EventKind::Evaluated { result, .. } => (result.since.map(Moment::since_start), None),
-        EventKind::Unseen { step, duration } => (Some(duration.as_secs_f64()), Some(*step)),
+        EventKind::Unobserved { step, duration } => (Some(duration.as_secs_f64()), Some(*step)),
         EventKind::Stall { from, to } | EventKind::Measured(Window { from, to, .. }) => (
             Some(from.since_start().abs().max(to.since_start().abs())),
             None,

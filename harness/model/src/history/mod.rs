@@ -788,7 +788,7 @@ impl History {
             }
         }
         let is_evidence =
-            etcd.silence != Some(Silence::Unreached) || self.halted(&etcd.machine).is_some();
+            etcd.silence != Some(Silence::Unreachable) || self.halted(&etcd.machine).is_some();
         let seen = LastSeen::after(self.etcd.get(&etcd.machine), at, etcd, is_evidence);
         self.etcd.insert(etcd.machine.clone(), seen);
     }
@@ -817,7 +817,7 @@ impl History {
         if error.is_some() {
             stream.error.clone_from(error);
         }
-        if *state == StreamState::Delivers {
+        if *state == StreamState::Delivering {
             let reported = (!gap.is_zero()).then_some(at - *gap);
             if let Some(start) = reported.or(stream.gap_since).filter(|_| stream.begun) {
                 stream.gaps.push((start, at));

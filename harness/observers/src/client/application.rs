@@ -357,8 +357,8 @@ impl Application {
                         follows_loss = is_lost;
                     }
                     WriteOutcome::Refused if is_among(write, &found.by_any) => {
-                        audit.refused_present += 1;
-                        add_example(&mut audit.refused_examples, write);
+                        audit.rejected_present += 1;
+                        add_example(&mut audit.rejected_examples, write);
                     }
                     WriteOutcome::Refused | WriteOutcome::Unknown => {}
                 }

@@ -140,7 +140,7 @@ async fn a_store_that_only_times_out_or_is_unsure_is_not_accused() {
     };
     let audit = audit_after(300, 4, &Numbers::default(), hangs).await;
     assert!(audit.acknowledged > 50, "{audit:?}");
-    assert_eq!((audit.lost, audit.refused_present), (0, 0));
+    assert_eq!((audit.lost, audit.rejected_present), (0, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,7 +150,7 @@ async fn a_refused_write_that_is_stored_is_found() {
         _ => (true, OK),
     };
     let audit = audit_after(10, 4, &Numbers::default(), lies).await;
-    assert_eq!((audit.lost, audit.refused_present), (0, 1));
+    assert_eq!((audit.lost, audit.rejected_present), (0, 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -240,7 +240,7 @@ async fn the_final_audit_waits_for_a_write_that_appears_late() {
             1,
         ),
     ];
-    for (behavior, refused_present) in cases {
+    for (behavior, rejected_present) in cases {
         let numbers = Numbers::default();
         let bench = Bench::new(&[store(&numbers, behavior)], 4);
         bench.start().await.unwrap();
@@ -250,7 +250,7 @@ async fn the_final_audit_waits_for_a_write_that_appears_late() {
             numbers.lock().unwrap().push(20);
         });
         let audit = bench.application.final_audit(|_| false).await.unwrap();
-        assert_eq!((audit.lost, audit.refused_present), (0, refused_present));
+        assert_eq!((audit.lost, audit.rejected_present), (0, rejected_present));
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) async fn read(
     writes: Vec<Write>,
 ) -> Result<WritesAudit, kube::Error> {
     let found = list(client).await?;
-    let (lost, disordered, leftover) = compare(&writes, &found);
+    let (lost, out_of_order, leftover) = compare(&writes, &found);
     let name = |writes: &[u64]| {
         writes
             .iter()
@@ -42,9 +42,9 @@ pub(super) async fn read(
         acknowledged: writes.len(),
         last: writes.last().map_or(0, |write| write.seq),
         lost: lost.len(),
-        disordered: disordered.len(),
+        out_of_order: out_of_order.len(),
         leftover: leftover.len(),
-        examples: [name(&lost), name(&disordered), name(&leftover)].concat(),
+        examples: [name(&lost), name(&out_of_order), name(&leftover)].concat(),
         ..WritesAudit::default()
     })
 }
@@ -83,7 +83,7 @@ async fn list(client: Client) -> Result<FoundWrites, kube::Error> {
 /// not decrease: clients that watch the API would miss changes.
 fn compare(writes: &[Write], found: &FoundWrites) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
     let mut lost = Vec::new();
-    let mut disordered = Vec::new();
+    let mut out_of_order = Vec::new();
     let mut leftover = Vec::new();
     let mut last = 0;
     for write in writes {
@@ -102,12 +102,12 @@ fn compare(writes: &[Write], found: &FoundWrites) -> (Vec<u64>, Vec<u64>, Vec<u6
         match write.kept {
             Some(true) if !exists => lost.push(write.seq),
             Some(false) if visible => leftover.push(write.seq),
-            _ if !same || write.revision <= last => disordered.push(write.seq),
+            _ if !same || write.revision <= last => out_of_order.push(write.seq),
             _ => {}
         }
         last = write.revision;
     }
-    (lost, disordered, leftover)
+    (lost, out_of_order, leftover)
 }
 
 #[cfg(test)]
@@ -178,7 +178,7 @@ mod tests {
                 &[3],
             ),
         ];
-        for (name, writes, objects, register, lost, disordered) in cases {
+        for (name, writes, objects, register, lost, out_of_order) in cases {
             let at = Instant::now();
             let write = |(seq, revision): &(u64, u64)| Write {
                 seq: *seq,
@@ -194,7 +194,7 @@ mod tests {
             let compared = compare(&writes, &FoundWrites { objects, register });
             assert_eq!(
                 compared,
-                (lost.to_vec(), disordered.to_vec(), Vec::new()),
+                (lost.to_vec(), out_of_order.to_vec(), Vec::new()),
                 "{name}"
             );
         }
@@ -249,7 +249,7 @@ mod tests {
                 [&[], &[10], &[]],
             ),
         ];
-        for (name, bump, objects, register, [lost, disordered, leftover]) in cases {
+        for (name, bump, objects, register, [lost, out_of_order, leftover]) in cases {
             let revision = |seq: u64| if seq < 10 { 10 + seq } else { bump + seq };
             let write = |seq| Write {
                 seq,
@@ -270,7 +270,7 @@ mod tests {
             let compared = compare(&writes.lock(), &FoundWrites { objects, register });
             assert_eq!(
                 compared,
-                (lost.to_vec(), disordered.to_vec(), leftover.to_vec()),
+                (lost.to_vec(), out_of_order.to_vec(), leftover.to_vec()),
                 "{name}"
             );
         }

@@ -95,10 +95,10 @@ fn flip<T, E>(result: Result<T, E>) -> Result<E, T> {
 fn silence(direct: NoAnswer, inside: NoAnswer, accepted: bool) -> (Silence, String) {
     match inside.cause {
         NoAnswerCause::Server | NoAnswerCause::Timeout if accepted => {
-            (Silence::Mute, inside.reason)
+            (Silence::Unresponsive, inside.reason)
         }
         NoAnswerCause::Refused => (Silence::Down, inside.reason),
-        _ => (Silence::Unreached, direct.reason),
+        _ => (Silence::Unreachable, direct.reason),
     }
 }
 
@@ -123,37 +123,37 @@ mod tests {
                 NoAnswerCause::Refused,
                 NoAnswerCause::Other,
                 false,
-                Silence::Unreached,
+                Silence::Unreachable,
             ),
             (
                 NoAnswerCause::Server,
                 NoAnswerCause::Server,
                 true,
-                Silence::Mute,
+                Silence::Unresponsive,
             ),
             (
                 NoAnswerCause::Refused,
                 NoAnswerCause::Server,
                 true,
-                Silence::Mute,
+                Silence::Unresponsive,
             ),
             (
                 NoAnswerCause::Server,
                 NoAnswerCause::Server,
                 false,
-                Silence::Unreached,
+                Silence::Unreachable,
             ),
             (
                 NoAnswerCause::Refused,
                 NoAnswerCause::Other,
                 true,
-                Silence::Unreached,
+                Silence::Unreachable,
             ),
             (
                 NoAnswerCause::Host,
                 NoAnswerCause::Other,
                 false,
-                Silence::Unreached,
+                Silence::Unreachable,
             ),
         ] {
             assert_eq!(

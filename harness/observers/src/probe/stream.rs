@@ -217,7 +217,7 @@ impl LongWatch {
     }
 
     fn disconnected(&mut self, error: String) {
-        if self.state == StreamState::Delivers {
+        if self.state == StreamState::Delivering {
             self.gap = Some(
                 self.delivery
                     .pending_since(&self.writes.lock())
@@ -241,13 +241,13 @@ impl LongWatch {
                 .filter(|since| since.elapsed() > stall)
         };
         match (self.state, late) {
-            (StreamState::Delivers, Some(since)) => {
-                self.state = StreamState::Stalls;
+            (StreamState::Delivering, Some(since)) => {
+                self.state = StreamState::Stalled;
                 self.gap = Some(since);
                 self.record(None);
             }
-            (StreamState::Cut | StreamState::Stalls, None) => {
-                self.state = StreamState::Delivers;
+            (StreamState::Cut | StreamState::Stalled, None) => {
+                self.state = StreamState::Delivering;
                 self.record(None);
                 self.gap = None;
             }

@@ -31,7 +31,7 @@ pub struct Baseline {
     /// Name of the scenario.
     pub scenario: String,
     /// The settings and versions that all runs have in common.
-    pub made_of: BTreeMap<String, String>,
+    pub environment: BTreeMap<String, String>,
     /// The ids of the runs, in the order of the samples.
     pub runs: Vec<String>,
     /// The metrics by id.
@@ -53,22 +53,22 @@ impl Baseline {
     pub fn of<'a>(runs: impl IntoIterator<Item = &'a Summary>) -> Result<Self, String> {
         Self::combined(
             runs.into_iter()
-                .filter(|run| run.verdict == Verdict::Passed && !run.run.by_hand)
+                .filter(|run| run.verdict == Verdict::Passed && !run.run.is_interactive)
                 .map(Self::of_run),
         )
     }
 
     /// The baseline of a single run, whatever its verdict.
     pub fn of_run(summary: &Summary) -> Self {
-        let mut made_of = summary.settings.clone();
-        made_of.insert("quorate".to_owned(), summary.run.version.clone());
-        made_of.extend(
+        let mut environment = summary.settings.clone();
+        environment.insert("quorate".to_owned(), summary.run.version.clone());
+        environment.extend(
             summary
                 .provider
                 .iter()
                 .map(|it| ("provider".to_owned(), it.name.clone())),
         );
-        made_of.extend(
+        environment.extend(
             summary
                 .artifacts
                 .iter()
@@ -79,7 +79,7 @@ impl Baseline {
         Self {
             quorate_baseline: FORMAT,
             scenario,
-            made_of,
+            environment,
             runs,
             metrics: metric::of(summary),
         }
@@ -128,12 +128,12 @@ impl Baseline {
     /// What differs between the runs of both: the scenario, and settings sorted by name.
     pub fn differences(&self, other: &Self) -> Vec<Difference> {
         let scenarios = ("scenario", Some(&self.scenario), Some(&other.scenario));
-        let names: BTreeSet<&String> = self.made_of.keys().chain(other.made_of.keys()).collect();
+        let names: BTreeSet<&String> = self.environment.keys().chain(other.environment.keys()).collect();
         let settings = names.into_iter().map(|name| {
             (
                 name.as_str(),
-                self.made_of.get(name),
-                other.made_of.get(name),
+                self.environment.get(name),
+                other.environment.get(name),
             )
         });
         let different = std::iter::once(scenarios)
@@ -259,7 +259,7 @@ mod tests {
             [Some(1.0), Some(2.0)]
         );
         other
-            .made_of
+            .environment
             .insert("load-balancer.fall".to_owned(), "10".to_owned());
         let error = combined(&other).unwrap_err();
         assert!(error.contains("load-balancer.fall: 3 → 10\n"), "{error}");

@@ -94,7 +94,7 @@ impl Rule {
                 worse: WorseDirection::Either,
                 ..seconds(20.0, 3.0)
             },
-            MetricName::HealToReady | MetricName::AllWellAgain => seconds(25.0, 3.0),
+            MetricName::HealToReady | MetricName::TimeToHealthy => seconds(25.0, 3.0),
             MetricName::LeaseRenewal => seconds(25.0, 1.0),
             MetricName::FaultToNewLeader | MetricName::FaultToNewHolder => seconds(50.0, 2.0),
         }
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn variants_are_compared_by_what_applications_fail_and_lose() {
         let mut summary = Summary::of(&testing::recorded("worker-lost"));
-        let read = json!({ "acknowledged": 9, "lost": 2, "losses": [], "refused-present": 0 });
+        let read = json!({ "acknowledged": 9, "lost": 2, "losses": [], "rejected-present": 0 });
         let db = json!({ "name": "db", "clients": [], "read-back": read, "split-brains": [] });
         summary
             .applications

@@ -36,7 +36,7 @@ pub(super) fn of_rows(ids: &[&str], rows: &[Vec<f64>], batch: usize) -> Baseline
     Baseline {
         quorate_baseline: FORMAT,
         scenario: "kill".to_owned(),
-        made_of: BTreeMap::from([("load-balancer.fall".to_owned(), "3".to_owned())]),
+        environment: BTreeMap::from([("load-balancer.fall".to_owned(), "3".to_owned())]),
         runs: (0..rows.len())
             .map(|run| format!("{batch}-{run}"))
             .collect(),

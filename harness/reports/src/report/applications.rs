@@ -35,7 +35,7 @@ pub struct ReadBack {
     /// When those were acknowledged.
     pub losses: Vec<Loss>,
     /// Number of writes that were stored although they were refused.
-    pub refused_present: usize,
+    pub rejected_present: usize,
 }
 
 /// All applications that have clients, with their writes between `from` and `to`.
@@ -58,7 +58,7 @@ pub(super) fn applications(
                 acknowledged: audit.acknowledged,
                 lost: audit.lost,
                 losses: audit.losses.clone(),
-                refused_present: audit.refused_present,
+                rejected_present: audit.rejected_present,
             }),
             split_brains: history.split_brains(name, from, to),
         }

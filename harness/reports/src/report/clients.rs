@@ -24,7 +24,7 @@ pub fn client_results(summary: &Summary) -> Vec<String> {
     if let Some(writes) = &summary.observed.writes
         && is_worse(writes.longest_gap)
     {
-        let longest = outage(writes.longest_gap, writes.is_cut_short);
+        let longest = outage(writes.longest_gap, writes.is_truncated);
         lines.push(format!("writes to the API: longest outage {longest}"));
     }
     let reused = App::Probe(Probe {

@@ -279,7 +279,7 @@ impl Describer {
         let machine = &etcd.machine;
         let machine_of = |id: &str| self.members.get(id).cloned();
         if !etcd.healthy {
-            if etcd.silence == Some(Silence::Unreached) {
+            if etcd.silence == Some(Silence::Unreachable) {
                 return format!(
                     "etcd on {machine} cannot be reached{}",
                     because(&etcd.error)
@@ -324,8 +324,8 @@ fn describe_api_server(server: &Readyz) -> String {
 
 fn describe_stream(state: StreamState, gap: Duration, error: &Option<String>) -> Option<String> {
     let change = match state {
-        StreamState::Delivers if !gap.is_zero() => format!("resumed after {}", time(gap)),
-        StreamState::Stalls => "stalled".to_owned(),
+        StreamState::Delivering if !gap.is_zero() => format!("resumed after {}", time(gap)),
+        StreamState::Stalled => "stalled".to_owned(),
         StreamState::Cut => format!("was interrupted{}", because(error)),
         _ => return None,
     };
@@ -345,7 +345,7 @@ fn describe_audit(audit: &WritesAudit) -> String {
     };
     format!(
         "{} acknowledged writes to the API read back from {}: {} lost, {} out of order{leftover}",
-        audit.acknowledged, audit.server, audit.lost, audit.disordered
+        audit.acknowledged, audit.server, audit.lost, audit.out_of_order
     )
 }
 

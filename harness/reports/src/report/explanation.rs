@@ -61,7 +61,7 @@ fn of_failure(failure: &Failure, verdict: Verdict) -> Vec<Line> {
     };
     let mut lines = vec![
         (expected, failure.expected.clone()),
-        (observed, failure.instead.clone()),
+        (observed, failure.actual.clone()),
     ];
     lines.extend(labelled("after", failure.after.clone()));
     match &failure.diagnosis.findings[..] {

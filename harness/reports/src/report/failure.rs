@@ -43,7 +43,7 @@ impl Failure {
         let violation = violated.as_ref().map(|(_, violation)| violation);
         let at = violation.map_or(ended, |violation| violation.at);
         let begun = violation.map(|violation| violation.begun);
-        let (expected, instead) = match &violated {
+        let (expected, actual) = match &violated {
             Some((always, violation)) => {
                 let expected = format!("{} (line {})", always.invariant, always.line);
                 (expected, violation.message.as_str())
@@ -103,7 +103,7 @@ impl Failure {
                 .map(|it| it.ended.max(Moment::START).rounded())
                 .or(since)
                 .unwrap_or(at),
-            instead: shorten(instead),
+            actual: shorten(actual),
             expected,
         })
     }
@@ -165,7 +165,7 @@ fn step_at(summary: &Summary, at: Moment) -> Option<usize> {
 fn decisive<'a>(summary: &'a Summary, symptom: &Symptom) -> Option<&'a Span> {
     // In the console, other steps may fail or break too.
     let counts = |step: usize| match symptom.origin {
-        _ if !summary.run.by_hand => true,
+        _ if !summary.run.is_interactive => true,
         Some(origin) => origin == ScenarioPart::Step(step),
         None => summary
             .steps

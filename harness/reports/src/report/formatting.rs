@@ -7,8 +7,8 @@ use quorate_model::event::Phase;
 use quorate_model::text::time;
 
 /// How long an outage lasted. One that was cut short would have lasted longer.
-pub(super) fn outage(duration: Duration, is_cut_short: bool) -> String {
-    let at_least = if is_cut_short { "at least " } else { "" };
+pub(super) fn outage(duration: Duration, is_truncated: bool) -> String {
+    let at_least = if is_truncated { "at least " } else { "" };
     format!("{at_least}{}", time(duration))
 }
 

@@ -25,8 +25,8 @@ impl Always {
         if !result.excluded.is_empty() {
             parts.push(format!("left out {}", excluded(&result.excluded)));
         }
-        if !result.unseen.is_zero() {
-            parts.push(format!("no evidence for up to {}", time(result.unseen)));
+        if !result.unobserved.is_zero() {
+            parts.push(format!("no evidence for up to {}", time(result.unobserved)));
         }
         if parts.is_empty() {
             return self.invariant.clone();
@@ -92,14 +92,14 @@ mod tests {
                 unit: Unit::Seconds,
                 value: 6.9,
                 threshold: 8.0,
-                is_cut_short: false,
+                is_truncated: false,
             }),
             excluded: vec![Exclusion {
                 machine: Some("worker1".to_owned()),
                 why: "while cut off".to_owned(),
                 duration: Duration::from_secs(20),
             }],
-            unseen: Duration::from_secs(3),
+            unobserved: Duration::from_secs(3),
             ..InvariantResult::default()
         };
         let mut evaluated = events.last().unwrap().clone();

@@ -113,7 +113,7 @@ fn failure(summary: &Summary, artifacts: &Path) -> TestCaseStatus {
         _ if summary.effective_verdict() != summary.verdict => {
             format!("{}: {}", summary.headline(), summary.effective_reason())
         }
-        Some(failure) => failure.instead.clone(),
+        Some(failure) => failure.actual.clone(),
         None => summary.reason.clone(),
     };
     status

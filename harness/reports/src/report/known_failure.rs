@@ -25,7 +25,7 @@ pub(super) fn of(events: &[Event], summary: &Summary) -> Option<KnownFailure> {
         Verdict::Failed if is_all_known && failures.contains(&Some(*of)) => {
             Reproduction::Reproduced
         }
-        _ => Reproduction::Undecided,
+        _ => Reproduction::Inconclusive,
     };
     let evaluated = marks.iter().map(|(of, link)| KnownFailure {
         of: describe(of, summary),
@@ -93,7 +93,7 @@ impl KnownFailure {
             Reproduction::Gone => {
                 format!("{of} has passed; remove its `known-failure` if this is fixed: {link}")
             }
-            Reproduction::Undecided => {
+            Reproduction::Inconclusive => {
                 format!("does not explain this result, because it covers only {of}: {link}")
             }
         }
@@ -106,7 +106,7 @@ impl Summary {
         match self.reproduction() {
             Some(Reproduction::Reproduced) => Verdict::Passed,
             Some(Reproduction::Gone) => Verdict::Failed,
-            Some(Reproduction::Undecided) | None => self.verdict,
+            Some(Reproduction::Inconclusive) | None => self.verdict,
         }
     }
 

@@ -47,7 +47,7 @@ named! {
         /// The median time between two renewals of a node's lease.
         LeaseRenewal = "lease-renewal",
         /// From the end of the last step until the cluster passed the health check again.
-        AllWellAgain = "all-well-again",
+        TimeToHealthy = "time-to-healthy",
         /// From the end of the last step to the end of the run.
         LastCheckToExit = "last-check-to-exit",
     }
@@ -64,7 +64,7 @@ impl MetricName {
             Self::FaultToNewLeader => "fault to new etcd leader",
             Self::FaultToNewHolder => "fault to moved virtual address",
             Self::LeaseRenewal => "lease renewal interval",
-            Self::AllWellAgain => "last step to healthy cluster",
+            Self::TimeToHealthy => "last step to healthy cluster",
             Self::LastCheckToExit => "last step to end of run",
         }
     }
@@ -107,7 +107,7 @@ pub(super) fn metrics(
         }
     }
     add(MetricName::LeaseRenewal, lease_renewal(history), None);
-    add(MetricName::AllWellAgain, recovery(spans), None);
+    add(MetricName::TimeToHealthy, recovery(spans), None);
     add(MetricName::LastCheckToExit, time_to_exit(spans, end), None);
     metrics
 }

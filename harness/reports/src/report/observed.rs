@@ -36,7 +36,7 @@ pub struct Writes {
     pub longest_gap: Duration,
     /// Whether that was still under way at the end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_cut_short: bool,
+    pub is_truncated: bool,
     /// Latency of acknowledged writes. Absent if there were none.
     #[serde(default)]
     pub latency_ms: Option<Latency>,
@@ -44,7 +44,7 @@ pub struct Writes {
     /// read back.
     pub lost: Option<usize>,
     /// How many of them were out of order.
-    pub disordered: Option<usize>,
+    pub out_of_order: Option<usize>,
     /// How many writes still existed, although they were newer than the snapshot of etcd that was
     /// restored.
     #[serde(default)]
@@ -63,7 +63,7 @@ pub struct Watch {
     pub longest_gap: Duration,
     /// Whether that was still under way at the end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_cut_short: bool,
+    pub is_truncated: bool,
     /// Number of acknowledged writes that it did not deliver.
     pub missed: u64,
     /// Number of changes that it delivered twice.
@@ -90,7 +90,7 @@ pub(super) fn observed(
     Observations {
         writes: writes(&history.writes, from, to).map(|writes| Writes {
             lost: audit.map(|audit| audit.lost),
-            disordered: audit.map(|audit| audit.disordered),
+            out_of_order: audit.map(|audit| audit.out_of_order),
             leftover: audit.map_or(0, |audit| audit.leftover),
             ..writes
         }),
@@ -116,7 +116,7 @@ fn writes(all: &[Request], from: Moment, to: Moment) -> Option<Writes> {
         acknowledged: requests.samples - requests.failed,
         unacknowledged: requests.failed,
         longest_gap: requests.longest_outage,
-        is_cut_short: requests.is_cut_short(),
+        is_truncated: requests.is_truncated(),
         latency_ms: requests.latency_ms,
         ..Writes::default()
     })
@@ -135,7 +135,7 @@ fn watch(history: &History, from: Moment, to: Moment) -> Watch {
         longest_gap: longest
             .as_ref()
             .map_or(Duration::ZERO, |gap| gap.end - gap.start),
-        is_cut_short: longest.is_some_and(|gap| gap.end >= to),
+        is_truncated: longest.is_some_and(|gap| gap.end >= to),
         missed: stream.missed,
         repeated: stream.repeated,
         relisted: stream.relisted,
@@ -144,7 +144,7 @@ fn watch(history: &History, from: Moment, to: Moment) -> Watch {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::event::StreamState::{Cut, Delivers};
+    use quorate_model::event::StreamState::{Cut, Delivering};
     use quorate_model::event::{Etcd, EventKind, WritesAudit};
 
     use super::*;
@@ -158,9 +158,9 @@ mod tests {
         }
         for (at, state, gap) in [
             (2.0, Cut, 9.0),
-            (10.5, Delivers, 9.0),
+            (10.5, Delivering, 9.0),
             (12.0, Cut, 0.5),
-            (14.0, Delivers, 2.5),
+            (14.0, Delivering, 2.5),
         ] {
             log.stream(at, state, gap);
         }
@@ -174,7 +174,7 @@ mod tests {
             acknowledged: 3,
             last: 4,
             lost: 1,
-            disordered: 0,
+            out_of_order: 0,
             leftover: 2,
             examples,
             ..WritesAudit::default()
@@ -189,7 +189,7 @@ mod tests {
         let acknowledged = 2;
         let unacknowledged = 1;
         let lost = Some(1);
-        let disordered = Some(0);
+        let out_of_order = Some(0);
         let latency_ms = Some(Latency {
             median: 4.0,
             p95: 4.0,
@@ -200,10 +200,10 @@ mod tests {
             acknowledged,
             unacknowledged,
             longest_gap: Duration::from_millis(1004),
-            is_cut_short: false,
+            is_truncated: false,
             latency_ms,
             lost,
-            disordered,
+            out_of_order,
             leftover: 2,
         };
         let watch = Watch {

@@ -80,11 +80,11 @@ pub struct Latency {
 impl Requests {
     /// How long the longest outage lasted, as text.
     pub(super) fn longest(&self) -> String {
-        outage(self.longest_outage, self.is_cut_short())
+        outage(self.longest_outage, self.is_truncated())
     }
 
     /// Whether the longest outage was still in progress at the end.
-    pub(super) fn is_cut_short(&self) -> bool {
+    pub(super) fn is_truncated(&self) -> bool {
         let mut outages = self.outages.iter();
         outages.any(|outage| outage.open && outage.duration() == self.longest_outage)
     }

@@ -113,7 +113,7 @@ fn failed(api: &Requests) -> String {
 }
 
 fn api(api: &Requests) -> Vec<[String; 3]> {
-    let open = if api.is_cut_short() {
+    let open = if api.is_truncated() {
         "not over when the scenario ended"
     } else {
         ""
@@ -141,7 +141,7 @@ fn application(application: &Application) -> Vec<[String; 3]> {
         let name = format!("writes to {}: acknowledged", application.name);
         let more = format!(
             "{} lost, {} refused but stored",
-            it.lost, it.refused_present
+            it.lost, it.rejected_present
         );
         row(&name, it.acknowledged.to_string(), more)
     });
@@ -155,8 +155,8 @@ fn application(application: &Application) -> Vec<[String; 3]> {
 
 fn writes(writes: &Writes) -> [[String; 3]; 2] {
     let mut more = format!("{} not acknowledged", writes.unacknowledged);
-    if let (Some(lost), Some(disordered)) = (writes.lost, writes.disordered) {
-        more.push_str(&format!(", {lost} lost, {disordered} out of order"));
+    if let (Some(lost), Some(out_of_order)) = (writes.lost, writes.out_of_order) {
+        more.push_str(&format!(", {lost} lost, {out_of_order} out of order"));
     }
     if writes.leftover > 0 {
         more.push_str(&format!(
@@ -177,7 +177,7 @@ fn writes(writes: &Writes) -> [[String; 3]; 2] {
         ),
         row(
             "writes to the API: longest gap",
-            outage(writes.longest_gap, writes.is_cut_short),
+            outage(writes.longest_gap, writes.is_truncated),
             "",
         ),
     ]
@@ -196,7 +196,7 @@ fn watch(watch: &Watch) -> [[String; 3]; 2] {
         ),
         row(
             "watch on writes to the API: longest gap",
-            outage(watch.longest_gap, watch.is_cut_short),
+            outage(watch.longest_gap, watch.is_truncated),
             "",
         ),
     ]
@@ -216,22 +216,22 @@ mod tests {
         let unacknowledged = 3;
         let longest_gap = 12.25;
         let lost = Some(1);
-        let disordered = Some(2);
+        let out_of_order = Some(2);
         let leftover = 3;
         summary.observed.writes = Some(Writes {
             acknowledged,
             unacknowledged,
             longest_gap: Duration::from_secs_f64(longest_gap),
-            is_cut_short: false,
+            is_truncated: false,
             latency_ms: None,
             lost,
-            disordered,
+            out_of_order,
             leftover,
         });
         let watch = Watch {
             cuts: 4,
             longest_gap: Duration::from_secs(13),
-            is_cut_short: false,
+            is_truncated: false,
             missed: 5,
             repeated: 6,
             relisted: 1,

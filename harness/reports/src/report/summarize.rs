@@ -170,7 +170,7 @@ impl Summary {
             self.run.duration = at - Moment::START;
         }
         match event.what.clone() {
-            EventKind::ConsoleOpened => self.run.by_hand = true,
+            EventKind::ConsoleOpened => self.run.is_interactive = true,
             EventKind::RunStarted {
                 description,
                 run,
@@ -187,7 +187,7 @@ impl Summary {
                 self.run = Run {
                     id: run,
                     description,
-                    by_hand: false,
+                    is_interactive: false,
                     scenario,
                     path,
                     seed,
@@ -201,7 +201,7 @@ impl Summary {
                 };
             }
             EventKind::Measured(window) => self.window = Some(window),
-            EventKind::Unseen { step, duration } => {
+            EventKind::Unobserved { step, duration } => {
                 self.caveats.push(format!(
                     "step {} had no evidence for up to {}",
                     step + 1,

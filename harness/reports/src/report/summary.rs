@@ -93,7 +93,7 @@ pub struct Failure {
     /// What was expected.
     pub expected: String,
     /// What happened instead.
-    pub instead: String,
+    pub actual: String,
     /// The faults or restarts that it followed.
     pub after: Option<String>,
     /// Why it happened.
@@ -133,7 +133,7 @@ pub enum Reproduction {
     /// The run has failed there and nowhere else. It counts as passed.
     Reproduced,
     /// Something else went wrong. The verdict counts.
-    Undecided,
+    Inconclusive,
 }
 
 /// A run.
@@ -149,7 +149,7 @@ pub struct Run {
     pub description: Option<String>,
     /// Whether a person has taken steps in the console. Such a run never enters a baseline.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub by_hand: bool,
+    pub is_interactive: bool,
     /// The path of the scenario file.
     pub path: String,
     /// The seed of its random choices.
@@ -222,6 +222,6 @@ impl Summary {
     pub fn failure_reason(&self) -> &str {
         self.failure
             .as_ref()
-            .map_or("", |failure| first_line(&failure.instead))
+            .map_or("", |failure| first_line(&failure.actual))
     }
 }

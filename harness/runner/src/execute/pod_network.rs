@@ -2,7 +2,7 @@
 //! rules of a fault, and the scenario would then pass without having tested anything.
 
 use futures::future::join_all;
-use quorate_engine::failure::{Result, run_error, unseen};
+use quorate_engine::failure::{Result, run_error, unobserved};
 use quorate_model::problem::Problem;
 use quorate_model::{Direction, Effect, FaultAction, MachineName, NetworkPlugin, Obstacle};
 use quorate_observers::Relay;
@@ -105,7 +105,7 @@ async fn open(testbed: &Testbed, verb: &FaultAction, paths: Vec<PodPath>) -> Res
             Ok(Some(error)) => Ok(blocked.is_some() && !error.is_timeout()),
             // The pod no longer exists, so it sends nothing.
             Err(unknown) if unknown.obstacle == Obstacle::Cluster => Ok(false),
-            Err(unknown) => Err(unseen("cannot verify the fault between pods", unknown)),
+            Err(unknown) => Err(unobserved("cannot verify the fault between pods", unknown)),
         }
     });
     let arrived: Vec<bool> = join_all(each).await.into_iter().collect::<Result<_>>()?;

@@ -150,7 +150,7 @@ async fn expiry(
 
 /// What is to blame if a server shows no certificate.
 fn obstacle(silence: Silence) -> Obstacle {
-    if silence == Silence::Unreached {
+    if silence == Silence::Unreachable {
         Obstacle::Quorate
     } else {
         Obstacle::Cluster
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn the_cluster_is_not_to_blame_for_a_server_that_quorate_cannot_reach() {
-        assert_eq!(obstacle(Silence::Unreached), Obstacle::Quorate);
+        assert_eq!(obstacle(Silence::Unreachable), Obstacle::Quorate);
         assert_eq!(obstacle(Silence::Down), Obstacle::Cluster);
     }
 

@@ -134,7 +134,7 @@ enum MemberState<'a> {
     /// It reported this status.
     Answers(&'a Etcd),
     /// It runs, but does not answer, for this reason. Nobody knows what it thinks.
-    Mute(&'a str),
+    Unresponsive(&'a str),
     /// Its process or its machine does not run, which this shows.
     Down(String),
     Unknown(Unknown),
@@ -157,8 +157,8 @@ fn member<'a>(name: &str, history: &'a History, since: Moment) -> MemberState<'a
         (None, _) => MemberState::Answers(status),
         (Some(_), Some(state)) => MemberState::Down(format!("its machine is {state}")),
         (Some(Silence::Down), None) => MemberState::Down(error.to_owned()),
-        (Some(Silence::Mute), None) => MemberState::Mute(error),
-        (Some(Silence::Unreached), None) => MemberState::Unknown(
+        (Some(Silence::Unresponsive), None) => MemberState::Unresponsive(error),
+        (Some(Silence::Unreachable), None) => MemberState::Unknown(
             Unknown::new(Obstacle::Quorate, format!("cannot reach {what}: {error}"))
                 .since(status.last_evidence),
         ),
@@ -185,7 +185,7 @@ fn healthy(
         };
         match member {
             MemberState::Unknown(unknown) => others.push(unknown.clone().into()),
-            MemberState::Mute(error) => others.push(unhealthy(error)),
+            MemberState::Unresponsive(error) => others.push(unhealthy(error)),
             MemberState::Down(proof) => others.push(unhealthy(proof)),
             MemberState::Answers(status) if !status.healthy => {
                 let error = status.error.as_deref().unwrap_or("it has no leader");
@@ -310,7 +310,7 @@ fn leaderless(name: &str, member: &MemberState<'_>, history: &History) -> Evalua
             called(history, leader)
         ))
         .with(Subject::machine(name)),
-        MemberState::Mute(error) => {
+        MemberState::Unresponsive(error) => {
             let reason =
                 format!("the etcd member on {name} does not say whether it has a leader: {error}");
             Evaluation::unknown(Obstacle::Cluster, reason)
@@ -330,7 +330,7 @@ fn alarmed(all: &[(&str, MemberState<'_>)]) -> Result<Evaluation, Unknown> {
             }
             MemberState::Answers(status) => is_known |= status.leader.is_some(),
             MemberState::Unknown(unknown) => unknowns.push(unknown.clone()),
-            MemberState::Mute(_) | MemberState::Down(_) => {}
+            MemberState::Unresponsive(_) | MemberState::Down(_) => {}
         }
     }
     if is_known {

@@ -313,16 +313,16 @@ pub(super) fn wrong(audit: &WritesAudit) -> Option<String> {
     let WritesAudit {
         acknowledged,
         lost,
-        disordered,
+        out_of_order,
         leftover,
         examples,
         ..
     } = audit;
-    let what = match (lost, disordered) {
+    let what = match (lost, out_of_order) {
         (0, 0) => None,
         (lost, 0) => Some(format!("{lost} lost")),
-        (0, disordered) => Some(format!("{disordered} out of order")),
-        (lost, disordered) => Some(format!("{lost} lost, {disordered} out of order")),
+        (0, out_of_order) => Some(format!("{out_of_order} out of order")),
+        (lost, out_of_order) => Some(format!("{lost} lost, {out_of_order} out of order")),
     };
     let subject = audit.subject();
     let what =

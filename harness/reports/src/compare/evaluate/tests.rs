@@ -211,7 +211,7 @@ fn another_scenario_is_an_error_and_different_settings_are_listed() {
     let before = baseline(&[1.0, 2.0], 1);
     let mut after = before.clone();
     after
-        .made_of
+        .environment
         .insert("load-balancer.fall".to_owned(), "10".to_owned());
     let found = compare(&before, Some("b.yaml".to_owned()), &after).unwrap();
     assert_eq!(

@@ -433,7 +433,7 @@ fn etcd_bar(history: &History, machine: &str) -> Option<Bar> {
         ("up leads", "leader")
     } else if etcd.healthy {
         ("up", "follower")
-    } else if etcd.silence == Some(Silence::Unreached) {
+    } else if etcd.silence == Some(Silence::Unreachable) {
         ("down", "not reached")
     } else {
         ("down", "not healthy")

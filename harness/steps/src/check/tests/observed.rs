@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_model::event::StreamState::{Cut, Delivers};
+use quorate_model::event::StreamState::{Cut, Delivering};
 use quorate_model::event::{Etcd, Readyz, Silence, StreamState, Test, WritesAudit};
 use quorate_model::history::History;
 use quorate_model::{App, Destination, Moment, Probe, Service};
@@ -37,7 +37,7 @@ impl HistoryBuilder {
         self,
         at: f64,
         acknowledged: usize,
-        [lost, disordered, leftover]: [usize; 3],
+        [lost, out_of_order, leftover]: [usize; 3],
     ) -> Self {
         let server = "master1".to_owned();
         let last = 9;
@@ -47,7 +47,7 @@ impl HistoryBuilder {
             acknowledged,
             last,
             lost,
-            disordered,
+            out_of_order,
             leftover,
             examples,
             ..WritesAudit::default()
@@ -205,9 +205,9 @@ fn etcd_is_leaderless_when_no_member_follows_a_leader() {
     story.holds(&check, 10.5);
     story
         .clone()
-        .silent(14.0, "master2", Silence::Mute)
+        .silent(14.0, "master2", Silence::Unresponsive)
         .unknown(&check, 10.5, "does not say whether it has a leader");
-    let unreached = story.clone().silent(14.0, "master2", Silence::Unreached);
+    let unreached = story.clone().silent(14.0, "master2", Silence::Unreachable);
     unreached.unknown(&check, 10.5, "cannot reach the etcd member on master2");
     unreached
         .machine(14.0, "master2", State::Paused)
@@ -222,11 +222,11 @@ fn etcd_is_leaderless_when_no_member_follows_a_leader() {
 #[test]
 fn etcd_is_unhealthy_only_if_too_few_members_can_be_healthy() {
     let sick = |members| !Check::new(EtcdIs::Healthy { members });
-    let unreached = HistoryBuilder::healthy().silent(11.0, "master3", Silence::Unreached);
+    let unreached = HistoryBuilder::healthy().silent(11.0, "master3", Silence::Unreachable);
     unreached.unknown(&sick(3), 10.0, "cannot reach the etcd member on master3");
     unreached
         .clone()
-        .silent(11.0, "master2", Silence::Mute)
+        .silent(11.0, "master2", Silence::Unresponsive)
         .holds(&sick(3), 10.0);
     // The member on master2 was removed.
     let two = unreached
@@ -483,16 +483,16 @@ fn the_latest_test_decides_if_it_began_after_the_step() {
 #[test]
 fn missed_and_repeated_changes_of_a_watch_are_violations() {
     let story = HistoryBuilder::default()
-        .stream(5.0, Delivers, 0.4, 0, 0)
+        .stream(5.0, Delivering, 0.4, 0, 0)
         .stream(12.0, Cut, 0.5, 0, 0);
-    let missed = |missed| story.clone().stream(13.0, Delivers, 1.5, missed, 0);
+    let missed = |missed| story.clone().stream(13.0, Delivering, 1.5, missed, 0);
     assert_eq!(violated(&Invariant::WatchNoneMissed, &missed(0), 0.0), None);
     assert!(
         violated(&Invariant::WatchNoneMissed, &missed(2), 0.0)
             .unwrap()
             .contains("did not deliver 2 acknowledged")
     );
-    let repeated = story.clone().stream(13.0, Delivers, 1.5, 0, 1);
+    let repeated = story.clone().stream(13.0, Delivering, 1.5, 0, 1);
     assert!(
         violated(&Invariant::WatchNoneRepeated, &repeated, 0.0)
             .unwrap()
@@ -504,7 +504,7 @@ fn missed_and_repeated_changes_of_a_watch_are_violations() {
 fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
     let below = |seconds| Invariant::OutageBelow(Traffic::Watch, Duration::from_secs(seconds));
     let cut = HistoryBuilder::default()
-        .stream(5.0, Delivers, 0.4, 0, 0)
+        .stream(5.0, Delivering, 0.4, 0, 0)
         .stream(12.0, Cut, 2.0, 0, 0);
     let later = cut.clone().sample(29.9, 30.0, true);
     assert_eq!(violated(&below(21), &later, 0.0), None);
@@ -515,7 +515,7 @@ fn a_watch_gap_counts_only_from_the_time_the_invariants_apply() {
     );
     assert_eq!(violated(&below(20), &later, 15.0), None);
     let over = later
-        .stream(31.0, Delivers, 21.0, 0, 0)
+        .stream(31.0, Delivering, 21.0, 0, 0)
         .sample(90.0, 90.1, true);
     assert!(
         final_violation(&below(20), &over.0, 0.0).is_some(),
@@ -664,8 +664,8 @@ fn a_violation_began_with_the_first_request_that_counts() {
         assert_eq!(when(&invariant).as_deref(), expected, "{invariant}");
     }
     let away = HistoryBuilder::default()
-        .stream(10.0, Delivers, 0.0, 0, 0)
-        .stream(20.0, Delivers, 6.0, 0, 0);
+        .stream(10.0, Delivering, 0.0, 0, 0)
+        .stream(20.0, Delivering, 6.0, 0, 0);
     let gap = |seconds| {
         began(
             &Invariant::OutageBelow(Traffic::Watch, Duration::from_secs(seconds)),

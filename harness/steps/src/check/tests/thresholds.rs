@@ -1,7 +1,7 @@
 //! When a limit has enough evidence, and what is to blame if it has not.
 
 use quorate_model::Obstacle::{Cluster, Quorate, TooEarly};
-use quorate_model::event::StreamState::{Cut, Delivers};
+use quorate_model::event::StreamState::{Cut, Delivering};
 use quorate_model::slowness::slowness;
 use quorate_model::{App, Destination, Unknown, Moment, Probe};
 use quorate_syntax::percentage::Percentage;
@@ -66,7 +66,7 @@ impl HistoryBuilder {
 
 #[test]
 fn a_limit_begins_with_the_first_answer_to_its_own_client() {
-    let watching = HistoryBuilder::default().stream(1.0, Delivers, 0.0, 0, 0);
+    let watching = HistoryBuilder::default().stream(1.0, Delivering, 0.0, 0, 0);
     let answered = HistoryBuilder::default().samples(1..2, true);
     assert!(SHARE.all_clients_succeeded(&answered) && !SHARE.all_clients_succeeded(&watching));
     assert!(Invariant::WatchNoneMissed.all_clients_succeeded(&watching.written(2.0)));
@@ -76,7 +76,7 @@ fn a_limit_begins_with_the_first_answer_to_its_own_client() {
 #[test]
 fn only_a_limit_on_outages_waits_for_the_end_of_an_outage() {
     let up = HistoryBuilder::default()
-        .stream(0.0, Delivers, 0.0, 0, 0)
+        .stream(0.0, Delivering, 0.0, 0, 0)
         .samples(0..42, true)
         .written(42.0);
     let down = up
@@ -164,7 +164,7 @@ fn an_outage_names_its_own_last_error() {
 fn the_watch_must_report_after_the_writer_has_stopped() {
     for (reported, expected) in [(9.0, Some(Quorate)), (10.0, None), (11.0, None)] {
         let story = HistoryBuilder::default()
-            .stream(reported, Delivers, 0.0, 0, 0)
+            .stream(reported, Delivering, 0.0, 0, 0)
             .until(10.0);
         assert_eq!(
             obstacle(Invariant::WatchNoneMissed.was_observed(&story, 0.0)),
@@ -252,7 +252,7 @@ fn a_pause_of_a_client_is_excused_by_a_restart_of_its_machine_and_explained_by_a
 
 #[test]
 fn a_watch_without_errors_violates_nothing() {
-    let story = HistoryBuilder::default().stream(1.0, Delivers, 0.0, 0, 0);
+    let story = HistoryBuilder::default().stream(1.0, Delivering, 0.0, 0, 0);
     assert_eq!(
         final_violation(&Invariant::WatchNoneMissed, &story.0, 0.0),
         None

@@ -44,7 +44,7 @@ pub(super) fn measurement(name: &str, unit: Unit, value: f64, threshold: f64) ->
         unit,
         value,
         threshold,
-        is_cut_short: false,
+        is_truncated: false,
     }
 }
 
@@ -81,7 +81,7 @@ impl Threshold<'_> {
             Invariant::ErrorRateBelow(_, bound) => self.worst(|it| self.error_rate(it, *bound)),
             Invariant::LatencyBelow(_, bound) => self.worst(|it| latency(it, *bound)),
             Invariant::WritesNoneLost(on) => self.audit(on).map(lost),
-            Invariant::RefusedAbsent(on) => self.audit(on).map(refused_present),
+            Invariant::RefusedAbsent(on) => self.audit(on).map(rejected_present),
             Invariant::WritesNoneRepeated(on) => self.audit(on).map(repeated),
             Invariant::OnePrimary(on) => Some(self.split_brains(on.application()?)),
             Invariant::StalenessBelow(_, bound) => {
@@ -260,7 +260,7 @@ impl Client<'_> {
             .max_by_key(|(_, duration)| *duration)
             .unwrap_or_default();
         let measurement = Measurement {
-            is_cut_short: outage.open && !self.excluded.overlaps(self.window.to, self.window.to),
+            is_truncated: outage.open && !self.excluded.overlaps(self.window.to, self.window.to),
             ..measurement(
                 name,
                 Unit::Seconds,
@@ -321,7 +321,7 @@ fn with_waiting_writes(latency: Duration) -> impl Iterator<Item = Duration> {
 }
 
 fn lost(audit: &WritesAudit) -> Metric {
-    let wrong = audit.lost + audit.disordered + audit.leftover;
+    let wrong = audit.lost + audit.out_of_order + audit.leftover;
     let what = if wrong == audit.lost { "lost" } else { "wrong" };
     Metric::count(
         wrong as u64,
@@ -345,9 +345,9 @@ fn repeated(audit: &WritesAudit) -> Metric {
     })
 }
 
-fn refused_present(audit: &WritesAudit) -> Metric {
-    Metric::count(audit.refused_present as u64, "stored", |count| {
-        let examples = audit.refused_examples.join(", ");
+fn rejected_present(audit: &WritesAudit) -> Metric {
+    Metric::count(audit.rejected_present as u64, "stored", |count| {
+        let examples = audit.rejected_examples.join(", ");
         format!(
             "{} has stored {count} of the writes that it has refused ({examples})",
             audit.subject()
