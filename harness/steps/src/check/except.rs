@@ -270,7 +270,7 @@ impl constructors::Except {
     }
 
     /// The whole run. Narrow it with [`on`](Self::on) or
-    /// [`except_containers`](constructors::Limit::except_containers).
+    /// [`except_containers`](constructors::Threshold::except_containers).
     pub fn whole_run() -> Self {
         Self(json!({}))
     }
